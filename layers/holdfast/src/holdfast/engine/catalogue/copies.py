@@ -16,30 +16,28 @@ def copy_state(services: Services, cluster_id: str, backup: str) -> CopyState:
 
     Raises storage errors for either bucket, and the same errors as `load_manifest`.
     """
-    copies = services.copies(cluster_id)
-    if copies is None:
+    replica_reader = services.copies(cluster_id)
+    if replica_reader is None:
         return CopyState(kind="none", reason="the stack keeps no copies, or the cluster has a store of its own")
     manifest, body = load_manifest(services.reader, cluster_id, backup)
-    sealed, key = manifest.snapshot, backup_key(cluster_id, backup, MANIFEST)
-    snapshot = ExpectedObject(
-        name=sealed.key.rpartition("/")[2],
-        size=sealed.size,
-        checksum=sealed.checksum,
-        replication=services.reader.head(sealed.key).replication,
+    snapshot, manifest_key = manifest.snapshot, backup_key(cluster_id, backup, MANIFEST)
+    expected_snapshot = ExpectedObject(
+        name=snapshot.key.rpartition("/")[2],
+        size=snapshot.size,
+        checksum=snapshot.checksum,
+        replication=services.reader.head(snapshot.key).replication,
     )
-    wanted_manifest = ExpectedObject(
+    expected_manifest = ExpectedObject(
         name=MANIFEST,
         size=len(body),
         checksum=_sha256(body),
-        replication=services.reader.head(key).replication,
+        replication=services.reader.head(manifest_key).replication,
     )
-    found, copied = _head_if_exists(copies, sealed.key), read_or_none(copies, key)
-    return compare_copies(
-        (
-            (wanted_manifest, ReplicaObject(len(copied), _sha256(copied)) if copied is not None else None),
-            (snapshot, ReplicaObject(found.size, found.checksum) if found else None),
-        )
-    )
+    info = _head_if_exists(replica_reader, snapshot.key)
+    snapshot_replica = ReplicaObject(info.size, info.checksum) if info else None
+    content = read_or_none(replica_reader, manifest_key)
+    manifest_replica = ReplicaObject(len(content), _sha256(content)) if content is not None else None
+    return compare_copies(((expected_manifest, manifest_replica), (expected_snapshot, snapshot_replica)))
 
 
 def _sha256(body: bytes) -> str:

@@ -35,11 +35,11 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
         signed.signature,
         hold_of(services, cluster, backup),
         protection(services, cluster, backup),
-        _copy(services, cluster, backup),
+        _copy_state_or_unknown(services, cluster, backup),
     )
 
 
-def _copy(services: Services, cluster: str, backup: str) -> CopyState:
+def _copy_state_or_unknown(services: Services, cluster: str, backup: str) -> CopyState:
     """Return the copy's state, or `unknown`: the replica may be in an account that the caller cannot read."""
     try:
         return copy_state(services, cluster, backup)

@@ -51,8 +51,8 @@ def hold(services: Services, cluster_id: str, backup: str, *, reason: str = "", 
     _require_backup(services, cluster_id, backup)
     existing = hold_of(services, cluster_id, backup)
     if existing is None:
-        held = Hold(held_by=held_by or services.identity.caller(), held_at=services.clock(), reason=reason)
-        services.writer.put(hold_key(cluster_id, backup), held.model_dump_json(indent=2).encode())
+        marker = Hold(held_by=held_by or services.identity.caller(), held_at=services.clock(), reason=reason)
+        services.writer.put(hold_key(cluster_id, backup), marker.model_dump_json(indent=2).encode())
     result = _apply_to_objects(services, cluster_id, backup, lambda locks, key: locks.hold(key))
     _require_backup(services, cluster_id, backup)
     return replace(result, already=existing)
@@ -64,7 +64,7 @@ def unhold(services: Services, cluster_id: str, backup: str) -> HoldResult:
     result = _apply_to_objects(services, cluster_id, backup, lambda locks, key: locks.release(key), reverse=True)
     was_marked = services.remover.remove([hold_key(cluster_id, backup)])
     if not (was_marked or result.objects or result.without_lock):
-        raise _unknown(cluster_id, backup)
+        raise _unknown_backup_error(cluster_id, backup)
     return result
 
 
@@ -107,12 +107,12 @@ def _if_allowed[T](request: Callable[[], T]) -> T | None:
 
 
 def _require_backup(services: Services, cluster_id: str, backup: str) -> None:
-    found = find_backup(services.reader, cluster_id, backup)
-    if found is None or found.state == "unsealed":
-        raise _unknown(cluster_id, backup)
+    entry = find_backup(services.reader, cluster_id, backup)
+    if entry is None or entry.state == "unsealed":
+        raise _unknown_backup_error(cluster_id, backup)
 
 
-def _unknown(cluster_id: str, backup: str) -> PermanentError:
+def _unknown_backup_error(cluster_id: str, backup: str) -> PermanentError:
     hint = f"List the backups: holdfast backup list {cluster_id}"
     return PermanentError("backup_unknown", f"cluster {cluster_id} has no backup {backup}", hint=hint)
 
@@ -158,5 +158,5 @@ def _snapshot_keys(services: Services, cluster_id: str, backup: str) -> list[str
 
 
 def _secret_keys(services: Services, cluster_id: str, backup: str) -> list[str]:
-    found = services.secrets_reader.list(backup_prefix(cluster_id, backup))
-    return [info.key for info in found if backup_of_secret(info.key) == backup]
+    objects = services.secrets_reader.list(backup_prefix(cluster_id, backup))
+    return [info.key for info in objects if backup_of_secret(info.key) == backup]

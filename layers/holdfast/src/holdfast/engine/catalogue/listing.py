@@ -55,12 +55,12 @@ def backups_of_all(services: Services, *, objects: bool = False) -> Listing:
         except HoldfastError as error:
             return error
 
-    names = [*(spec.id for spec in specs), *unreadable]
+    cluster_ids = [*(spec.id for spec in specs), *unreadable]
     with ThreadPoolExecutor(max_workers=_THREADS) as pool:
-        results = dict(zip(names, pool.map(entries_or_error, names), strict=True))
+        results = dict(zip(cluster_ids, pool.map(entries_or_error, cluster_ids), strict=True))
     entries = [entry for found in results.values() if isinstance(found, list) for entry in found]
     notes = [f"{name}: {error}" for name, error in results.items() if isinstance(error, HoldfastError)]
-    empty = "no cluster has a backup" if names else "no cluster is registered: holdfast cluster apply -f FILE"
+    empty = "no cluster has a backup" if cluster_ids else "no cluster is registered: holdfast cluster apply -f FILE"
     return Listing(sorted(entries, key=lambda entry: entry.backup_id, reverse=True), notes, empty)
 
 

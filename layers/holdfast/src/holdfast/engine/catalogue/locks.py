@@ -27,7 +27,7 @@ from holdfast.planning.naming import (
 from holdfast.storage.base import ObjectLocks
 
 # The files to lock. The runbook is not among them, because it is written after this state.
-_LOCKED = (MANIFEST, SIGNATURE, VERIFIED, SNAPSHOT, GZIPPED_SNAPSHOT)
+_FILES_TO_LOCK = (MANIFEST, SIGNATURE, VERIFIED, SNAPSHOT, GZIPPED_SNAPSHOT)
 
 
 def lock(services: Services, state: BackupState) -> BackupState:
@@ -76,7 +76,7 @@ def _lock_all(bucket: str, locks: ObjectLocks, keys: list[str], spec: LockSpec, 
 
 def _snapshot_keys(services: Services, run: BackupRun) -> list[str]:
     stored = {info.key for info in services.reader.list(backup_prefix(run.cluster_id, run.backup_id))}
-    keys = {name: backup_key(run.cluster_id, run.backup_id, name) for name in _LOCKED}
+    keys = {name: backup_key(run.cluster_id, run.backup_id, name) for name in _FILES_TO_LOCK}
     if keys[VERIFIED] not in stored:
         raise PermanentError(
             "backup_not_verified",
@@ -87,5 +87,5 @@ def _snapshot_keys(services: Services, run: BackupRun) -> list[str]:
 
 
 def _secret_keys(services: Services, run: BackupRun) -> list[str]:
-    found = services.secrets_reader.list(backup_prefix(run.cluster_id, run.backup_id))
-    return [info.key for info in found if backup_of_secret(info.key) == run.backup_id]
+    objects = services.secrets_reader.list(backup_prefix(run.cluster_id, run.backup_id))
+    return [info.key for info in objects if backup_of_secret(info.key) == run.backup_id]

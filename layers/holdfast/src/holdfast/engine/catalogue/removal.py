@@ -33,8 +33,8 @@ _IMPROVEMENTS: dict[State, tuple[State, ...]] = {
     "sealed": ("verified",),
     "damaged": ("verified",),
 }
-# How many backups to check for locks when planning. Each check takes three calls. The newest are the most likely to be
-# locked. Every backup is checked again before it is removed.
+# Checking a backup for locks takes three calls, so planning checks only the newest candidates, which are the most
+# likely to be locked. Every backup is checked again before it is removed.
 MAX_LOCK_CHECKS = 50
 
 
@@ -43,12 +43,12 @@ def locks_of(services: Services, cluster_id: str, going: Iterable[Verdict]) -> d
 
     `going` has the verdicts of those backups, oldest first.
     """
-    found: dict[str, Lock] = {}
+    locks: dict[str, Lock] = {}
     for verdict in [*going][-MAX_LOCK_CHECKS:]:
-        keys = _objects_of(services, cluster_id, verdict.backup_id)
+        keys = _existing_keys(services, cluster_id, verdict.backup_id)
         if keys:
-            found[verdict.backup_id] = lock_state(services.locks, keys[-1])
-    return found
+            locks[verdict.backup_id] = lock_state(services.locks, keys[-1])
+    return locks
 
 
 def lock_state(locks: ObjectLocks, key: str) -> LockState:
@@ -56,7 +56,7 @@ def lock_state(locks: ObjectLocks, key: str) -> LockState:
     return none_on("object_not_found", lambda: locks.lock_state(key)) or LockState()
 
 
-def _objects_of(services: Services, cluster_id: str, backup: str) -> list[str]:
+def _existing_keys(services: Services, cluster_id: str, backup: str) -> list[str]:
     """Return the backup's existing keys, the manifest first and the snapshot last."""
     stored = {info.key for info in services.reader.list(backup_prefix(cluster_id, backup))}
     return [key for name in FILES if (key := backup_key(cluster_id, backup, name)) in stored]
@@ -97,9 +97,9 @@ def _record_removal(services: Services, cluster_id: str, verdict: Verdict, locks
 
 def _change_since_plan(services: Services, cluster_id: str, verdict: Verdict) -> str:
     backup = verdict.backup_id
-    held = _hold_reason(services, cluster_id, backup)
-    if held:
-        return held
+    reason = _hold_reason(services, cluster_id, backup)
+    if reason:
+        return reason
     stored = find_backup(services.reader, cluster_id, backup)
     if stored and stored.state in _IMPROVEMENTS.get(verdict.state, ()):
         return f"it was {verdict.state} and is now {stored.state}"
@@ -118,7 +118,7 @@ def _hold_reason(services: Services, cluster_id: str, backup: str) -> str:
 
 def _locks(services: Services, cluster_id: str, backup: str) -> Iterator[LockState]:
     """Yield the lock of every object, because an interrupted run may have locked only some."""
-    for key in _objects_of(services, cluster_id, backup):
+    for key in _existing_keys(services, cluster_id, backup):
         yield lock_state(services.locks, key)
     for key in secrets_of(services, cluster_id, backup):
         yield lock_state(services.secrets_locks, key)

@@ -55,7 +55,8 @@ class RetentionDecision:
 def plan_retention(services: Services, cluster_id: str, *, current: str = "") -> RetentionDecision:
     """Plan retention without taking a lease or changing anything.
 
-    If a bucket cannot be listed, this raises instead of treating the bucket as empty.
+    `current` is the id of the backup that the calling run took, if any. If a bucket cannot be listed, this raises
+    instead of treating the bucket as empty.
     """
     spec = services.clusters.get(cluster_id).retention
     facts = collect_facts(services.reader, cluster_id, spec, current)
@@ -64,9 +65,9 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     drills = drill_results(services.reader, cluster_id, now)
     if drills.newest_failure:
         findings += (failure_finding(drills.newest_failure),)
-    restored = backup_to_keep(drills, facts.entries)
+    last_restored = backup_to_keep(drills, facts.entries)
     decide_verdicts = partial(
-        decide, facts.entries, spec, now=now, current=current, findings=findings, restored=restored
+        decide, facts.entries, spec, now=now, current=current, findings=findings, restored=last_restored
     )
     secrets_only = orphans_among(services, cluster_id, known=facts.folders | {each.backup_id for each in facts.entries})
     orphans = removable_orphans(secrets_only, facts)
@@ -197,13 +198,13 @@ def execute_retention(
             removed.append(verdict)
         progress(done, len(candidates))
     remove_superseded(services, decided.superseded[:at_most])
-    locked = {orphan: remove_orphan(services, plan.cluster_id, orphan) for orphan in plan.orphans[:at_most]}
-    spared += [Spared(backup_id=orphan, reason=reason) for orphan, reason in locked.items() if reason]
+    orphan_reasons = {orphan: remove_orphan(services, plan.cluster_id, orphan) for orphan in plan.orphans[:at_most]}
+    spared += [Spared(backup_id=orphan, reason=reason) for orphan, reason in orphan_reasons.items() if reason]
     return Applied(
         cluster_id=plan.cluster_id,
         removed=tuple(verdict.backup_id for verdict in removed),
         spared=tuple(spared),
-        orphans=tuple(orphan for orphan, reason in locked.items() if not reason),
+        orphans=tuple(orphan for orphan, reason in orphan_reasons.items() if not reason),
         freed=sum(verdict.size for verdict in removed),
     )
 

@@ -47,7 +47,7 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     if len(unlisted) <= MAX_SPOT_CHECKS and spec.keep_at_least <= MAX_SPOT_CHECKS:
         entries = _spot_check(reader, cluster_id, spec, listed, folders, current)
     if entries is None:
-        entries = _all_objects(reader, cluster_id, listed)
+        entries = _full_scan(reader, cluster_id, listed)
     return RetentionFacts(entries, folders, catalog.superseded)
 
 
@@ -91,9 +91,9 @@ def _spot_check(
     entries_by_id = {backup: entry if backup in folders else _as_missing(entry) for backup, entry in listed.items()}
     checked = set(folders - listed.keys())
     for backup in checked:
-        found = find_backup(reader, cluster_id, backup)
-        if found:
-            entries_by_id[backup] = found
+        entry_in_bucket = find_backup(reader, cluster_id, backup)
+        if entry_in_bucket:
+            entries_by_id[backup] = entry_in_bucket
     # A verification that was killed may not have updated the catalogue.
     sealed = sorted((backup for backup, entry in entries_by_id.items() if entry.state == "sealed"), reverse=True)
     entries_by_id |= {backup: inspect_backup(reader, entries_by_id[backup]) for backup in sealed[:MAX_SPOT_CHECKS]}
@@ -117,7 +117,7 @@ def _as_missing(entry: BackupEntry) -> BackupEntry:
     return entry.model_copy(update={"state": "damaged", "size": 0})
 
 
-def _all_objects(reader: ObjectReader, cluster_id: str, listed: Mapping[str, BackupEntry]) -> tuple[BackupEntry, ...]:
+def _full_scan(reader: ObjectReader, cluster_id: str, listed: Mapping[str, BackupEntry]) -> tuple[BackupEntry, ...]:
     """Return every backup's actual state. For 10,000 backups this takes about 50 LIST calls."""
     actual = {entry.backup_id: entry for entry in scan_objects(reader, cluster_id)}
     entries_by_id = {backup: _as_missing(entry) for backup, entry in listed.items()} | actual

@@ -77,7 +77,7 @@ def signature_state(
     digest, signature = hashlib.sha256(body), _parse_signature(key, stored)
     if signature.manifest_sha256 != digest.hexdigest():
         raise _invalid(key, "it belongs to another manifest")
-    if not _is_trusted(signing, digest.digest(), _der(key, signature.signature)):
+    if not _is_trusted(signing, digest.digest(), _decode_signature(key, signature.signature)):
         raise _invalid(key, f"it was not made with a trusted key; it names the key {signature.key[:200]!r}")
     return "valid"
 
@@ -100,7 +100,7 @@ def _parse_signature(key: str, stored: bytes) -> ManifestSignature:
         raise _invalid(key, f"it cannot be read: {field}: {first['msg']}") from error
 
 
-def _der(key: str, text: str) -> bytes:
+def _decode_signature(key: str, text: str) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except binascii.Error as error:

@@ -23,15 +23,15 @@ def find_suspicions(reader: ObjectReader, entries: Sequence[BackupEntry]) -> tup
     If the set of resources has changed, this also reads the verification reports of the backups before and after the
     change.
     """
-    found = suspicions(entries)
+    findings = suspicions(entries)
     pair = to_compare(entries)
-    return (*found, *_vanished(reader, *pair, found)) if pair else found
+    return (*findings, *_check_vanished_resources(reader, *pair, findings)) if pair else findings
 
 
-def _vanished(
-    reader: ObjectReader, before: BackupEntry, after: BackupEntry, found: Sequence[Finding]
+def _check_vanished_resources(
+    reader: ObjectReader, before: BackupEntry, after: BackupEntry, findings: Sequence[Finding]
 ) -> tuple[Finding, ...]:
-    """Return findings about resources that have vanished, omitting findings that `found` already has.
+    """Return findings about resources that have vanished, omitting any that are already in `findings`.
 
     Returns () if either backup's verification report has been removed.
     """
@@ -48,9 +48,9 @@ def _vanished(
             if error.code != "report_unreadable":
                 raise
             return (warn(error.code, error.message, error.hint),)
-    reported = {(finding.level, finding.code) for finding in found}
-    gone = vanished_findings(before, after, vanished(reports[0].database, reports[1].database))
-    return tuple(finding for finding in gone if (finding.level, finding.code) not in reported)
+    reported = {(finding.level, finding.code) for finding in findings}
+    candidates = vanished_findings(before, after, vanished(reports[0].database, reports[1].database))
+    return tuple(finding for finding in candidates if (finding.level, finding.code) not in reported)
 
 
 class Acceptance(StoredModel):

@@ -42,22 +42,22 @@ def error_message(error: HoldfastError, command: str, who: Caller | None = None)
 
 def fleet_message(found: FleetStatus, *, whole: bool) -> Message:
     """Describe the fleet. Healthy clusters are included only if `whole` is set."""
-    unhealthy = [each for each in found.clusters if each.needs_attention]
+    unhealthy = [cluster for cluster in found.clusters if cluster.needs_attention]
     lines = [rich("*{}*", _headline(found, len(unhealthy)))]
-    for each in found.clusters:
-        if whole or each.needs_attention or any(run.job != "backup" for run in each.runs):
-            lines += _cluster_lines(each)
+    for cluster in found.clusters:
+        if whole or cluster.needs_attention or any(run.job != "backup" for run in cluster.runs):
+            lines += _cluster_lines(cluster)
     text = rich("{}", _headline(found, len(unhealthy)))
     if unhealthy:
-        names = first_of([f"{each.cluster_id} ({_main_problem(each)})" for each in unhealthy], 5)
+        names = first_of([f"{cluster.cluster_id} ({_main_problem(cluster)})" for cluster in unhealthy], 5)
         text = rich("{}: {}", text, names)
     return message(text, lines, command="holdfast status")
 
 
-def _headline(found: FleetStatus, unhealthy: int) -> str:
-    if not found.clusters:
+def _headline(fleet: FleetStatus, unhealthy: int) -> str:
+    if not fleet.clusters:
         return "No cluster is registered"
-    count = len(found.clusters)
+    count = len(fleet.clusters)
     if not unhealthy:
         return "The cluster is healthy" if count == 1 else f"All {count} clusters are healthy"
     verb = "needs" if unhealthy == 1 else "need"
@@ -69,10 +69,10 @@ def _main_problem(cluster: ClusterStatus) -> str:
 
 
 def _cluster_lines(cluster: ClusterStatus) -> Iterator[Markup]:
-    last = f"last verified backup {age(cluster.age_s)} ago" if cluster.age_s is not None else "no verified backup"
+    summary = f"last verified backup {age(cluster.age_s)} ago" if cluster.age_s is not None else "no verified backup"
     if cluster.drill_result == "passed" and cluster.last_restored:
-        last += f", last restored {last_restored(cluster)}"
-    yield rich("{} *{}* {}, {}", "✗" if cluster.needs_attention else "✓", cluster.cluster_id, cluster.state, last)
+        summary += f", last restored {last_restored(cluster)}"
+    yield rich("{} *{}* {}, {}", "✗" if cluster.needs_attention else "✓", cluster.cluster_id, cluster.state, summary)
     for finding in cluster.findings:
         if finding.level != "info":
             yield rich("      {} (`{}`)", finding.text, finding.code)

@@ -1,7 +1,7 @@
 """The Approve and Deny buttons.
 
 A button carries only a run id and the digest of the plan that the user saw. This module checks the user's permissions
-and that the plan is still current.
+and verifies that the plan is still current.
 """
 
 from typing import NamedTuple
@@ -49,11 +49,11 @@ def plan_of(services: Services, asked: ApprovalTarget) -> RestorePlan:
 
     Raises PermanentError `nothing_to_approve`, or RefusedError `plan_changed` or `already_approved`.
     """
-    found = brief_status(services, services.runs.get(asked.cluster_id, asked.run_id))
-    if found.record.question is None and (summary := _approval_summary(found)):
+    status = brief_status(services, services.runs.get(asked.cluster_id, asked.run_id))
+    if status.record.question is None and (summary := _approval_summary(status)):
         raise RefusedError("already_approved", summary, hint=f"To follow it: holdfast run watch {asked.run_id}")
-    plan = plan_to_approve(found)
-    if found.record.question is not None and found.record.question.digest != asked.digest:
+    plan = plan_to_approve(status)
+    if status.record.question is not None and status.record.question.digest != asked.digest:
         raise RefusedError(
             "plan_changed",
             f"this button belongs to an earlier plan of {asked.run_id}",
@@ -75,11 +75,11 @@ def dialog(services: Services, caller: Caller, asked: ApprovalTarget) -> Block:
     try:
         permit(services, caller, "approve")
         plan = plan_of(services, asked)
-        reason = _needs_reason(services, caller, plan)
+        needs_reason = _needs_reason(services, caller, plan)
     except HoldfastError as error:
         return refusal(lines_of(error_message(error, "", caller)))
     facts = [rich("*{}:* {}", name[0].upper() + name[1:], text) for name, text in estimate_impact(plan)]
-    return approval(f"{asked.run_id} {asked.digest}", facts, reason=reason)
+    return approval(f"{asked.run_id} {asked.digest}", facts, reason=needs_reason)
 
 
 def lines_of(made: Message) -> list[Markup]:

@@ -31,8 +31,8 @@ def follow(services: Services, run_id: str, *, sleep: Callable[[float], None]) -
 
     Transient errors are retried; permanent ones are raised.
     """
-    until, shown = services.clock() + _MAX_FOLLOW_TIME, None
-    while services.clock() < until:
+    deadline, shown = services.clock() + _MAX_FOLLOW_TIME, None
+    while services.clock() < deadline:
         tracked, pause = services.chat_notes.message(run_id), POLL_S
         if tracked is None:
             return

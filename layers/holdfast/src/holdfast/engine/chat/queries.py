@@ -24,8 +24,8 @@ def run_query(services: Services, caller: Caller, command: ChatCommand) -> Messa
 
 
 def _status(services: Services, command: ChatCommand) -> Message:
-    named = [resolve_cluster_id(services, each) for each in command.words] or None
-    return fleet_message(fleet_status(services, named), whole=command.name == "status")
+    cluster_ids = [resolve_cluster_id(services, each) for each in command.words] or None
+    return fleet_message(fleet_status(services, cluster_ids), whole=command.name == "status")
 
 
 def _backups(services: Services, command: ChatCommand) -> Message:
@@ -40,7 +40,7 @@ def _drills(services: Services, command: ChatCommand) -> Message:
 def _run(services: Services, command: ChatCommand) -> Message:
     """Show a run by its full or partial id, or the newest run of a cluster."""
     typed, *cluster = command.words
-    if not cluster and typed.lower() in _registered(services):
+    if not cluster and typed.lower() in _registered_cluster_ids(services):
         typed, cluster = LATEST, [typed.lower()]
     return run_message(services, *resolve_run_id(services, typed, *cluster))[0]
 
@@ -54,7 +54,7 @@ QUERIES: dict[str, Callable[[Services, ChatCommand], Message]] = {
 }
 
 
-def _registered(services: Services) -> list[str]:
+def _registered_cluster_ids(services: Services) -> list[str]:
     specs, unreadable = services.clusters.readable()
     return [*(spec.id for spec in specs), *unreadable]
 
@@ -64,7 +64,7 @@ def cluster_to_change(services: Services, typed: str) -> str:
 
     Raises PermanentError `cluster_unknown`, which suggests similar ids.
     """
-    registered = _registered(services)
+    registered = _registered_cluster_ids(services)
     if typed in registered:
         return typed
     similar = get_close_matches(typed, registered, n=3, cutoff=0.5)

@@ -53,7 +53,7 @@ def _handle_request(services: Services, request: ChatRequest, sleep: Sleep) -> N
     if not services.chat_notes.claim(f"request {request.id}", services.clock()):
         return
     try:
-        done = _HANDLERS[request.kind](services, request)
+        result = _HANDLERS[request.kind](services, request)
     except HoldfastError as error:
         _reply(services, request, error_message(error, _command_line(request), request.caller))
         return
@@ -61,12 +61,12 @@ def _handle_request(services: Services, request: ChatRequest, sleep: Sleep) -> N
         text = rich("Unexpected error. See the log of the function chat-worker.")
         _reply(services, request, message(text, [text], command="holdfast status"))
         raise
-    if done.answer is not None:
-        _reply(services, request, done.answer)
-    if done.run:
-        follow(services, done.run, sleep=sleep)
-    if done.drill:
-        _reply(services, request, _drill_result(services, *done.drill, sleep))
+    if result.answer is not None:
+        _reply(services, request, result.answer)
+    if result.run:
+        follow(services, result.run, sleep=sleep)
+    if result.drill:
+        _reply(services, request, _drill_result(services, *result.drill, sleep))
 
 
 def _command_line(request: ChatRequest) -> str:
@@ -108,9 +108,9 @@ def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> D
     permit(services, request.caller, "backup")
     cluster = cluster_to_change(services, command.words[0])
     started = start_manual(services, cluster, request.id, by=text_of(request.caller))
-    summary = rich("{} has started a backup of {}", _name(services, request), cluster)
-    first = message(summary, [rich("*{}*", summary)], command=f"holdfast run watch {started.run_id}")
-    return _announce(services, request, cluster, started, first, follow_run=True)
+    summary = rich("{} has started a backup of {}", _requester_name(services, request), cluster)
+    first_message = message(summary, [rich("*{}*", summary)], command=f"holdfast run watch {started.run_id}")
+    return _announce(services, request, cluster, started, first_message, follow_run=True)
 
 
 def _drill(services: Services, request: ChatRequest, command: ChatCommand) -> Done:
@@ -136,17 +136,17 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
     started = start_for(services, request.caller, change, request.id)
     taken_at, _ = parse_backup_id(backup)
     backup_age = age((services.clock() - taken_at).total_seconds())
-    summary = rich("{} requested a restore of {}", _name(services, request), cluster)
+    summary = rich("{} requested a restore of {}", _requester_name(services, request), cluster)
     data_loss = rich(
         "The backup is from {}, {} ago: everything written since then will be lost.", minute(taken_at), backup_age
     )
     next_step = rich("Nothing has been changed yet. The plan will appear here for approval in a minute or two.")
-    first = message(
+    first_message = message(
         rich("{}. {} {}", summary, data_loss, next_step),
         [rich("*{}*", summary), data_loss, next_step],
         command=f"holdfast restore status {started.run_id}",
     )
-    return _announce(services, request, cluster, started, first)
+    return _announce(services, request, cluster, started, first_message)
 
 
 def _announce(
@@ -154,17 +154,20 @@ def _announce(
     request: ChatRequest,
     cluster: str,
     started: StartedRun,
-    first: Message,
+    first_message: Message,
     *,
     follow_run: bool = False,
 ) -> Done:
     """Post the run's first message. The run continues even if that fails."""
     try:
-        begin(services, cluster, started.run_id, request.channel, first)
+        begin(services, cluster, started.run_id, request.channel, first_message)
     except HoldfastError as error:
-        lines = [*lines_of(first), rich("*The run continues without a message in this channel:* {}", error.message)]
+        lines = [
+            *lines_of(first_message),
+            rich("*The run continues without a message in this channel:* {}", error.message),
+        ]
         lines += [rich("*To do:* {}", error.hint)] if error.hint else []
-        return Done(message(first.text, lines, command=f"holdfast run watch {started.run_id}"))
+        return Done(message(first_message.text, lines, command=f"holdfast run watch {started.run_id}"))
     return Done(run=started.run_id if follow_run else "")
 
 
@@ -210,7 +213,7 @@ def _dialog_submission(services: Services, request: ChatRequest) -> Done:
     return Done(message(text, [text], command=f"holdfast run watch {target.run_id}"))
 
 
-def _name(services: Services, request: ChatRequest) -> str:
+def _requester_name(services: Services, request: ChatRequest) -> str:
     return person_of(services.access.get(), request.caller)
 
 

@@ -41,10 +41,10 @@ def run_message(services: Services, cluster_id: str, run_id: str) -> tuple[Messa
     """Return the message and whether the run has ended. Raises PermanentError `run_unknown`."""
     record = services.runs.get(cluster_id, run_id)
     if record.job == "backup":
-        return _backup(record), record.outcome is not None
+        return _backup_message(record), record.outcome is not None
     status, access = brief_status(services, record), services.access.get()
     marks = Journal(services, run_of(record)).marks if status.plan and not record.outcome else frozenset()
-    return _change(status, marks, lambda name: person_of(access, caller_of(name))), record.outcome is not None
+    return _change_message(status, marks, lambda name: person_of(access, caller_of(name))), record.outcome is not None
 
 
 def brief_status(services: Services, record: RunRecord) -> ChangeStatus:
@@ -72,13 +72,13 @@ def steps_message(plan: RestorePlan) -> Message:
     )
 
 
-def _change(status: ChangeStatus, marks: frozenset[Mark], display_name: Names) -> Message:
+def _change_message(status: ChangeStatus, marks: frozenset[Mark], display_name: Names) -> Message:
     outcome = status.record.outcome
     if outcome is not None:
-        return _ended(outcome, next_steps(status))
+        return _outcome_message(outcome, next_steps(status))
     if status.record.question is not None and status.plan is not None:
         return _approval_request(status, status.plan, status.record.question, display_name)
-    return _in_progress(status, marks, display_name)
+    return _progress_message(status, marks, display_name)
 
 
 def _approval_request(
@@ -86,10 +86,10 @@ def _approval_request(
 ) -> Message:
     headline = rich("The {} of {} is waiting for approval", JOBS[plan.job], plan.cluster_id)
     impact = dict(estimate_impact(plan))
-    first = rich(" Backup {}. Lost: {}.", impact["backup"], impact["lost"]) if "lost" in impact else Markup()
+    data_loss = rich(" Backup {}. Lost: {}.", impact["backup"], impact["lost"]) if "lost" in impact else Markup()
     value = f"{plan.run_id} {question.digest}"
     return message(
-        rich("{}.{} Nothing has been changed yet.", headline, first),
+        rich("{}.{} Nothing has been changed yet.", headline, data_loss),
         [
             rich("*{}*", headline),
             *(rich("*{}:* {}", name[0].upper() + name[1:], text) for name, text in impact.items()),
@@ -125,12 +125,14 @@ def _plan_facts(plan: RestorePlan, display_name: Names) -> Iterator[Markup]:
 
 def _self_approvals(status: ChangeStatus, display_name: Names) -> Iterator[Markup]:
     """Yield a line for each requester who intends to approve their own run."""
-    for each in status.decisions:
-        if each.what == "announce":
-            yield rich("*{} wants to approve their own request.* Reason: {}", display_name(each.by), each.reason)
+    for decision in status.decisions:
+        if decision.what == "announce":
+            yield rich(
+                "*{} wants to approve their own request.* Reason: {}", display_name(decision.by), decision.reason
+            )
 
 
-def _in_progress(status: ChangeStatus, marks: frozenset[Mark], display_name: Names) -> Message:
+def _progress_message(status: ChangeStatus, marks: frozenset[Mark], display_name: Names) -> Message:
     record = status.record
     states = step_states(status.plan, marks) if status.plan else ()
     headline = rich("The {} of {} is running", JOBS[record.job], record.cluster_id)
@@ -153,9 +155,9 @@ def _in_progress(status: ChangeStatus, marks: frozenset[Mark], display_name: Nam
     return message(rich("{}{}", headline, completed), lines, command=f"holdfast run watch {record.run_id}")
 
 
-def _backup(record: RunRecord) -> Message:
+def _backup_message(record: RunRecord) -> Message:
     if record.outcome is not None:
-        return _ended(record.outcome, ())
+        return _outcome_message(record.outcome, ())
     progress = record.progress
     completed = f" ({progress.done * 100 // progress.total} %)" if progress.total else ""
     headline = rich("The backup of {} is running", record.cluster_id)
@@ -163,11 +165,11 @@ def _backup(record: RunRecord) -> Message:
     return message(rich("{}: {}", headline, progress.phase), lines, command=f"holdfast run watch {record.run_id}")
 
 
-def _ended(outcome: Outcome, suggestions: tuple[str, ...]) -> Message:
-    first = body(outcome).partition("\n")[0]
+def _outcome_message(outcome: Outcome, suggestions: tuple[str, ...]) -> Message:
+    headline = body(outcome).partition("\n")[0]
     duration = human_seconds((outcome.finished_at - outcome.started_at).total_seconds())
-    lines = [rich("*{}* It took {}.", first, duration)]
-    text = rich("{}", first)
+    lines = [rich("*{}* It took {}.", headline, duration)]
+    text = rich("{}", headline)
     if outcome.figures:
         lines.append(
             rich("{} of database, {} stored", human_bytes(outcome.figures.raw_size), human_bytes(outcome.figures.size))

@@ -26,7 +26,7 @@ def check_data(etcd: RestoredEtcd, database: DatabaseSummary, bump: int) -> Iter
     """
     revision, current = database.head.revision + bump, etcd.revision()
     expected_hash = hash_after_restore(database, bump)
-    found_hash = etcd.hash_kv(revision) if expected_hash and current >= revision else None
+    actual_hash = etcd.hash_kv(revision) if expected_hash and current >= revision else None
     yield compare("health", "no alarms", ", ".join(etcd.alarms()) or "no alarms")
     if 0 < current - revision <= database.leases:
         yield DrillCheck(name="revision", status="passed", expected=str(revision), found=f"{current} (leases expired)")
@@ -34,12 +34,12 @@ def check_data(etcd: RestoredEtcd, database: DatabaseSummary, bump: int) -> Iter
         yield compare("revision", revision, current)
     if expected_hash is None:
         yield skipped("hashkv", "the backup's record has no HashKV")
-    elif found_hash is None:
+    elif actual_hash is None:
         yield skipped("hashkv", "leases expired before etcd computed the hash")
     else:
-        yield compare("hashkv", expected_hash.hash, found_hash.hash)
+        yield compare("hashkv", expected_hash.hash, actual_hash.hash)
     yield compare("keys", database.live_keys, etcd.count(b"", revision, prefix=True))
-    # A backslash in a resource's name marks bytes that are not UTF-8. Its keys are checked only in the total above.
+    # A backslash in a resource's name marks bytes that are not UTF-8. Such keys count only toward the total above.
     expected = {name: each.count for name, each in database.resources.items() if "\\" not in name}
     yield compare_counts(expected, _count_objects(etcd, database, revision))
 
@@ -61,12 +61,14 @@ def check_requests(etcd: RestoredEtcd, value: str) -> Iterator[DrillCheck]:
     before = etcd.revision()
     revision = etcd.put(_PROBE_KEY, value.encode())
     yield compare("write", "a new revision", "a new revision" if revision > before else f"revision {revision}")
-    for name, found in (
+    for name, actual in (
         ("read", dict(etcd.items(_PROBE_KEY)).get(_PROBE_KEY)),
         ("watch", etcd.watch(_PROBE_KEY, revision)),
     ):
         expected = "the written value"
-        yield compare(name, expected, expected if found == value.encode() else "another value" if found else "nothing")
+        yield compare(
+            name, expected, expected if actual == value.encode() else "another value" if actual else "nothing"
+        )
 
 
 def kubernetes_prefix(etcd: RestoredEtcd, database: DatabaseSummary) -> str | None:

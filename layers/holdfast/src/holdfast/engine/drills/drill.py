@@ -203,7 +203,7 @@ class _Drill:
         )
 
     def _verify(self, signed: SignedManifest, snapshot: Path) -> DatabaseSummary:
-        """Return the backup's verification record, or read every page if that record is missing or incomplete."""
+        """Return the database summary from the verification report. If it is missing or incomplete, read every page."""
         manifest, stored = signed.manifest, signed.manifest.snapshot
         report = find_report(self._services.reader, manifest.cluster_id, manifest.backup_id)
         if report and report.database.hash_kv and report.database.living_crc is not None:
@@ -237,7 +237,7 @@ class _Drill:
     def _serve(
         self, testbed: Testbed, etcd: RestoredEtcd, database: DatabaseSummary, keys: Keyring | None
     ) -> str | None:
-        """Start and check an API server. If it cannot be started, return the reason."""
+        """Start and check an API server. If a prerequisite is missing, skip this and return the reason."""
         prefix = kubernetes_prefix(etcd, database)
         if prefix is None:
             return "the backup has no Kubernetes namespaces"

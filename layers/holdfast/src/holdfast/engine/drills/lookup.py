@@ -29,16 +29,16 @@ def resolve_drill(services: Services, cluster_id: str, typed: str) -> DrillRecor
     text = typed.strip().removeprefix(f"{cluster_id}-")
     entries, part = list_drills(services.reader, cluster_id), text.lower()
     if part == LATEST:
-        found = list(islice(entries, 1))
+        matches = list(islice(entries, 1))
     else:
-        found = [each for each in entries if each.drill_id.lower().startswith(part) or each.drill_id[-6:] == part]
-    if len(found) > 1:
-        ids = first_of([each.drill_id for each in found], 5)
+        matches = [each for each in entries if each.drill_id.lower().startswith(part) or each.drill_id[-6:] == part]
+    if len(matches) > 1:
+        ids = first_of([each.drill_id for each in matches], 5)
         raise InvalidInputError(
-            "id_ambiguous", f"{text} matches {len(found)} drills: {ids}", hint="Type more of the id."
+            "id_ambiguous", f"{text} matches {len(matches)} drills: {ids}", hint="Type more of the id."
         )
-    if found:
-        return load_record(services.reader, found[0])
+    if matches:
+        return load_record(services.reader, matches[0])
     services.clusters.get(cluster_id)
     if part == LATEST:
         hint = f"Run one: holdfast drill run {cluster_id} --wait"
@@ -46,7 +46,7 @@ def resolve_drill(services: Services, cluster_id: str, typed: str) -> DrillRecor
     execution = (
         _execution(services, cluster_id, text) if none_on("drill_id_invalid", lambda: drill_time(text)) else None
     )
-    raise _no_record(cluster_id, text[:80], execution)
+    raise _no_record_error(cluster_id, text[:80], execution)
 
 
 def wait_for_drill(services: Services, cluster_id: str, drill_id: str, sleep: Callable[[float], None]) -> DrillRecord:
@@ -57,7 +57,7 @@ def wait_for_drill(services: Services, cluster_id: str, drill_id: str, sleep: Ca
         if record := find_record(services.reader, cluster_id, drill_id):
             return record
         if execution.status != "RUNNING" if execution else polls >= _POLLS_UNTIL_VISIBLE:
-            raise _no_record(cluster_id, drill_id, execution)
+            raise _no_record_error(cluster_id, drill_id, execution)
         polls += 1
         sleep(_POLL_S)
 
@@ -99,7 +99,7 @@ def _execution(services: Services, cluster_id: str, drill_id: str) -> ExecutionV
     return none_on("run_unknown", lambda: services.drills.view(execution_name(cluster_id, drill_id)))
 
 
-def _no_record(cluster_id: str, drill_id: str, execution: ExecutionView | None) -> PermanentError:
+def _no_record_error(cluster_id: str, drill_id: str, execution: ExecutionView | None) -> PermanentError:
     if execution is None:
         hint = f"List its drills: holdfast drill list {cluster_id}"
         return PermanentError("drill_unknown", f"cluster {cluster_id} has no drill {drill_id}", hint=hint)

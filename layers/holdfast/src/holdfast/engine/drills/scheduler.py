@@ -49,12 +49,12 @@ def schedule_drills(services: Services, now: datetime) -> ScheduledDrills:
             except HoldfastError as error:
                 errors[cluster_id] = error
     if errors:
-        cluster_id, first = next(iter(errors.items()))
+        cluster_id, first_error = next(iter(errors.items()))
         raise TransientError(
             "drills_not_scheduled",
-            f"could not schedule the drills of {summarize([*errors])}: {first.message} [{first.code}]",
+            f"could not schedule the drills of {summarize([*errors])}: {first_error.message} [{first_error.code}]",
             hint=f"Wait for the next attempt in an hour, or retry now: holdfast drill run {cluster_id}",
-        ) from first
+        ) from first_error
     return ScheduledDrills(checked=len(specs), started=started)
 
 

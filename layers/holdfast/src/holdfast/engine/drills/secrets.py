@@ -18,8 +18,8 @@ from holdfast.planning.drills.verdict import skipped
 from holdfast.storage.base import ObjectReader
 from holdfast.testbed.base import RestoredEtcd
 
-_NAME, _EXPECTED = "decryption", "readable Secrets"
-_KMS = "kms:"
+_CHECK_NAME, _EXPECTED = "decryption", "readable Secrets"
+_KMS_PREFIX = "kms:"
 _SAMPLED_SECRETS = 5000
 _WILDCARDS_SINCE = (1, 27)
 
@@ -35,15 +35,15 @@ def check_encryption_keys(
     secrets: ObjectReader, manifest: Manifest, database: DatabaseSummary, etcd: RestoredEtcd
 ) -> KeyCheck:
     """Decrypt a sample of the Secrets in an encrypted database. The check is skipped if the keys are unavailable."""
-    by_kms = [label.startswith(_KMS) for label in database.encryption_keys]
-    if all(by_kms):
-        return KeyCheck(skipped(_NAME, "a KMS plugin holds the keys"))
+    uses_kms = [label.startswith(_KMS_PREFIX) for label in database.encryption_keys]
+    if all(uses_kms):
+        return KeyCheck(skipped(_CHECK_NAME, "a KMS plugin holds the keys"))
     keyring = none_on("encryption_keys_denied", lambda: keyring_from_bundles(secrets, manifest))
     if keyring is None:
-        return KeyCheck(skipped(_NAME, "not allowed to read the secrets bundle"), denied=True)
+        return KeyCheck(skipped(_CHECK_NAME, "not allowed to read the secrets bundle"), denied=True)
     if not keyring.keys:
-        return KeyCheck(skipped(_NAME, "the backup has no EncryptionConfiguration"))
-    return KeyCheck(_decrypt_secrets(keyring, database, etcd), None if any(by_kms) else keyring)
+        return KeyCheck(skipped(_CHECK_NAME, "the backup has no EncryptionConfiguration"))
+    return KeyCheck(_decrypt_secrets(keyring, database, etcd), None if any(uses_kms) else keyring)
 
 
 def _decrypt_secrets(keyring: Keyring, database: DatabaseSummary, etcd: RestoredEtcd) -> DrillCheck:
@@ -51,19 +51,19 @@ def _decrypt_secrets(keyring: Keyring, database: DatabaseSummary, etcd: Restored
     decrypted: Counter[str] = Counter()
     for key, value in islice(stored, _SAMPLED_SECRETS):
         label = encryption_of(value)
-        if label is None or label.startswith(_KMS):
+        if label is None or label.startswith(_KMS_PREFIX):
             continue
         try:
             keyring.decrypt(key, value)
         except PermanentError as error:
             problem = "is missing from" if error.code == "object_key_missing" else "has a different value in"
             found = f"a Secret whose encryption key {label} {problem} the secrets bundle"
-            return DrillCheck(name=_NAME, status="failed", expected=_EXPECTED, found=found)
+            return DrillCheck(name=_CHECK_NAME, status="failed", expected=_EXPECTED, found=found)
         decrypted[label] += 1
     if not decrypted:
-        return skipped(_NAME, "found no Secret that is encrypted with a stored key")
+        return skipped(_CHECK_NAME, "found no Secret that is encrypted with a stored key")
     found = ", ".join(f"{count} with {label}" for label, count in sorted(decrypted.items()))
-    return DrillCheck(name=_NAME, status="passed", expected=_EXPECTED, found=found)
+    return DrillCheck(name=_CHECK_NAME, status="passed", expected=_EXPECTED, found=found)
 
 
 def encryption_config(keyring: Keyring, kubernetes_version: str) -> bytes:

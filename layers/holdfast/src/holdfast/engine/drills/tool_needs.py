@@ -34,7 +34,7 @@ def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[lis
     """
     clusters = sorted(spec.id for spec in services.clusters.readable()[0])
     with ThreadPoolExecutor(_THREADS) as pool:
-        lookups = {cluster: pool.submit(_versions, services, cluster) for cluster in clusters}
+        lookups = {cluster: pool.submit(_required_versions, services, cluster) for cluster in clusters}
     by_minor: dict[tuple[ToolName, tuple[int, ...]], dict[str, str]] = defaultdict(dict)
     notes = []
     for cluster, lookup in lookups.items():
@@ -48,13 +48,15 @@ def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[lis
             if version and not best_version(available, version):
                 by_minor[name, version_order(version)[:2]][cluster] = version
     needs = [
-        ToolNeed(name=name, version=max(users.values(), key=version_order), clusters=tuple(users))
-        for (name, _), users in sorted(by_minor.items())
+        ToolNeed(
+            name=name, version=max(version_by_cluster.values(), key=version_order), clusters=tuple(version_by_cluster)
+        )
+        for (name, _), version_by_cluster in sorted(by_minor.items())
     ]
     return needs, notes
 
 
-def _versions(services: Services, cluster_id: str) -> dict[ToolName, str]:
+def _required_versions(services: Services, cluster_id: str) -> dict[ToolName, str]:
     backup = newest_verified(services.reader, cluster_id)
     if backup is None:
         return {}

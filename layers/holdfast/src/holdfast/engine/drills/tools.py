@@ -80,15 +80,17 @@ def install_tool(
     stored = {tool.version: tool for tool in list_tools(bucket) if (tool.name, tool.arch) == (name, machine_arch())}
     version = best_version(stored, wanted)
     if version is None:
-        return next((found for folder in search_path if (found := _programs_in(testbed, folder, name, wanted))), [])
+        return next(
+            (programs for folder in search_path if (programs := _programs_in(testbed, folder, name, wanted))), []
+        )
     release, content = Release(name, version, machine_arch()), bucket.read(tool_key(stored[version]))
     _verify_checksum(release, content, stored[version].sha256)
     for file_name, program in _unpack(release, content):
         path = testbed.directory / file_name
         path.write_bytes(program)
         path.chmod(0o700)
-    if found := _programs_in(testbed, testbed.directory, name, wanted):
-        return found
+    if programs := _programs_in(testbed, testbed.directory, name, wanted):
+        return programs
     raise PermanentError(
         "drill_tool_invalid",
         f"the stored {name} {version} does not run on this machine, or reports a different version",
@@ -109,11 +111,11 @@ def _programs_in(testbed: Testbed, folder: Path, name: ToolName, wanted: str) ->
 
 
 def _verify_checksum(release: Release, content: bytes, expected: str) -> None:
-    found = hashlib.sha256(content).hexdigest()
-    if found != expected:
+    actual = hashlib.sha256(content).hexdigest()
+    if actual != expected:
         raise RefusedError(
             "drill_tool_checksum_mismatch",
-            f"{release.file_name} has SHA-256 {found}, expected {expected}",
+            f"{release.file_name} has SHA-256 {actual}, expected {expected}",
             hint=f"Download it again: {add_command(release.name, release.version, release.arch)}",
         )
 

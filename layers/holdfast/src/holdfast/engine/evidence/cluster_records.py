@@ -68,15 +68,15 @@ def read_trail(trail: ObjectReader, loader: Loader, audit: Audit, cluster_id: st
 def read_store(services: Services, loader: Loader, audit: Audit, cluster_id: str) -> StoreRecords:
     reader, window = services.reader, audit.window
     existing = [entry for entry in scan_objects(reader, cluster_id) if entry.state in LEVELS]
-    copies = _copies(services, loader, cluster_id)
+    copies = _replica_sizes(services, loader, cluster_id)
     reports = loader.load(reader, _RunReport, _report_keys(reader, cluster_id, window))
     drills = takewhile(lambda entry: entry.requested_at >= window.start, list_drills(reader, cluster_id))
     in_window = (entry for entry in existing if entry.taken_at in window)
     return StoreRecords(
-        backups=[*loader.pool.map(lambda entry: _stored_backup(services, entry, copies), in_window)],
+        backups=[*loader.pool.map(lambda entry: _backup_evidence(services, entry, copies), in_window)],
         runs=[each.outcome for each in reports if each.outcome.job == "backup" and each.outcome.started_at in window],
         restores=[
-            _restore(reader, loader, each)
+            _restore_evidence(reader, loader, each)
             for each in reports
             if each.outcome.job != "backup" and each.outcome.started_at in audit.period
         ],
@@ -96,7 +96,7 @@ def _report_keys(reader: ObjectReader, cluster_id: str, window: Period) -> Itera
             yield run_key(cluster_id, run_id, "report.json")
 
 
-def _restore(reader: ObjectReader, loader: Loader, report: _RunReport) -> RestoreEvidence:
+def _restore_evidence(reader: ObjectReader, loader: Loader, report: _RunReport) -> RestoreEvidence:
     key = run_key(report.outcome.cluster_id, report.outcome.run_id, "plan.json")
     request = next(iter(loader.load(reader, _RestoreRequest, [key])), _RestoreRequest())
     return RestoreEvidence(
@@ -104,7 +104,7 @@ def _restore(reader: ObjectReader, loader: Loader, report: _RunReport) -> Restor
     )
 
 
-def _copies(services: Services, loader: Loader, cluster_id: str) -> dict[str, int] | None:
+def _replica_sizes(services: Services, loader: Loader, cluster_id: str) -> dict[str, int] | None:
     """Return the size of each backup in the replica bucket, by backup id."""
     replica = services.copies(cluster_id)
     if replica is None:
@@ -116,7 +116,7 @@ def _copies(services: Services, loader: Loader, cluster_id: str) -> dict[str, in
         return None
 
 
-def _stored_backup(services: Services, entry: BackupEntry, copies: dict[str, int] | None) -> BackupEvidence:
+def _backup_evidence(services: Services, entry: BackupEntry, copies: dict[str, int] | None) -> BackupEvidence:
     def lock_of(name: str) -> LockState | None:
         key = backup_key(entry.cluster_id, entry.backup_id, name)
         return none_on("object_not_found", lambda: services.locks.lock_state(key))

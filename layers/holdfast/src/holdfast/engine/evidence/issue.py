@@ -19,7 +19,7 @@ from holdfast.pages.evidence import evidence_page
 from holdfast.signing.base import SigningKey
 from holdfast.signing.documents import sign_html, sign_json, verify_document
 
-_REPORTS = f"{ROOT}/reports/"
+_REPORTS_PREFIX = f"{ROOT}/reports/"
 
 
 def request_report(services: Services, event: EvidenceEvent) -> str:
@@ -46,7 +46,7 @@ def report_file(services: Services, report_id: str, suffix: Literal["html", "jso
 
     Raises PermanentError `evidence_unknown`, and DamagedError `evidence_modified`.
     """
-    key = f"{_REPORTS}{report_id}.{suffix}"
+    key = f"{_REPORTS_PREFIX}{report_id}.{suffix}"
     content = read_or_none(services.audit_trail, key)
     if content is None:
         hint = "Select the installation that issued it: holdfast context list"
@@ -82,23 +82,25 @@ def _with_sign_offs(services: Services, report_id: str) -> EvidenceReport:
 def _issue(services: Services, key: SigningKey, report: EvidenceReport) -> IssuedReport:
     report_id = f"{services.clock():%Y%m%dT%H%M%S%fZ}-e"
     key_sha256 = hashlib.sha256(key.public_key()).hexdigest()
-    report = report.model_copy(update={"report_id": report_id, "key_sha256": key_sha256, "previous": _newest(services)})
+    report = report.model_copy(
+        update={"report_id": report_id, "key_sha256": key_sha256, "previous": _previous_report(services)}
+    )
     page, document = (
         sign_html(evidence_page(report), report_id, key),
         sign_json(report.model_dump_json(), report_id, key),
     )
     # Write the JSON last, because writing it adds the report to the chain of reports.
-    services.audit_trail.put(f"{_REPORTS}{report_id}.html", page, content_type="text/html")
-    services.audit_trail.put(f"{_REPORTS}{report_id}.json", document)
+    services.audit_trail.put(f"{_REPORTS_PREFIX}{report_id}.html", page, content_type="text/html")
+    services.audit_trail.put(f"{_REPORTS_PREFIX}{report_id}.json", document)
     return IssuedReport(report_id=report_id)
 
 
-def _newest(services: Services) -> PreviousReport | None:
+def _previous_report(services: Services) -> PreviousReport | None:
     trail = services.audit_trail
-    key = max((info.key for info in trail.list(_REPORTS) if info.key.endswith("-e.json")), default=None)
+    key = max((info.key for info in trail.list(_REPORTS_PREFIX) if info.key.endswith("-e.json")), default=None)
     if key is None:
         return None
-    report_id = key.removeprefix(_REPORTS).removesuffix(".json")
+    report_id = key.removeprefix(_REPORTS_PREFIX).removesuffix(".json")
     return PreviousReport(report_id=report_id, sha256=hashlib.sha256(trail.read(key)).hexdigest())
 
 

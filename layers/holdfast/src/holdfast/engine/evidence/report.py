@@ -59,16 +59,16 @@ def known_clusters(services: Services, named: Sequence[str] = ()) -> Sequence[st
     return named or sorted(known)
 
 
-def _facts(services: Services, loader: Loader, audit: Audit, named: Sequence[str]) -> Facts:
-    cluster_ids = known_clusters(services, named)
+def _facts(services: Services, loader: Loader, audit: Audit, selection: Sequence[str]) -> Facts:
+    cluster_ids = known_clusters(services, selection)
     _check_size(audit, cluster_ids)
-    examined = (_cluster(services, loader, audit, cluster_id) for cluster_id in cluster_ids)
-    clusters = tuple(cluster for cluster in examined if named or in_scope(cluster))
+    examined = (_collect_evidence(services, loader, audit, cluster_id) for cluster_id in cluster_ids)
+    clusters = tuple(cluster for cluster in examined if selection or in_scope(cluster))
     subjects = (INSTALLATION, ACCESS, *cluster_ids)
     changes = (change for subject in subjects for change in audit.history.changes(subject, audit.period))
     return Facts(
         period=audit.period,
-        selection=tuple(named),
+        selection=tuple(selection),
         installation=audit.installation,
         coverage=coverage(slot for cluster in clusters for slot in cluster.expected),
         clusters=clusters,
@@ -89,7 +89,7 @@ def _check_size(audit: Audit, cluster_ids: Sequence[str]) -> None:
         )
 
 
-def _cluster(services: Services, loader: Loader, audit: Audit, cluster_id: str) -> ClusterEvidence:
+def _collect_evidence(services: Services, loader: Loader, audit: Audit, cluster_id: str) -> ClusterEvidence:
     """Collect a cluster's evidence. A permanent store error is listed as unreadable; a transient one is raised."""
     store = StoreRecords()
     try:

@@ -18,7 +18,7 @@ _PAGE_SIZE = 50
 
 @dataclass(frozen=True)
 class Resource:
-    """A kind, in a version that the API server serves."""
+    """An API resource: one kind of object, in a version that the API server serves."""
 
     api_version: str
     kind: str
@@ -51,12 +51,12 @@ class LiveCluster:
 
     def resources(self, group: str | None = None) -> tuple[Resource, ...]:
         """Return every kind that can be listed, in its preferred version. Optionally, list only one API group."""
-        found: dict[tuple[str, str], Resource] = {}
+        by_kind: dict[tuple[str, str], Resource] = {}
         for api_version in self._versions():
             if group in (None, api_version.rpartition("/")[0]):
-                for each in self._discover(api_version):
-                    found.setdefault((each.group, each.kind), each)
-        return tuple(found.values())
+                for resource in self._discover(api_version):
+                    by_kind.setdefault((resource.group, resource.kind), resource)
+        return tuple(by_kind.values())
 
     def resource(self, api_version: str, kind: str) -> Resource | None:
         """Return the resource of a kind, or None if the kind is not served in this version."""

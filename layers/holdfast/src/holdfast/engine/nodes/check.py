@@ -37,20 +37,20 @@ def check_cluster(services: Services, spec: ClusterSpec, check_id: str, *, wait:
 
     The check takes no lease, and writes only temporary probe objects to the cluster's store.
     """
-    store_results = (*_store_findings(services, spec, check_id), *_own_snapshots(services, spec))
+    store_results = (*_store_findings(services, spec, check_id), *_own_snapshot_findings(services, spec))
     observed = observe_cluster(services, spec, check_id, None)
     while isinstance(observed, Pending):
         wait(observed)
         observed = observe_cluster(services, spec, check_id, observed)
-    found = checked(spec.id, observed, (*signing_findings(services.signing), *store_results))
-    if found.choice is None or node_transport(spec.transport) is not None:
-        return found
-    snapshot_findings = _snapshot_findings(services, spec, found.choice.endpoint)
-    return found.model_copy(update={"findings": (*found.findings, *snapshot_findings)})
+    result = checked(spec.id, observed, (*signing_findings(services.signing), *store_results))
+    if result.choice is None or node_transport(spec.transport) is not None:
+        return result
+    snapshot_findings = _snapshot_findings(services, spec, result.choice.endpoint)
+    return result.model_copy(update={"findings": (*result.findings, *snapshot_findings)})
 
 
 def _snapshot_findings(services: Services, spec: ClusterSpec, endpoint: str) -> tuple[Finding, ...]:
-    """Start a snapshot to test for permission. With etcd authentication, only etcd's root may take snapshots."""
+    """Start a snapshot to test for permission. With etcd authentication, only the root user may take snapshots."""
     try:
         with etcd_of(services, spec).snapshot(endpoint) as blobs:
             next(blobs, None)
@@ -68,16 +68,16 @@ def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tup
     return tuple(finding for facts in probes for finding in store_findings(storage, facts, locks=locks))
 
 
-def _own_snapshots(services: Services, spec: ClusterSpec) -> tuple[Finding, ...]:
-    """Check the bucket with the cluster's own snapshots. Errors block backups only if the schedule uses adoption."""
+def _own_snapshot_findings(services: Services, spec: ClusterSpec) -> tuple[Finding, ...]:
+    """Check the bucket with the cluster's own snapshots. An error blocks backups only if `schedule.adopt` is set."""
     if spec.own_snapshots is None:
         return ()
     try:
-        found = in_bucket(services, spec)
+        snapshots = in_bucket(services, spec)
     except HoldfastError as error:
         level = refuse if spec.schedule is not None and spec.schedule.adopt else warn
         return (level(error.code, f"own snapshots: {error.message}", error.hint),)
-    summary = f"{len(found)} (newest: {found[0].name})" if found else "there are none"
+    summary = f"{len(snapshots)} (newest: {snapshots[0].name})" if snapshots else "there are none"
     return (info("own_snapshots", f"own snapshots in {spec.own_snapshots.bucket}: {summary}"),)
 
 

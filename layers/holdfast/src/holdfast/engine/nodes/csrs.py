@@ -23,10 +23,10 @@ def require_csr_support(spec: ClusterSpec) -> None:
 
 
 def _csrs(spec: ClusterSpec) -> CertificateRequests:
-    found = next((each.csrs for each in ALL if each.name == spec.driver), None)
-    if found is None:
+    csrs = next((each.csrs for each in ALL if each.name == spec.driver), None)
+    if csrs is None:
         raise no_csrs(spec)
-    return found
+    return csrs
 
 
 def inspect_csrs(
@@ -46,7 +46,7 @@ def inspect_csrs(
         last_error: HoldfastError | None = None
         for host in transport.nodes:
             try:
-                return _Pages(services, csrs, transport, host, look_id, wait).report(named)
+                return _CsrPager(services, csrs, transport, host, look_id, wait).report(named)
             except HoldfastError as error:
                 last_error = error
     if last_error is None:
@@ -54,7 +54,7 @@ def inspect_csrs(
     raise last_error
 
 
-class _Pages:
+class _CsrPager:
     def __init__(
         self,
         services: Services,
@@ -67,14 +67,14 @@ class _Pages:
         self._services, self._csrs, self._transport, self._host = services, csrs, transport, host
         self._look_id, self._wait = look_id, wait
 
-    def report(self, named: frozenset[str]) -> CsrReport:
+    def report(self, new_nodes: frozenset[str]) -> CsrReport:
         """Read all pages. Requests that are added or removed in the meantime may be missed."""
         verdicts: list[Verdict] = []
         after, number = "", 0
         while True:
             number += 1
             page = self._page(after, number)
-            verdicts += self._csrs.verdicts(page, named)
+            verdicts += self._csrs.verdicts(page, new_nodes)
             if not page.next or page.next <= after:
                 return CsrReport(
                     host=self._host,

@@ -40,9 +40,9 @@ def _observe_through_nodes(
 def _observe_directly(
     services: Services, spec: ClusterSpec, look_id: str, wait: Callable[[Pending], None]
 ) -> ObservedCluster:
-    found = observe_cluster(services, spec, look_id, None)
-    while isinstance(found, Pending):
-        wait(found)
-        found = observe_cluster(services, spec, look_id, found)
-    etcd = found.etcd
-    return ObservedCluster(found.surveys, {}, etcd, etcd.members, etcd.failures, found.nodes)
+    observed = observe_cluster(services, spec, look_id, None)
+    while isinstance(observed, Pending):
+        wait(observed)
+        observed = observe_cluster(services, spec, look_id, observed)
+    etcd = observed.etcd
+    return ObservedCluster(observed.surveys, {}, etcd, etcd.members, etcd.failures, observed.nodes)

@@ -19,7 +19,7 @@ _MAX_FILE_BYTES = 16 << 20
 
 
 def files_for_new_hosts(services: Services, manifest: Manifest) -> Mapping[str, bytes]:
-    """Return the files by name.
+    """Return the files that the vendor's tool needs, by file name.
 
     Raises RefusedError `mode_unsupported`, PermanentError `state_file_missing` or DamagedError
     `object_sha256_mismatch`.
@@ -33,9 +33,9 @@ def files_for_new_hosts(services: Services, manifest: Manifest) -> Mapping[str, 
             hint=f"Use Holdfast instead: holdfast restore plan {manifest.cluster_id} {manifest.backup_id} --new-hosts",
         )
     for bundle in manifest.bundles:
-        found = _extract(services.secrets_reader, bundle, driver.state_file)
-        if found is not None:
-            return driver.for_new_hosts(found)
+        content = _extract(services.secrets_reader, bundle, driver.state_file)
+        if content is not None:
+            return driver.for_new_hosts(content)
     raise PermanentError(
         "state_file_missing",
         f"no secrets bundle of {manifest.backup_id} contains {driver.state_file}",
@@ -73,7 +73,7 @@ def next_commands(services: Services, manifest: Manifest, folder: str) -> tuple[
 
 def _extract(reader: ObjectReader, bundle: SecretsBundle, name: str) -> bytes | None:
     """Extract one file, reading the whole bundle to verify its hash."""
-    digest, found = sha256(), None
+    digest, content = sha256(), None
 
     def chunks() -> Iterator[bytes]:
         for start in range(0, bundle.size, _READ_BYTES):
@@ -84,10 +84,10 @@ def _extract(reader: ObjectReader, bundle: SecretsBundle, name: str) -> bytes | 
     body, tar_error = chunks(), ""
     try:
         with tarfile.open(fileobj=buffered(decompress(body)), mode="r|") as archive:
-            for each in archive:
-                if each.name == name and each.isfile() and each.size <= _MAX_FILE_BYTES:
-                    file = archive.extractfile(each)
-                    found = file.read() if file else None
+            for member in archive:
+                if member.name == name and member.isfile() and member.size <= _MAX_FILE_BYTES:
+                    file = archive.extractfile(member)
+                    content = file.read() if file else None
     except (tarfile.TarError, DamagedError) as error:
         tar_error = str(error)
     for _ in body:  # hash the bytes after the end of the archive
@@ -95,4 +95,4 @@ def _extract(reader: ObjectReader, bundle: SecretsBundle, name: str) -> bytes | 
     if digest.hexdigest() != bundle.object_sha256 or tar_error:
         text = f"{bundle.key} differs from what {bundle.node} uploaded" + (f": {tar_error}" if tar_error else "")
         raise DamagedError("object_sha256_mismatch", text, hint="Use another backup, and check the store.")
-    return found
+    return content

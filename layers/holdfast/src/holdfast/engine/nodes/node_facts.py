@@ -124,17 +124,17 @@ def _survey(
         return driver.read_survey(node, result, asked_at=started[node], read_at=clock())
 
     polled = poll_short_steps(transport, pending.steps, lambda _node: command, clock, patient=False)
-    found = _collect(polled, pending.surveys, read)
+    surveys = _collect(polled, pending.surveys, read)
     failures = pending.failures + _failures(polled)
     if polled.waiting:
-        return _next_pending(pending, polled, now, surveys=found, failures=failures)
-    members = tuple(survey for survey in found if survey.etcd)
+        return _next_pending(pending, polled, now, surveys=surveys, failures=failures)
+    members = tuple(survey for survey in surveys if survey.etcd)
     if not members:
-        return NodeReports(found, (), failures, tuple(polled.failed.values()))
+        return NodeReports(surveys, (), failures, tuple(polled.failed.values()))
     if "exec" in transport.capabilities:
-        return _exec_members(transport, driver, found, failures)
+        return _exec_members(transport, driver, surveys, failures)
     steps = tuple(first_step(survey.node, run_id, PHASE, "etcd", now) for survey in members)
-    next_stage = Pending(stage="etcd", wait_s=1, since=now, steps=steps, surveys=found, failures=failures)
+    next_stage = Pending(stage="etcd", wait_s=1, since=now, steps=steps, surveys=surveys, failures=failures)
     return _query_members(transport, driver, next_stage, clock)
 
 
@@ -151,18 +151,18 @@ def _query_members(
         return driver.read_etcd_facts(node, result, layouts[node])
 
     polled = poll_short_steps(transport, pending.steps, command, clock, patient=False)
-    found = _collect(polled, pending.etcds, read)
+    etcds = _collect(polled, pending.etcds, read)
     failures = pending.failures + _failures(polled)
     if polled.waiting:
-        return _next_pending(pending, polled, now, etcds=found, failures=failures)
-    return NodeReports(pending.surveys, found, failures, tuple(polled.failed.values()))
+        return _next_pending(pending, polled, now, etcds=etcds, failures=failures)
+    return NodeReports(pending.surveys, etcds, failures, tuple(polled.failed.values()))
 
 
 def _collect[T: (NodeSurvey, NodeEtcd)](
-    polled: PollResult, before: tuple[T, ...], read: Callable[[str, CommandResult], T]
+    polled: PollResult, previous: tuple[T, ...], read: Callable[[str, CommandResult], T]
 ) -> tuple[T, ...]:
     """Add this poll's results to the earlier ones, sorted by node. A node with unreadable output counts as failed."""
-    reports = {each.node: each for each in before}
+    reports = {each.node: each for each in previous}
     for node, result in polled.done.items():
         try:
             reports[node] = read(node, result)
@@ -175,16 +175,16 @@ def _exec_members(
     transport: Transport, driver: Distribution, surveys: tuple[NodeSurvey, ...], failures: tuple[EndpointFailure, ...]
 ) -> NodeReports:
     """Query the members synchronously with exec, which works in containers that have no shell."""
-    found: list[NodeEtcd] = []
+    etcds: list[NodeEtcd] = []
     polled = PollResult()
     for survey in surveys:
         if survey.etcd is None:
             continue
         try:
-            found.append(_exec_member(transport, driver, survey.node, survey.etcd))
+            etcds.append(_exec_member(transport, driver, survey.node, survey.etcd))
         except HoldfastError as error:
             polled.failed[survey.node] = error
-    return NodeReports(surveys, tuple(found), failures + _failures(polled), tuple(polled.failed.values()))
+    return NodeReports(surveys, tuple(etcds), failures + _failures(polled), tuple(polled.failed.values()))
 
 
 def _exec_member(transport: Transport, driver: Distribution, node: str, layout: EtcdLayout) -> NodeEtcd:

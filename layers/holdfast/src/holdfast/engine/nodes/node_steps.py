@@ -27,7 +27,7 @@ POLL_TIME_LIMIT = timedelta(seconds=45)
 # again is faster than waiting for the next invocation.
 REPOLLS = 2
 REPOLL_WAIT_S = 5
-_SIGNALLED = 128
+_SIGNAL_EXIT_BASE = 128
 
 
 @dataclass
@@ -69,7 +69,7 @@ def poll_steps(
                 transport.cancel(step.node, step.replaces)
             result = transport.run(step.node, step.key, command, step.handle)
         except TransientError as error:
-            _record_miss(polled, step, error, now, patient=patient)
+            _record_miss(polled, step, error, now, wait_for_node=patient)
         except HoldfastError as error:
             polled.failed[step.node] = error
         else:
@@ -121,15 +121,17 @@ def with_blocking_polls(command_of: Callable[[str], Command], stay_s: int) -> Ca
     return lambda node: replace(command_of(node), stay_s=stay_s)
 
 
-def _record_miss(polled: PollResult, step: NodeStep, error: TransientError, now: datetime, *, patient: bool) -> None:
+def _record_miss(
+    polled: PollResult, step: NodeStep, error: TransientError, now: datetime, *, wait_for_node: bool
+) -> None:
     """Record a failed poll. If the step's process is gone, the next poll restarts it under the same key."""
-    away_since = step.away_since or now
-    timed_out = now - away_since > UNREACHABLE_TIMEOUT if patient else step.misses + 1 >= MAX_MISSES
+    unreachable_since = step.away_since or now
+    timed_out = now - unreachable_since > UNREACHABLE_TIMEOUT if wait_for_node else step.misses + 1 >= MAX_MISSES
     if step.misses and timed_out:
         polled.failed[step.node] = error
         return
     handle = "" if error.code == "node_step_lost" else step.handle
-    changes = {"handle": handle, "misses": step.misses + 1, "away_since": away_since}
+    changes = {"handle": handle, "misses": step.misses + 1, "away_since": unreachable_since}
     polled.waiting.append(step.model_copy(update=changes))
 
 
@@ -171,7 +173,7 @@ def report_of[R: BaseModel](node: str, result: CommandResult, kind: type[R]) -> 
 
 def _describe_exit(result: CommandResult) -> str:
     """Describe the exit of a script that left no report. Shells add 128 to a signal's number."""
-    if result.exit_code > _SIGNALLED:
+    if result.exit_code > _SIGNAL_EXIT_BASE:
         return f"the step was killed before it finished (exit code {result.exit_code})"
     output = plain(result.stdout.strip(), 100)
     return f"the step failed with exit code {result.exit_code}" + (f": {output}" if output else "")

@@ -53,7 +53,7 @@ def observe_cluster(
     if transport_spec is None:
         etcd = etcd_of(services, spec)
         facts = etcd.facts()
-        findings = (*backup_findings(facts), *token_findings(services, spec, etcd, facts), *_without_bundle())
+        findings = (*backup_findings(facts), *token_findings(services, spec, etcd, facts), *_no_bundle_findings())
         return ClusterObservation(etcd=facts, findings=findings, surveys=(), nodes={}, unusable={})
     driver = distribution_of(spec.driver).for_cluster(spec)
     with closing(services.nodes(transport_spec)) as transport:
@@ -61,15 +61,15 @@ def observe_cluster(
             return _observe_for_vendor_tool(
                 inspect_nodes(transport, driver, run_id, pending, services.clock), driver, services
             )
-        found = query_nodes(transport, driver, run_id, pending, services.clock, cluster_id=spec.id)
-    if isinstance(found, Pending):
-        return found
-    node_findings = driver.findings(found.surveys, found.etcd, services.clock())
-    findings = (*backup_findings(found.etcd, through_nodes=True), *node_findings)
-    largest = max((status.db_size for status in found.etcd.statuses), default=0)
-    unusable = unusable_nodes(found.surveys, largest, driver.why_unusable)
+        node_facts = query_nodes(transport, driver, run_id, pending, services.clock, cluster_id=spec.id)
+    if isinstance(node_facts, Pending):
+        return node_facts
+    node_findings = driver.findings(node_facts.surveys, node_facts.etcd, services.clock())
+    findings = (*backup_findings(node_facts.etcd, through_nodes=True), *node_findings)
+    largest_db_size = max((status.db_size for status in node_facts.etcd.statuses), default=0)
+    unusable = unusable_nodes(node_facts.surveys, largest_db_size, driver.why_unusable)
     return ClusterObservation(
-        etcd=found.etcd, findings=findings, surveys=found.surveys, nodes=found.nodes, unusable=unusable
+        etcd=node_facts.etcd, findings=findings, surveys=node_facts.surveys, nodes=node_facts.nodes, unusable=unusable
     )
 
 
@@ -108,7 +108,7 @@ def etcd_of(services: Services, spec: ClusterSpec) -> EtcdCluster:
     return services.etcd(transport, certificate_of(services, spec))
 
 
-def _without_bundle() -> tuple[Finding, ...]:
+def _no_bundle_findings() -> tuple[Finding, ...]:
     return (
         info(
             "no_secrets_bundle",

@@ -13,11 +13,11 @@ _LIST_THRESHOLD = 10
 
 
 class LiveLookup:
-    """A `ClusterView` that reads each object at most once. `expected` are the objects that will be looked up."""
+    """A `ClusterView` that reads each object at most once. `expected` lists the objects that will be looked up."""
 
     def __init__(self, cluster: LiveCluster, expected: Iterable[Candidate] = ()) -> None:
         self._cluster = cluster
-        self._found: dict[tuple[Resource, str, str], Object | None] = {}
+        self._cache: dict[tuple[Resource, str, str], Object | None] = {}
         self._expected: dict[tuple[str, str], set[str]] = defaultdict(set)
         for each in expected:
             self._expected[each.kind, each.place.namespace].add(each.place.name)
@@ -25,11 +25,11 @@ class LiveLookup:
     def resource(self, candidate: Candidate) -> Resource | None:
         if candidate.api_version:
             versions = writable_versions(candidate.api_version, candidate.kind)
-            found = next(filter(None, (self._cluster.resource(each, candidate.kind) for each in versions)), None)
-            if found is None and self._cluster.unavailable.intersection(versions):
+            resource = next(filter(None, (self._cluster.resource(each, candidate.kind) for each in versions)), None)
+            if resource is None and self._cluster.unavailable.intersection(versions):
                 text = f"the API {candidate.api_version} is unavailable"
                 raise TransientError("kubernetes_unreachable", text, hint="Check its status: kubectl get apiservices")
-            return found
+            return resource
         # The API version is unknown, so use the object's etcd key. For built-in kinds, that key has no API group.
         plural, _, group = candidate.place.resource.partition(".")
         groups = (group,) if group else ("", None)
@@ -46,16 +46,16 @@ class LiveLookup:
     def owner(self, namespace: str, reference: Object) -> Object | None:
         served = self._cluster.resources(reference["apiVersion"].rpartition("/")[0])
         resource = next((each for each in served if each.kind == reference["kind"]), None)
-        found = self._get(resource, namespace, reference["name"]) if resource and reference["name"] else None
-        return found if found and not found["metadata"].get("deletionTimestamp") else None
+        owner = self._get(resource, namespace, reference["name"]) if resource and reference["name"] else None
+        return owner if owner and not owner["metadata"].get("deletionTimestamp") else None
 
     def _get(self, resource: Resource, namespace: str, name: str) -> Object | None:
         names = self._expected.pop((resource.kind, namespace), set())
         if namespace and len(names) >= _LIST_THRESHOLD:
-            self._found |= {(resource, namespace, each): None for each in names}
+            self._cache |= {(resource, namespace, each): None for each in names}
             for live in self._cluster.list(resource, namespace):
                 if live["metadata"]["name"] in names:
-                    self._found[resource, namespace, live["metadata"]["name"]] = live
-        if (resource, namespace, name) not in self._found:
-            self._found[resource, namespace, name] = self._cluster.get(resource, namespace, name)
-        return self._found[resource, namespace, name]
+                    self._cache[resource, namespace, live["metadata"]["name"]] = live
+        if (resource, namespace, name) not in self._cache:
+            self._cache[resource, namespace, name] = self._cluster.get(resource, namespace, name)
+        return self._cache[resource, namespace, name]
