@@ -20,8 +20,8 @@ def scoped_key(caller: Caller, key: str) -> str:
 def earlier_input(executions: Executions, cluster_id: str, key: str) -> dict[str, Any]:
     """Return the input of the run that this key started, or {} if there is none."""
     view = if_known(lambda: executions.view(keyed_run_id(cluster_id, key)))
-    found: dict[str, Any] = json.loads(view.input or "{}") if view else {}
-    return found
+    payload: dict[str, Any] = json.loads(view.input or "{}") if view else {}
+    return payload
 
 
 def start_once(executions: Executions, name: str, payload: str) -> StartedRun:

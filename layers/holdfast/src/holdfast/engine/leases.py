@@ -24,12 +24,12 @@ def take_lease(services: Services, cluster_id: str, run_id: str, span: timedelta
         services.leases.acquire(cluster_id, run_id, now=now, expires_at=now + span)
     except LeaseHeldError as error:
         if not error.owner.startswith(REGISTRAR):
-            raise _busy(services, cluster_id, error) from None
+            raise _busy_error(services, cluster_id, error) from None
         text = f"the configuration of {cluster_id} is being changed"
         raise TransientError("cluster_being_changed", text, hint="Try again in a minute.") from None
 
 
-def _busy(services: Services, cluster_id: str, error: LeaseHeldError) -> LeaseHeldError:
+def _busy_error(services: Services, cluster_id: str, error: LeaseHeldError) -> LeaseHeldError:
     """Return an error that names the run holding the lease.
 
     The message omits the lease's expiry time, which says nothing about when the run will end.

@@ -88,7 +88,7 @@ def fail(services: Services, event: FailedEvent) -> Outcome:
     Anything that cannot be cleaned up becomes a warning, and the next run removes it. The operator is always notified.
     """
     error = error_of(event.error.name, event.error.cause)
-    run = event.run or _as_recorded(services, _run_of(event.input, event.run_id, event.started_at))
+    run = event.run or _with_recorded_backup_id(services, _run_of(event.input, event.run_id, event.started_at))
     if run:
         with suppress(HoldfastError):  # report the failure anyway
             pin_run_storage(services, run)
@@ -138,8 +138,11 @@ def _is_reverification(raw_input: object) -> bool:
     return isinstance(raw_input, dict) and bool(raw_input.get("verify"))
 
 
-def _as_recorded(services: Services, run: BackupRun | None) -> BackupRun | None:
-    """Use the backup id from the run's record. Adoptions and re-verifications do not derive it from the run id."""
+def _with_recorded_backup_id(services: Services, run: BackupRun | None) -> BackupRun | None:
+    """Return the run with the backup id from its record.
+
+    For adoptions and re-verifications, the backup id cannot be derived from the run id.
+    """
     if run is None:
         return None
     with suppress(HoldfastError):

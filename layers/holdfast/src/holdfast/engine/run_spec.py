@@ -56,7 +56,7 @@ def _saved_spec(
     if isinstance(run, RunRecord):
         record = run
     record = record or if_known(lambda: services.runs.get(run.cluster_id, run.run_id))
-    # A run from the console may reuse the name of an old run whose record still exists.
+    # A run started from the AWS console may reuse the name of an old run whose record still exists.
     if record is None or not record.spec or record.started_at != run.started_at:
         return None
     try:

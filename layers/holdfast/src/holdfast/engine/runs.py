@@ -38,7 +38,7 @@ class Observation:
     @property
     def entered(self) -> tuple[str, ...]:
         """The phases entered so far, in order."""
-        reached = [at for at, phase in enumerate(self.phases) if phase in self._known_phases]
+        reached = [index for index, phase in enumerate(self.phases) if phase in self._known_phases]
         return self.phases[: reached[-1] + 1] if reached else ()
 
     @property
@@ -56,8 +56,8 @@ class Observation:
 
     def began(self, phase: str) -> datetime | None:
         """Return when a phase began. Without the execution's history, this is known only for the first and last."""
-        if self.execution is not None and (at := self.execution.entered(phase)):
-            return at
+        if self.execution is not None and (entered_at := self.execution.entered(phase)):
+            return entered_at
         if self.record is not None and phase == "Started":
             return self.record.started_at
         outcome = self.record.outcome if self.record else None
@@ -170,14 +170,14 @@ def until_ended[S: RunObservation](
             return
         unknown_polls = 0 if observed.known else unknown_polls + 1
         if unknown_polls > (APPEARS_WITHIN_POLLS if just_started else 0):
-            raise _unknown(cluster_id, run_id)
+            raise _unknown_run_error(cluster_id, run_id)
         polls_since_end = 0 if observed.at_work else polls_since_end + 1
         if polls_since_end > CLOSES_WITHIN_POLLS:
-            raise _outcome_missing(run_id)
+            raise _outcome_missing_error(run_id)
         sleep(poll_s)
 
 
-def _unknown(cluster_id: str, run_id: str) -> PermanentError:
+def _unknown_run_error(cluster_id: str, run_id: str) -> PermanentError:
     return PermanentError(
         "run_unknown",
         f"cluster {cluster_id} has no run {run_id}",
@@ -185,7 +185,7 @@ def _unknown(cluster_id: str, run_id: str) -> PermanentError:
     )
 
 
-def _outcome_missing(run_id: str) -> PermanentError:
+def _outcome_missing_error(run_id: str) -> PermanentError:
     return PermanentError(
         "run_outcome_missing",
         f"execution {run_id} ended without storing an outcome",

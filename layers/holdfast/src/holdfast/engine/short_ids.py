@@ -12,7 +12,7 @@ from holdfast.models.run import UNKNOWN_CLUSTER, RunRecord
 from holdfast.planning.naming import cluster_of_run, parse_backup_id
 from holdfast.planning.text.name_lists import first_of
 
-if TYPE_CHECKING:  # importing it loads cryptography, which listings do not need
+if TYPE_CHECKING:  # importing services.py loads cryptography, which listings do not need
     from holdfast.engine.services import Services
 
 LATEST = "latest"
@@ -20,12 +20,12 @@ LATEST = "latest"
 _RUNS_TO_SEARCH = 200
 _MAX_CANDIDATES = 10
 _THREADS = 16
-_DIGITS = 6
+_SUFFIX_LENGTH = 6
 _DATE_LENGTH = len("20261120")
 _TIMESTAMP_LENGTH = len("20261120T154300Z")
 _DATE_PREFIX = re.compile(r"\d{8}t")
 _BACKUP_ID_PREFIX = re.compile(r"\d{1,8}|\d{8}T\d{0,6}|\d{8}T\d{6}Z(-([rm](-[0-9a-f]{0,6})?)?)?")
-_SIX_DIGITS = re.compile(rf"[0-9a-f]{{{_DIGITS}}}")
+_ID_SUFFIX = re.compile(rf"[0-9a-f]{{{_SUFFIX_LENGTH}}}")
 
 
 def resolve_cluster_id(services: "Services", typed: str) -> str:
@@ -41,17 +41,17 @@ def resolve_cluster_id(services: "Services", typed: str) -> str:
             return typed
     else:
         return typed
-    found = [each for each in _registered(services) if typed and each.startswith(typed)]
-    if not found or _has_history(services, typed):
+    matches = [each for each in _registered_ids(services) if typed and each.startswith(typed)]
+    if not matches or _has_history(services, typed):
         return typed
-    return _single_match(found, typed, "clusters")
+    return _single_match(matches, typed, "clusters")
 
 
 def _has_history(services: "Services", cluster: str) -> bool:
     return bool(stored_backup_ids(services.reader, cluster) or services.runs.list(cluster, 1))
 
 
-def _registered(services: "Services") -> list[str]:
+def _registered_ids(services: "Services") -> list[str]:
     specs, unreadable = services.clusters.readable()
     return sorted((*(spec.id for spec in specs), *unreadable))
 
@@ -65,7 +65,7 @@ def resolve_backup_id(
     `backup_id_invalid` or `id_ambiguous`, and PermanentError `backup_unknown` or `no_verified_backup`.
     """
     typed = _normalize(typed, cluster)
-    if _is_backup(typed):
+    if _is_full_backup_id(typed):
         return typed
     if typed == LATEST:
         return _newest_backup(services, cluster, doubtful)
@@ -78,22 +78,22 @@ def _normalize(typed: str, cluster: str) -> str:
     return text[:_TIMESTAMP_LENGTH].upper() + text[_TIMESTAMP_LENGTH:] if _DATE_PREFIX.match(text) else text
 
 
-def _is_backup(typed: str) -> bool:
+def _is_full_backup_id(typed: str) -> bool:
     try:
         parse_backup_id(typed)
     except InvalidInputError:
-        if typed == LATEST or _BACKUP_ID_PREFIX.fullmatch(typed) or _SIX_DIGITS.fullmatch(typed):
+        if typed == LATEST or _BACKUP_ID_PREFIX.fullmatch(typed) or _ID_SUFFIX.fullmatch(typed):
             return False
         raise
     return True
 
 
-def _newest_backup(services: "Services", cluster: str, doubtful: Callable[[str], None]) -> str:
+def _newest_backup(services: "Services", cluster: str, on_doubtful: Callable[[str], None]) -> str:
     from holdfast.engine.catalogue.damage import doubtful_backups  # imported late, because it loads services.py
 
     newest = newest_verified(services.reader, cluster)
     for newer in doubtful_backups(services.reader, cluster, newer_than=newest or ""):
-        doubtful(newer)
+        on_doubtful(newer)
     if newest is None:
         stored = stored_backup_ids(services.reader, cluster)
         if not stored:
@@ -108,9 +108,9 @@ def _newest_backup(services: "Services", cluster: str, doubtful: Callable[[str],
 
 def _match_backup(services: "Services", cluster: str, typed: str) -> str:
     stored = stored_backup_ids(services.reader, cluster)
-    found = _matches(stored, typed)
-    if found:
-        return _single_match(found, typed, f"backups of {cluster}")
+    matches = _matches(stored, typed)
+    if matches:
+        return _single_match(matches, typed, f"backups of {cluster}")
     if not stored:
         services.clusters.get(cluster)
     raise PermanentError(
@@ -122,17 +122,17 @@ def _match_backup(services: "Services", cluster: str, typed: str) -> str:
 
 def _matches(ids: Iterable[str], typed: str) -> list[str]:
     """Return the matching ids, newest first."""
-    end = f"-{typed}" if _SIX_DIGITS.fullmatch(typed) else None
+    end = f"-{typed}" if _ID_SUFFIX.fullmatch(typed) else None
     return sorted((each for each in ids if each.startswith(typed) or (end and each.endswith(end))), reverse=True)
 
 
-def _single_match(found: Sequence[str], typed: str, noun: str) -> str:
+def _single_match(matches: Sequence[str], typed: str, noun: str) -> str:
     """Return the only match. Raises InvalidInputError `id_ambiguous`."""
-    if len(found) == 1:
-        return found[0]
+    if len(matches) == 1:
+        return matches[0]
     raise InvalidInputError(
         "id_ambiguous",
-        f"{typed} matches {len(found)} {noun}: {first_of(found, _MAX_CANDIDATES)}",
+        f"{typed} matches {len(matches)} {noun}: {first_of(matches, _MAX_CANDIDATES)}",
         hint="Type more of the id.",
     )
 
@@ -149,16 +149,16 @@ def resolve_run_id(
     typed = typed.strip()
     if typed.lower() == LATEST:
         typed = LATEST
-    if named := cluster_of_run(typed):
-        return cluster or named, typed
+    if cluster_in_id := cluster_of_run(typed):
+        return cluster or cluster_in_id, typed
     if cluster and not changes:
         cluster = resolve_cluster_id(services, cluster)
     if typed == LATEST:
         return _newest_run(services, cluster, restores=restores)
-    found = _match_run(services, cluster, typed)
-    if changes and found[1] != typed:
-        _reject_short_prefix(typed, found[1])
-    return found
+    cluster, run = _match_run(services, cluster, typed)
+    if changes and run != typed:
+        _reject_short_prefix(typed, run)
+    return cluster, run
 
 
 def _reject_short_prefix(typed: str, run: str) -> None:
@@ -175,7 +175,7 @@ def _reject_short_prefix(typed: str, run: str) -> None:
 
 def _newest_run(services: "Services", cluster: str | None, *, restores: bool) -> tuple[str, str]:
     if cluster is None:
-        registered = _registered(services)
+        registered = _registered_ids(services)
         if len(registered) != 1:
             raise InvalidInputError(
                 "cluster_not_named",
@@ -194,17 +194,17 @@ def _newest_run(services: "Services", cluster: str | None, *, restores: bool) ->
 
 
 def _match_run(services: "Services", cluster: str | None, typed: str) -> tuple[str, str]:
-    clusters = [cluster] if cluster else [*_registered(services), UNKNOWN_CLUSTER]
-    exact = _query_all(clusters, partial(_runs_named, services, typed))
+    clusters = [cluster] if cluster else [*_registered_ids(services), UNKNOWN_CLUSTER]
+    exact = _query_all(clusters, partial(_runs_with_id, services, typed))
     if exact:
         return exact[0].cluster_id, typed
     runs = {
         each.run_id: each.cluster_id
         for each in _query_all(clusters, lambda each: services.runs.list(each, _RUNS_TO_SEARCH))
     }
-    found = _matches(runs, typed) if typed else []
-    if found:
-        run = _single_match(found, typed, "runs")
+    matches = _matches(runs, typed) if typed else []
+    if matches:
+        run = _single_match(matches, typed, "runs")
         return runs[run], run
     if cluster:
         # A run that has just started is known only to Step Functions.
@@ -216,7 +216,7 @@ def _match_run(services: "Services", cluster: str | None, typed: str) -> tuple[s
     )
 
 
-def _runs_named(services: "Services", run: str, cluster: str) -> list[RunRecord]:
+def _runs_with_id(services: "Services", run: str, cluster: str) -> list[RunRecord]:
     try:
         return [services.runs.get(cluster, run)]
     except PermanentError as error:

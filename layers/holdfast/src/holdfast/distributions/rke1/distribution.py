@@ -101,8 +101,8 @@ class Rke1(Distribution):
 
     def certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
         ssl = ssl_of(survey.bundle_paths)
-        own = (PurePosixPath(survey.etcd.cert).stem,) if survey.etcd else ()
-        return tuple(f"{ssl}/{name}.pem" for name in (*_CERTIFICATES, *own)) if ssl else ()
+        etcd_certs = (PurePosixPath(survey.etcd.cert).stem,) if survey.etcd else ()
+        return tuple(f"{ssl}/{name}.pem" for name in (*_CERTIFICATES, *etcd_certs)) if ssl else ()
 
     def assumed_facts(self, survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
         """Assume that etcd's image contains the restore tool."""

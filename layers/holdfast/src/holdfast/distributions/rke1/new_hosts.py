@@ -6,7 +6,7 @@ from holdfast.models.cluster import ClusterSpec, SshTransport
 
 # Where rke stores snapshots, and looks them up by name.
 SNAPSHOTS = "/opt/rke/etcd-snapshots"
-_NAME = "holdfast"
+_SNAPSHOT_NAME = "holdfast"
 # The path of rke's state file in a bundle.
 STATE_FILE = "etc/kubernetes/cluster.rkestate"
 
@@ -26,9 +26,9 @@ def rke_restore_commands(spec: ClusterSpec | None, folder: str) -> tuple[str, ..
         host = f"{spec.transport.user}@{spec.transport.nodes[0].host}"
         sudo = "" if spec.transport.user == "root" else "sudo "
     quoted_folder = shlex.quote(folder)
-    upload = f"umask 077; mkdir -p {SNAPSHOTS}; cat >{SNAPSHOTS}/{_NAME}"
+    upload = f"umask 077; mkdir -p {SNAPSHOTS}; cat >{SNAPSHOTS}/{_SNAPSHOT_NAME}"
     return (
         f"$EDITOR {quoted_folder}/cluster.yml",
         f"ssh {host} \"{sudo}sh -c '{upload}'\" <{quoted_folder}/snapshot.db",
-        f"rke etcd snapshot-restore --config {quoted_folder}/cluster.yml --name {_NAME} --use-local-state",
+        f"rke etcd snapshot-restore --config {quoted_folder}/cluster.yml --name {_SNAPSHOT_NAME} --use-local-state",
     )

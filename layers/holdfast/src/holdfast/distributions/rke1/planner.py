@@ -35,11 +35,11 @@ class Rke1Planner(RestoringPlanner):
 
     def refuse_at_once(self, spec: ClusterSpec, request: ChangeRequest) -> None:
         if request.backup and request.mode == "new-hosts":
-            raise refused(_on_new_hosts(spec, request.backup))
+            raise refused(_new_hosts_refusal(spec, request.backup))
 
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
         if request.backup and request.mode == "new-hosts":
-            return _on_new_hosts(spec, request.backup)
+            return _new_hosts_refusal(spec, request.backup)
         if request.replace:
             return refuse("mode_unsupported", f"Holdfast cannot replace members of {spec.driver}", _REPLACE_HINT)
         hint = f"On the original hosts: holdfast restore plan {spec.id} latest. On new hosts, {_USE_RKE}"
@@ -52,9 +52,9 @@ class Rke1Planner(RestoringPlanner):
         yield from backup_checks.signature(backup)
         yield from node_checks.unreachable(spec, seen, backup)
         yield from node_checks.root(seen)
-        yield from _unfinished(seen)
-        yield from _rancher(spec, seen)
-        yield from _layouts(seen, backup)
+        yield from _check_unfinished(seen)
+        yield from _check_rancher_agent(spec, seen)
+        yield from _check_layouts(seen, backup)
         yield from version_checks.versions(seen, backup, request)
         yield from version_checks.tools_fit(seen, backup, request)
         yield from node_checks.etcd_tools(seen, backup, request)
@@ -87,7 +87,7 @@ class Rke1Planner(RestoringPlanner):
         )
 
 
-def _on_new_hosts(spec: ClusterSpec, backup_id: str) -> Finding:
+def _new_hosts_refusal(spec: ClusterSpec, backup_id: str) -> Finding:
     """Refuse the mode new-hosts. Give complete instructions, because the operator has lost every host."""
     hint = (
         "Run these commands on a machine that has rke and SSH access to the new hosts; see "
@@ -101,14 +101,15 @@ def _on_new_hosts(spec: ClusterSpec, backup_id: str) -> Finding:
     )
 
 
-def _unfinished(seen: ObservedCluster) -> Iterator[Finding]:
-    found = {node: facts.unfinished for node, facts in seen.facts.items() if facts.unfinished}
-    if found:
-        runs = sorted({run for each in found.values() for run in each})
+def _check_unfinished(seen: ObservedCluster) -> Iterator[Finding]:
+    runs_by_node = {node: facts.unfinished for node, facts in seen.facts.items() if facts.unfinished}
+    if runs_by_node:
+        runs = sorted({run for node_runs in runs_by_node.values() for run in node_runs})
         yield refuse(
             "unfinished_restore",
             "; ".join(
-                f"{node} still has containers that were stopped by {', '.join(each)}" for node, each in found.items()
+                f"{node} still has containers that were stopped by {', '.join(node_runs)}"
+                for node, node_runs in runs_by_node.items()
             ),
             f"Finish that run first: holdfast restore resume {runs[0]}, or abort it if it is before its point of no "
             "return. If the run no longer exists, run docker update --restart=always and docker start for each "
@@ -116,7 +117,7 @@ def _unfinished(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def _rancher(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
+def _check_rancher_agent(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
     """Warn about Rancher's agent.
 
     This is only a warning, because the user cannot stop the agent without Rancher: kubelet would restart it.
@@ -130,7 +131,7 @@ def _rancher(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def _layouts(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def _check_layouts(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     reasons = {survey.node: reason for survey in seen.surveys if (reason := _layout_problem(survey, backup))}
     if reasons:
         details = "; ".join(f"{node}: {reason}" for node, reason in reasons.items())

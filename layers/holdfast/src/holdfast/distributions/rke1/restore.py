@@ -16,7 +16,7 @@ from holdfast.planning.timeouts import API_READY_S, SLACK_S
 ETCD, API, CONTROLLERS = "etcd", "kube-apiserver", ("kube-controller-manager", "kube-scheduler")
 WATCHERS = ("kubelet", "kube-proxy")
 # A run writes a file under this folder for each container that it stops. facts.sh detects unfinished runs by looking
-# for these files next to the static pod folder. So facts.sh gets the usual static pod path, although RKE1 has none.
+# for these files next to the static pod folder, so it is passed the usual path even though RKE1 has no static pods.
 _KUBERNETES = "/etc/kubernetes"
 NO_PODS = f"{_KUBERNETES}/manifests"
 CONTAINERS_S = 120  # the timeout for a container to stop or start
@@ -26,7 +26,7 @@ BY_DOCKER = {"clients": "docker"}  # the only client that sees etcd's container 
 def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
     members = [node for node in task.nodes if node.member]
     api_nodes = [node for node in task.nodes if node.apiserver]
-    at = task.revision + task.bump
+    revision = task.revision + task.bump
     steps = (
         _stop(
             task,
@@ -40,8 +40,8 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
         _docker_only(member_steps.rebuild(task, members, members)),
         member_steps.swap(task.run_id, members),
         _start(task, members, (ETCD,), "start-etcd", "Start etcd on all nodes at once: it needs a quorum"),
-        _docker_only(member_steps.etcd_ready(members, voters=len(members), at=at)),
-        _docker_only(member_steps.count_keys(members, at=at, size=task.raw_size)),
+        _docker_only(member_steps.etcd_ready(members, voters=len(members), at=revision)),
+        _docker_only(member_steps.count_keys(members, at=revision, size=task.raw_size)),
         _start_api(task, api_nodes),
         _start(task, api_nodes, CONTROLLERS, "start-controllers", "Start the controllers and schedulers"),
         _restart(task.nodes),
@@ -53,13 +53,13 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
     return tuple(step for step in steps if step is not None)
 
 
-def _containers(run_id: str, names: Iterable[str]) -> dict[str, str]:
+def _container_values(run_id: str, containers: Iterable[str]) -> dict[str, str]:
     aside = {"aside": f"{_KUBERNETES}/holdfast-{run_id}"}
-    return aside | {"containers": " ".join(names), "limit_s": str(CONTAINERS_S)}
+    return aside | {"containers": " ".join(containers), "limit_s": str(CONTAINERS_S)}
 
 
 def _stop(
-    task: RestoreTask, nodes: Sequence[TaskNode], names: tuple[str, ...], name: str, title: str
+    task: RestoreTask, nodes: Sequence[TaskNode], containers: tuple[str, ...], name: str, title: str
 ) -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
@@ -67,7 +67,7 @@ def _stop(
             phase="Shutdown",
             title=title,
             script="rke1/stop_containers",
-            commands=tuple(node_command(each, _containers(task.run_id, names)) for each in nodes),
+            commands=tuple(node_command(each, _container_values(task.run_id, containers)) for each in nodes),
             timeout_s=2 * CONTAINERS_S + SLACK_S,
             done_when="the containers have exited, and their restart policy is off",
             undo="rke1/put_containers_back",
@@ -76,7 +76,7 @@ def _stop(
 
 
 def _start(
-    task: RestoreTask, nodes: Sequence[TaskNode], names: tuple[str, ...], name: str, title: str
+    task: RestoreTask, nodes: Sequence[TaskNode], containers: tuple[str, ...], name: str, title: str
 ) -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
@@ -84,7 +84,7 @@ def _start(
             phase="RestartCluster",
             title=title,
             script="rke1/start_containers",
-            commands=tuple(node_command(each, _containers(task.run_id, names)) for each in nodes),
+            commands=tuple(node_command(each, _container_values(task.run_id, containers)) for each in nodes),
             timeout_s=CONTAINERS_S + SLACK_S,
             done_when="the containers are running with their original restart policies",
         )
@@ -100,7 +100,8 @@ def _start_api(task: RestoreTask, nodes: Sequence[TaskNode]) -> RestoreStep | No
             title="Start the API servers, one at a time",
             script="rke1/start_api",
             commands=tuple(
-                node_command(each, _containers(task.run_id, (API,)), member_steps.api(each), limit) for each in nodes
+                node_command(each, _container_values(task.run_id, (API,)), member_steps.api(each), limit)
+                for each in nodes
             ),
             one_by_one=True,
             timeout_s=API_READY_S + SLACK_S,

@@ -65,32 +65,32 @@ def read_container(text: str) -> Container | None:
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
     """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
-    what = f"{node}: survey"
-    found = sections(what, FORMAT, result)
-    about = pairs(found.get("about", ""))
-    paths = read_paths(found.get("paths", ""))
-    disks = read_disks(what, found.get("disks", ""))
-    member = read_container(found.get("etcd", ""))
-    apiserver = read_container(found.get("kube-apiserver", ""))
-    etcd, problem = _member(what, member)
+    context = f"{node}: survey"
+    by_section = sections(context, FORMAT, result)
+    about = pairs(by_section.get("about", ""))
+    paths = read_paths(by_section.get("paths", ""))
+    disks = read_disks(context, by_section.get("disks", ""))
+    member = read_container(by_section.get("etcd", ""))
+    apiserver = read_container(by_section.get("kube-apiserver", ""))
+    etcd, problem = _etcd_layout(context, member)
     settings = etcd_settings(member.arguments, {}) if member else {}
     data = disks.of(etcd.host_data_dir) if etcd else disks.work
     kubernetes = about.get("kubernetes", "")
     release = _RELEASE.search(apiserver.image) if apiserver else None
     own = {WAL_DIR: settings.get("wal-dir", ""), RANCHER: about.get("rancher", "")}
     return checked(
-        what,
+        context,
         NodeSurvey,
         node=node,
-        **host_fields(node, found, disks, data, asked_at, read_at),
+        **host_fields(node, by_section, disks, data, asked_at, read_at),
         # RKE1 names a member after its node.
-        node_name=reported_node_name(found) or settings.get("name", "").removeprefix("etcd-"),
+        node_name=reported_node_name(by_section) or settings.get("name", "").removeprefix("etcd-"),
         topology=topology(has_member=member is not None, has_apiserver=apiserver is not None),
         etcd=etcd,
         etcd_problem=problem,
-        apiserver=_apiserver(apiserver, etcd, f"{kubernetes}/ssl") if apiserver else None,
+        apiserver=_apiserver_layout(apiserver, etcd, f"{kubernetes}/ssl") if apiserver else None,
         kubernetes_version=release[0] if release else "",
-        bundle_paths=paths.existing(_bundle(kubernetes, paths)),
+        bundle_paths=paths.existing(_bundle_paths(kubernetes, paths)),
         own={name: value for name, value in own.items() if value},
     )
 
@@ -100,7 +100,7 @@ def ssl_of(bundle_paths: Iterable[str]) -> str:
     return next((path for path in bundle_paths if path.endswith("/ssl")), "")
 
 
-def _member(what: str, container: Container | None) -> tuple[EtcdLayout | None, str]:
+def _etcd_layout(context: str, container: Container | None) -> tuple[EtcdLayout | None, str]:
     """Return the member's layout (even if the member is down), or the reason why it cannot be queried.
 
     The server certificate doubles as the client certificate, as it does for RKE1 itself.
@@ -114,7 +114,7 @@ def _member(what: str, container: Container | None) -> tuple[EtcdLayout | None, 
     if host_data is None or not urls:
         return None, "its arguments lack a data directory on the host or an https client URL"
     layout = checked(
-        f"{what}: etcd's arguments",
+        f"{context}: etcd's arguments",
         EtcdLayout,
         name=settings.get("name", "default"),
         data_dir=str(PurePosixPath(data)),
@@ -130,7 +130,7 @@ def _member(what: str, container: Container | None) -> tuple[EtcdLayout | None, 
     return layout, ""
 
 
-def _apiserver(container: Container, etcd: EtcdLayout | None, ssl: str) -> ApiServerLayout:
+def _apiserver_layout(container: Container, etcd: EtcdLayout | None, ssl: str) -> ApiServerLayout:
     """Return the API server's layout.
 
     The server listens on all addresses, and its certificate covers etcd's advertised address and 127.0.0.1. The hosts
@@ -148,7 +148,7 @@ def _apiserver(container: Container, etcd: EtcdLayout | None, ssl: str) -> ApiSe
     )
 
 
-def _bundle(kubernetes: str, paths: NodeFiles) -> Iterator[str]:
+def _bundle_paths(kubernetes: str, paths: NodeFiles) -> Iterator[str]:
     """Yield certificates, keys, kubeconfigs and the files next to them, such as the audit policy."""
     yield f"{kubernetes}/ssl"
     yield from (path for path in paths.files if str(PurePosixPath(path).parent) == kubernetes)
@@ -156,7 +156,7 @@ def _bundle(kubernetes: str, paths: NodeFiles) -> Iterator[str]:
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:
     """Check the surveys, and return the findings in the order refuse, warn, info."""
-    found = (
+    findings = (
         *checks.root(surveys),
         *checks.disks(surveys, facts),
         *checks.tools(surveys),
@@ -169,4 +169,4 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
         *outdated(surveys),
         END_OF_LIFE,
     )
-    return checks.in_order(found)
+    return checks.in_order(findings)

@@ -44,7 +44,7 @@ def start_adoption(
         return BackupState(run=run, pending=observed)
     chosen, unusable = _earlier_choice(services, run, observed.snapshots), list[Unusable]()
     if chosen is None:
-        unusable = [] if request.own_snapshot else _unusable(services, spec, observed.snapshots)
+        unusable = [] if request.own_snapshot else _find_unusable(services, spec, observed.snapshots)
         chosen = _choose_usable(unusable, spec.id, observed.snapshots, request.own_snapshot, services.clock())
     existing = adopted_backup_id(services, spec.id, chosen)
     if existing:
@@ -75,28 +75,28 @@ def start_adoption(
     return save_plan(services, spec, run, plan)
 
 
-def _unusable(services: Services, spec: ClusterSpec, found: Sequence[OwnSnapshot]) -> list[Unusable]:
+def _find_unusable(services: Services, spec: ClusterSpec, snapshots: Sequence[OwnSnapshot]) -> list[Unusable]:
     """Return the unusable objects or files that are newer than the newest usable snapshot."""
     if spec.own_snapshots is None:
-        return misnamed_before(found)
-    newer = list(takewhile(lambda each: not adopted_backup_id(services, spec.id, each), found[:MAX_SKIPPED]))
+        return misnamed_before(snapshots)
+    newer = list(takewhile(lambda each: not adopted_backup_id(services, spec.id, each), snapshots[:MAX_SKIPPED]))
     return list(unusable_before(services.own_snapshots(spec.own_snapshots), newer))
 
 
 def _choose_usable(
-    unusable: Sequence[Unusable], cluster_id: str, found: Sequence[OwnSnapshot], name: str | None, now: datetime
+    unusable: Sequence[Unusable], cluster_id: str, snapshots: Sequence[OwnSnapshot], name: str | None, now: datetime
 ) -> OwnSnapshot:
     """Return the newest usable snapshot. If there is none, raise the newest file's error."""
-    if unusable and (len(unusable) == len(found) or len(unusable) == MAX_SKIPPED):
+    if unusable and (len(unusable) == len(snapshots) or len(unusable) == MAX_SKIPPED):
         raise unusable[0].as_error()
-    return choose(cluster_id, found[len(unusable) :], name, now)
+    return choose(cluster_id, snapshots[len(unusable) :], name, now)
 
 
-def _earlier_choice(services: Services, run: BackupRun, found: list[OwnSnapshot]) -> OwnSnapshot | None:
+def _earlier_choice(services: Services, run: BackupRun, snapshots: list[OwnSnapshot]) -> OwnSnapshot | None:
     """Return the snapshot that an interrupted attempt chose, even if there is a newer one now."""
     record = if_known(lambda: services.runs.get(run.cluster_id, run.run_id))
     backup = record.backup_id if record else None
-    return next((each for each in found if backup_of(run.cluster_id, each, run.kind) == backup), None)
+    return next((each for each in snapshots if backup_of(run.cluster_id, each, run.kind) == backup), None)
 
 
 class Listed(OwnSnapshot):
@@ -114,26 +114,26 @@ def list_own(services: Services, cluster_id: str, look_id: str, *, wait: Callabl
     spec = services.clusters.get(cluster_id)
     refuse_unknown_location(spec)
     backups = {entry.backup_id for entry in list_backups(services.reader, spec.id)}
-    found = list_own_snapshots(services, spec, look_id, wait=wait)
-    problems = {each.snapshot.path: each.error.message for each in _unusable(services, spec, found)}
+    snapshots = list_own_snapshots(services, spec, look_id, wait=wait)
+    problems = {each.snapshot.path: each.error.message for each in _find_unusable(services, spec, snapshots)}
     return [
         Listed(
             **dict(each),
-            backup=next((id_ for id_ in _ids(spec.id, each) if id_ in backups), ""),
+            backup=next((id_ for id_ in _possible_backup_ids(spec.id, each) if id_ in backups), ""),
             problem=problems.get(each.path, ""),
         )
-        for each in found
+        for each in snapshots
     ]
 
 
-def _ids(cluster_id: str, snapshot: OwnSnapshot) -> tuple[str, ...]:
+def _possible_backup_ids(cluster_id: str, snapshot: OwnSnapshot) -> tuple[str, ...]:
     """Return the two backup ids that the snapshot could have: one if adopted on schedule, one if adopted manually."""
     return tuple(backup_of(cluster_id, snapshot, kind) for kind in _KINDS)
 
 
 def adopted_backup_id(services: Services, cluster_id: str, snapshot: OwnSnapshot) -> str:
     """Return the id of the snapshot's sealed backup, or "" if there is none."""
-    for backup in _ids(cluster_id, snapshot):
+    for backup in _possible_backup_ids(cluster_id, snapshot):
         stored = find_backup(services.reader, cluster_id, backup)
         if stored is not None and stored.state != "unsealed":
             return backup

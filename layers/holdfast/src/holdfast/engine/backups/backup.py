@@ -89,7 +89,7 @@ def open_run(services: Services, run: BackupRun, spec: ClusterSpec, *, read_agai
 
     The caller holds the lease, so any unfinished upload must be from a run that died.
     """
-    services.runs.open(_record(run, spec, read_again=read_again))
+    services.runs.open(_new_record(run, spec, read_again=read_again))
     pin_storage(services, spec)
     services.writer.abort_uploads(cluster_prefix(run.cluster_id))
 
@@ -134,7 +134,7 @@ def _refuse_force(spec: ClusterSpec) -> None:
         )
 
 
-def _record(run: BackupRun, spec: ClusterSpec, *, read_again: bool) -> RunRecord:
+def _new_record(run: BackupRun, spec: ClusterSpec, *, read_again: bool) -> RunRecord:
     return RunRecord(
         run_id=run.run_id,
         cluster_id=run.cluster_id,

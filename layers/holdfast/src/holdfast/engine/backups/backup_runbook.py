@@ -48,8 +48,8 @@ def runbook_of_backup(
         return None
     plan = _plan(distribution, spec, backup, "etcd", now)
     with_files = "full" in distribution.planner.modes and backup.manifest.bundles
-    files = _plan(distribution, spec, backup, "full", now) if with_files else None
-    return runbook(plan, distribution.runbook, buckets, lost_files=files)
+    full_plan = _plan(distribution, spec, backup, "full", now) if with_files else None
+    return runbook(plan, distribution.runbook, buckets, lost_files=full_plan)
 
 
 def _plan(

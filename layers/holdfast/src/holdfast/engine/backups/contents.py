@@ -28,7 +28,7 @@ MAX_DEPTH = 4
 MAX_ENTRIES = 10_000
 # The limit on the total size of the files skipped in a tar archive. Tar streams cannot seek, so skipping means reading.
 MAX_SKIPPED_BYTES = 1 << 30
-_MAX_LIST_BYTES = 4 << 20
+_MAX_METADATA_BYTES = 4 << 20
 _MAX_NAMES = 10
 # Unsupported zip compression methods.
 _ZIP_METHODS = {9: "Deflate64, which Windows uses for files over 2 GB", 12: "bzip2", 14: "LZMA", 93: "zstd", 95: "xz"}
@@ -191,9 +191,9 @@ class _BoundedReads:
             raise
 
     def read(self, size: int = -1) -> bytes:
-        data = self._file.read(min(size, _MAX_LIST_BYTES + 1) if size >= 0 else _MAX_LIST_BYTES + 1)
-        if len(data) > _MAX_LIST_BYTES:
-            raise zipfile.BadZipFile(f"its list of files is larger than {_MAX_LIST_BYTES} bytes")
+        data = self._file.read(min(size, _MAX_METADATA_BYTES + 1) if size >= 0 else _MAX_METADATA_BYTES + 1)
+        if len(data) > _MAX_METADATA_BYTES:
+            raise zipfile.BadZipFile(f"its list of files is larger than {_MAX_METADATA_BYTES} bytes")
         return data
 
 
@@ -202,19 +202,19 @@ class _BoundedHeaders:
 
     def __init__(self, file: Readable) -> None:
         self._file = file
-        self._remaining = _MAX_LIST_BYTES
+        self._remaining = _MAX_METADATA_BYTES
 
     def read(self, size: int) -> bytes:
         data = self._file.read(size)
         self._remaining -= len(data)
         if self._remaining < 0:
-            raise tarfile.ReadError(f"the header of an entry is larger than {_MAX_LIST_BYTES} bytes")
+            raise tarfile.ReadError(f"the header of an entry is larger than {_MAX_METADATA_BYTES} bytes")
         return data
 
     def content(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         """Yield an entry's content. The size limit applies only to headers."""
         for chunk in chunks:
-            self._remaining = _MAX_LIST_BYTES
+            self._remaining = _MAX_METADATA_BYTES
             yield chunk
 
 

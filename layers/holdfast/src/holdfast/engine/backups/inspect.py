@@ -132,10 +132,10 @@ def _open_snapshot(file: "io.BufferedReader[Any]", work_dir: Path | None) -> Ite
         if first is None or len(contents.found) > 1:
             raise contents.refusal()
         trailer, descriptor = first
-        proven = not trailer.missing
-        sha256, size = trailer.finish() if proven else trailer.without_trailer()
-        pages = size - TRAILER_BYTES if proven else size
-        yield OpenSnapshot(FileSource(descriptor, pages), sha256, size, proven)
+        has_hash = not trailer.missing
+        sha256, size = trailer.finish() if has_hash else trailer.without_trailer()
+        database_size = size - TRAILER_BYTES if has_hash else size
+        yield OpenSnapshot(FileSource(descriptor, database_size), sha256, size, has_hash)
 
 
 def _hash_and_spool(database: io.BufferedReader, stack: ExitStack, work_dir: Path | None) -> tuple[TrailerHash, int]:
@@ -158,15 +158,17 @@ def _spool_limit(size: int, work_dir: Path | None) -> int:
 
 
 def _summary(snapshot: OpenSnapshot) -> DatabaseSummary:
-    found = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
+    summary = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
     if not snapshot.proven:
-        raise UnprovenError(found)
-    return found
+        raise UnprovenError(summary)
+    return summary
 
 
 def _folder_hint(folder: Path) -> str:
     """Return a hint with the command that inspects the snapshot inside a directory."""
     patterns = ("snapshot.db", "snapshot.db.*", "*.db", "*.db.*", "*.zip", "*snapshot*", "snap/db", "member/snap/db")
     files = (path for pattern in patterns for path in sorted(folder.glob(pattern)) if path.is_file())
-    found = next(files, None)
-    return f"holdfast snapshot inspect {shlex.quote(str(found))}" if found else "Pass the path of a snapshot file."
+    snapshot = next(files, None)
+    return (
+        f"holdfast snapshot inspect {shlex.quote(str(snapshot))}" if snapshot else "Pass the path of a snapshot file."
+    )

@@ -54,9 +54,9 @@ def snapshot_by_node(
 ) -> BackupState:
     """Poll the snapshot on its node, starting it if `state.pending` is None."""
     now = services.clock()
-    work = _NodeSnapshot(services, transport, driver, plan, state)
-    pending = state.pending or work.begin(now, compression=work.expected_compression)
-    command_of = with_blocking_polls(work.command, POLL_WAIT_S) if state.pending else work.command
+    job = _NodeSnapshot(services, transport, driver, plan, state)
+    pending = state.pending or job.begin(now, compression=job.expected_compression)
+    command_of = with_blocking_polls(job.command, POLL_WAIT_S) if state.pending else job.command
     polled = poll_steps(transport, pending.steps, command_of, now)
     node = plan.member.node
     try:
@@ -66,25 +66,25 @@ def snapshot_by_node(
             # The step may still be running, and two attempts at once would need twice the disk space.
             with suppress(HoldfastError):
                 transport.cancel(node, pending.steps[0].key)
-        return work.retry(pending, error, now)
+        return job.retry(pending, error, now)
     if report is None:
         if node in polled.running:
-            work.report(polled.running[node])
-        pending = work.renew_urls(pending, now)
+            job.report(polled.running[node])
+        pending = job.renew_urls(pending, now)
         wait = pending.wait_s if state.pending is None else next_wait((now - pending.since).total_seconds())
         waiting = pending.model_copy(update={"steps": tuple(polled.waiting), "wait_s": wait})
         return state.model_copy(update={"pending": waiting})
     try:
-        snapshot = work.complete(pending, report, now)
+        snapshot = job.complete(pending, report, now)
     except HoldfastError as error:
         # After a transient storage error, retry the poll instead of the snapshot.
         if error.code not in _RETRYABLE:
             raise
-        return work.retry(pending, error, now, compression=report.compression)
+        return job.retry(pending, error, now, compression=report.compression)
     notes = (*state.notes, *(f"{node}: {warning}" for warning in report.warnings))
-    kept = pending.steps[0].key if plan.pair and not plan.keep_at else None
+    kept_step = pending.steps[0].key if plan.pair and not plan.keep_at else None
     dirty = plan.force or report.possibly_dirty
-    changes = {"snapshot": snapshot, "kept": kept, "possibly_dirty": dirty, "notes": notes}
+    changes = {"snapshot": snapshot, "kept": kept_step, "possibly_dirty": dirty, "notes": notes}
     return state.model_copy(update={"pending": None, **changes})
 
 
@@ -110,7 +110,7 @@ class _NodeSnapshot:
         self._plan, self._state = plan, state
         self._survey = survey_of(plan, plan.member.node)
         self.expected_compression: Compression = "zstd" if "zstd" in self._survey.tools else "gzip"
-        self._urls = run_key(state.run.cluster_id, state.run.run_id, URLS)
+        self._urls_key = run_key(state.run.cluster_id, state.run.run_id, URLS)
 
     def _key(self, compression: Compression) -> str:
         run = self._state.run
@@ -161,9 +161,9 @@ class _NodeSnapshot:
         plan, grants = self._plan, self._services.grants
         count = part_count(plan.expected_bytes, plan.part_bytes)
         urls = grants.part_urls(key, upload_id, count, expires_s=URL_LIFE_S)
-        list_url = grants.read_url(self._urls, expires_s=URL_LIFE_S)
+        list_url = grants.read_url(self._urls_key, expires_s=URL_LIFE_S)
         text = "".join(f"{url.get_secret_value()}\n" for url in urls) + f"renew {list_url.get_secret_value()}\n"
-        self._services.writer.put(self._urls, text.encode(), content_type="text/plain")
+        self._services.writer.put(self._urls_key, text.encode(), content_type="text/plain")
 
     def renew_urls(self, pending: Pending, now: datetime) -> Pending:
         """Renew the URLs if renewal is due."""
@@ -182,8 +182,8 @@ class _NodeSnapshot:
             command = self._driver.ship(self._survey, self._snapshot_path(host=True), **sizes)
         else:
             command = self._driver.snapshot(self._survey, member_id=plan.member.member_id, **sizes)
-        url = self._services.grants.read_url(self._urls, expires_s=URL_LIFE_S)
-        url_values = script_variables(self._services.grants.url_use(self._urls))
+        url = self._services.grants.read_url(self._urls_key, expires_s=URL_LIFE_S)
+        url_values = script_variables(self._services.grants.url_use(self._urls_key))
         values = {**command.values, **url_values, "only_below": _cluster_url_prefix(url.get_secret_value())}
         if plan.pair:
             values |= {"force": "1" if plan.force else "", "keep_at": plan.keep_at or ""}
@@ -227,8 +227,8 @@ class _NodeSnapshot:
                 hint="Check the node's zstd installation. The next attempt uses the compressor that works.",
             )
         key = self._key(pending.compression)
-        completed = self._completed(key, pending.upload_id, report)
-        self._services.writer.put(self._urls, b"", content_type="text/plain")
+        completed = self._complete_upload(key, pending.upload_id, report)
+        self._services.writer.put(self._urls_key, b"", content_type="text/plain")
         started = pending.steps[0].since
         # Use the duration that the node measured, capped at the time elapsed on our own clock.
         duration_s = min(max(report.finished - report.started, 0), max((now - started).total_seconds(), 0.0))
@@ -245,7 +245,7 @@ class _NodeSnapshot:
             finished_at=started + timedelta(seconds=duration_s),
         )
 
-    def _completed(self, key: str, upload_id: str, report: SnapshotReport) -> Completed:
+    def _complete_upload(self, key: str, upload_id: str, report: SnapshotReport) -> Completed:
         grants = self._services.grants
         try:
             parts = grants.sent_parts(key, upload_id)

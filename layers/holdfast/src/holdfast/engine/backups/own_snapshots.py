@@ -1,4 +1,4 @@
-"""Finding the snapshots taken by a cluster itself, and copying one from the cluster's bucket.
+"""Finding the snapshots taken by a cluster itself, and copying a snapshot from the cluster's bucket.
 
 A snapshot on a node is uploaded by that node (engine/backups/node_snapshot.py).
 """
@@ -54,7 +54,7 @@ def find_own_snapshots(
     This works even if the cluster is down, and raises only if the snapshots cannot be listed at all.
     """
     has_bucket = spec.own_snapshots is not None
-    observed = _query_nodes(services, spec, run_id, pending, needed=not has_bucket)
+    observed = _query_nodes(services, spec, run_id, pending, required=not has_bucket)
     if isinstance(observed, Pending) or not has_bucket:
         return observed
     return ObservedSnapshots(
@@ -74,7 +74,7 @@ def list_own_snapshots(
 
 
 def _query_nodes(
-    services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None, *, needed: bool
+    services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None, *, required: bool
 ) -> Pending | ObservedSnapshots:
     transport_spec = node_transport(spec.transport)
     if transport_spec is None:
@@ -84,16 +84,16 @@ def _query_nodes(
         reports = inspect_nodes(transport, driver, run_id, pending, services.clock)
     if isinstance(reports, Pending):
         return reports
-    if needed and not reports.surveys:
+    if required and not reports.surveys:
         raise reports.nobody()
     now = services.clock()
-    found = newest_first(each for survey in reports.surveys for each in survey.own_snapshots)
+    snapshots = newest_first(each for survey in reports.surveys for each in survey.own_snapshots)
     # Refusals become warnings, because the cluster's current problems do not affect an existing snapshot.
     findings = tuple(
         each.model_copy(update={"level": "warn"}) if each.level == "refuse" else each
         for each in driver.findings(reports.surveys, reports.etcd, now)
     )
-    return ObservedSnapshots(found, reports.surveys, reports.etcd, reports.nodes, findings)
+    return ObservedSnapshots(snapshots, reports.surveys, reports.etcd, reports.nodes, findings)
 
 
 def _query_etcd(services: Services, spec: ClusterSpec) -> ObservedSnapshots:
@@ -117,8 +117,8 @@ def in_bucket(services: Services, spec: ClusterSpec) -> list[OwnSnapshot]:
             hint="Set own_snapshots.folder to the cluster's folder, or delete old snapshots from the bucket.",
         )
     top_level = (each for each in objects if "/" not in each.key.removeprefix(prefix))
-    found = (own_snapshot(each.key, each.size, each.modified) for each in top_level)
-    return newest_first(each for each in found if each)
+    snapshots = (own_snapshot(each.key, each.size, each.modified) for each in top_level)
+    return newest_first(each for each in snapshots if each)
 
 
 def fetch_own_snapshot(services: Services, spec: ClusterSpec, plan: BackupPlan, run: BackupRun) -> SnapshotObject:

@@ -31,7 +31,7 @@ def require_disk_space(directory: Path, size: int) -> None:
 def read_back(
     reader: ObjectReader, expected: SnapshotObject, out: BinaryIO, *, progress: Callable[[int], None] | None = None
 ) -> None:
-    """Write the raw snapshot to `out`. `progress` receives the compressed bytes read so far.
+    """Write the raw snapshot to `out`. `progress` receives the number of compressed bytes read so far.
 
     Raises DamagedError if a size or hash differs, and the same errors as `unpack_stream`. The size is checked first,
     because reading past the end of a truncated object would look like a transient error. The store's checksum is

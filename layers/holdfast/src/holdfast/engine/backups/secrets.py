@@ -102,12 +102,12 @@ class _BundleUploads:
     def command(self, node: str) -> Command:
         command = self.driver.bundle(survey_of(self.plan, node))
         run, grants = self.state.run, self.services.secrets_grants
-        urls = {
+        keys = {
             "bundle_url": bundle_key(run.cluster_id, run.backup_id, node),
             "certificates_url": certificates_key(run.cluster_id, run.backup_id, node),
         }
-        secrets = {name: grants.put_url(key, expires_s=URL_LIFE_S) for name, key in urls.items()}
-        values = {**command.values, **script_variables(grants.url_use(urls["bundle_url"]))}
+        secrets = {name: grants.put_url(key, expires_s=URL_LIFE_S) for name, key in keys.items()}
+        values = {**command.values, **script_variables(grants.url_use(keys["bundle_url"]))}
         if self.state.kept and self.state.snapshot:
             values |= {"kept": self.state.kept, "snapshot_sha256": self.state.snapshot.sha256}
         if self.plan.adopted and "own_snapshot" in values:
@@ -141,11 +141,11 @@ class _BundleUploads:
             encryption_keys=report.encryption_keys,
         )
 
-    def clean_up(self, transport: Transport, kept: str) -> list[str]:
+    def clean_up(self, transport: Transport, step_key: str) -> list[str]:
         """Remove the snapshot step's remaining files after the bundle is uploaded, and return warnings."""
         node = self.plan.member.node
         try:
-            transport.cancel(node, kept)
+            transport.cancel(node, step_key)
         except HoldfastError as error:
             return [f"{node}: could not remove the snapshot step's files: {error}"]
         return []
@@ -158,8 +158,8 @@ class _BundleUploads:
 
 def secrets_of(services: Services, cluster_id: str, backup: str) -> list[str]:
     """Return the object keys of a backup's secrets, ignoring objects that Holdfast did not create."""
-    found = services.secrets_reader.list(backup_prefix(cluster_id, backup))
-    return [entry.key for entry in found if backup_of_secret(entry.key) == backup]
+    objects = services.secrets_reader.list(backup_prefix(cluster_id, backup))
+    return [entry.key for entry in objects if backup_of_secret(entry.key) == backup]
 
 
 def remove_secrets(services: Services, cluster_id: str, backup: str) -> None:
@@ -169,7 +169,7 @@ def remove_secrets(services: Services, cluster_id: str, backup: str) -> None:
 def orphans_among(services: Services, cluster_id: str, *, known: AbstractSet[str]) -> tuple[str, ...]:
     """Return the ids of backups that have secrets but no other objects.
 
-    `known` are the backups that have objects in the snapshots bucket. Secrets are orphaned when a removal is
+    `known` has the ids of the backups with objects in the snapshots bucket. Secrets are orphaned when a removal is
     interrupted, or when a node uploads them after its run was cleaned up.
     """
     folders = services.secrets_reader.folders(backups_prefix(cluster_id))

@@ -21,10 +21,10 @@ from holdfast.planning.naming import TOKEN_BUNDLE, bundle_key
 
 def certificate_of(services: Services, spec: ClusterSpec) -> EtcdTls:
     """Return the etcd credentials named in the cluster's file."""
-    return services.credentials.etcd_tls(_secret(spec))
+    return services.credentials.etcd_tls(_secret_name(spec))
 
 
-def _secret(spec: ClusterSpec) -> str:
+def _secret_name(spec: ClusterSpec) -> str:
     transport = spec.transport
     if isinstance(transport, EtcdTransport):
         return transport.credentials
@@ -43,7 +43,7 @@ def token_findings(services: Services, spec: ClusterSpec, etcd: EtcdCluster, fac
         f"holdfast credentials etcd {spec.id} --ssh root@SERVER",
     )
     if token is None:
-        text = f"the secret {_secret(spec)} has no server token, which is needed to restore onto new machines"
+        text = f"the secret {_secret_name(spec)} has no server token, which is needed to restore onto new machines"
         return (
             warn("server_token_unknown", f"{text}; backups will not count as verified", f"Add it: {command} --replace"),
         )
@@ -60,7 +60,7 @@ def token_findings(services: Services, spec: ClusterSpec, etcd: EtcdCluster, fac
                 "server_token_unused", text, "Upgrade the servers: a newer release re-encrypts the keys when it starts."
             ),
         )
-    text = f"the server token in {_secret(spec)} is not the one that the database was encrypted with"
+    text = f"the server token in {_secret_name(spec)} is not the one that the database was encrypted with"
     return (refuse("server_token_unfit", text, f"If it was rotated, store the current one: {command} --replace"),)
 
 

@@ -55,7 +55,7 @@ class Unusable:
 
 
 def misnamed_before(found: Sequence[OwnSnapshot]) -> list[Unusable]:
-    """Return the files that are newer than every file named like a snapshot, or [] if none is named like one.
+    """Return the files that precede the first file with a snapshot's name, or [] if no file has such a name.
 
     `found` is sorted newest first. K3s and RKE2 put a timestamp in a snapshot's name, and RKE1 uses zip files. Only
     names are checked here; the node checks the content when it uploads the file.

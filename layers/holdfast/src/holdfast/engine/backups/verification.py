@@ -42,7 +42,7 @@ def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationRe
     never fail the run.
     """
     enter(services, run, "Verify")
-    until, index_until = services.clock() + _REVERIFY_TIME_LIMIT, services.clock() + _INDEXING_TIME_LIMIT
+    reverify_until, index_until = services.clock() + _REVERIFY_TIME_LIMIT, services.clock() + _INDEXING_TIME_LIMIT
     try:
         report = verify_and_record(services, run.cluster_id, run.backup_id, work_dir=work_dir, index_until=index_until)
     except RefusedError as error:
@@ -50,7 +50,7 @@ def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationRe
             raise
         report = None
     with suppress(HoldfastError):  # the next run retries
-        _verify_doubtful(services, run.cluster_id, work_dir, until)
+        _verify_doubtful(services, run.cluster_id, work_dir, reverify_until)
     return report
 
 
@@ -94,19 +94,19 @@ def verify_and_record(
 def _record(services: Services, manifest: Manifest, report: VerificationReport) -> VerificationReport:
     cluster_id, backup = manifest.cluster_id, manifest.backup_id
     disproved = doubtful_damage(services.reader, cluster_id, backup)
-    if refused := never_verified(manifest):
+    if refusal := never_verified(manifest):
         if disproved:
             withdraw_damage(services, disproved)
-        raise refused
+        raise refusal
     report = report.model_copy(update={"taken_back": disproved})
     body = report.model_dump_json(indent=2).encode()
     try:
         services.writer.put_if_absent(backup_key(cluster_id, backup, VERIFIED), body)
     except RefusedError:
-        first = find_report(services.reader, cluster_id, backup)
-        if first is None:  # the stored report is unreadable
+        existing = find_report(services.reader, cluster_id, backup)
+        if existing is None:  # the stored report is unreadable
             services.writer.put(backup_key(cluster_id, backup, VERIFIED), body)
-        report = first or report
+        report = existing or report
     mark_verified(services, report)
     if disproved:
         withdraw_damage(services, disproved)
@@ -125,8 +125,8 @@ def verify_backup(
 ) -> VerificationReport:
     """Verify a backup without recording anything, using a temporary file in `work_dir`.
 
-    Raises DamagedError, or RefusedError `disk_short` or `manifest_signature_invalid`. An invalid signature is not
-    damage, so it never leads to a removal.
+    Raises DamagedError, or RefusedError `disk_short` or `manifest_signature_invalid`. An invalid signature does not
+    count as damage, so it never causes the backup to be removed.
     """
     with _read_and_check(reader, cluster_id, backup, signing, work_dir, clock, progress) as (_, report, _):
         return report

@@ -88,14 +88,14 @@ def find_backup(reader: ObjectReader, cluster_id: str, backup: str) -> BackupEnt
     objects = list(reader.list(backup_prefix(cluster_id, backup)))
     if not objects:
         return None
-    names = _read_keys(reader, cluster_id, names_prefix(cluster_id, backup))
-    return next(iter(_entries(cluster_id, objects, names)), None)
+    catalog = _read_keys(reader, cluster_id, names_prefix(cluster_id, backup))
+    return next(iter(_entries(cluster_id, objects, catalog)), None)
 
 
 def stored_backup_ids(reader: ObjectReader, cluster_id: str) -> frozenset[str]:
     """Return the ids of all backups that have at least one object. Makes one LIST call per 1,000 backups."""
-    found = (backup_of_folder(cluster_id, folder) for folder in reader.folders(backups_prefix(cluster_id)))
-    return frozenset(backup for backup in found if backup)
+    ids = (backup_of_folder(cluster_id, folder) for folder in reader.folders(backups_prefix(cluster_id)))
+    return frozenset(backup for backup in ids if backup)
 
 
 def newest_verified(reader: ObjectReader, cluster_id: str) -> str | None:
@@ -134,14 +134,15 @@ def _entries(cluster_id: str, objects: Iterable[ObjectInfo], catalog: Catalog) -
         # Ignore files that Holdfast did not create.
         if parts and parts[0] == cluster_id and parts[2] in FILES:
             files.setdefault(parts[1], {})[parts[2]] = info.size
-    known = {entry.backup_id: entry for entry in catalog.entries}
+    indexed = {entry.backup_id: entry for entry in catalog.entries}
     return [
-        _entry(cluster_id, backup, files[backup], catalog, known.get(backup)) for backup in sorted(files, reverse=True)
+        _entry(cluster_id, backup, files[backup], catalog, indexed.get(backup))
+        for backup in sorted(files, reverse=True)
     ]
 
 
 def _entry(
-    cluster_id: str, backup: str, sizes: dict[str, int], catalog: Catalog, known: BackupEntry | None
+    cluster_id: str, backup: str, sizes: dict[str, int], catalog: Catalog, indexed: BackupEntry | None
 ) -> BackupEntry:
     taken_at, kind = parse_backup_id(backup)
     return BackupEntry(
@@ -151,12 +152,12 @@ def _entry(
         taken_at=taken_at,
         size=_size(sizes),
         state=_state(sizes),
-        raw_size=known.raw_size if known else 0,
-        live_keys=known.live_keys if known else 0,
-        resources=known.resources if known else "",
+        raw_size=indexed.raw_size if indexed else 0,
+        live_keys=indexed.live_keys if indexed else 0,
+        resources=indexed.resources if indexed else "",
         held=backup in catalog.held,
         accepted=backup in catalog.accepted,
-        possibly_dirty=known.possibly_dirty if known else False,
+        possibly_dirty=indexed.possibly_dirty if indexed else False,
     )
 
 
@@ -168,7 +169,7 @@ def _state(sizes: dict[str, int]) -> State:
     names = sizes.keys()
     if MANIFEST not in names:
         return "unsealed"
-    if sizes.get(DAMAGED) or not names & {*_SNAPSHOTS}:  # an empty damage report is a withdrawn one
+    if sizes.get(DAMAGED) or not names & {*_SNAPSHOTS}:  # an empty damage report has been withdrawn
         return "damaged"
     return "verified" if VERIFIED in names else "sealed"
 

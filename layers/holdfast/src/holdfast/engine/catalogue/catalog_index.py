@@ -27,12 +27,12 @@ _NOT_INDEXABLE = ("backup_of_other_cluster", "backup_unknown", "manifest_newer")
 
 
 def mark_sealed(writer: ObjectWriter, manifest: Manifest) -> None:
-    _write_entry(writer, _sealed(manifest))
+    _write_entry(writer, _sealed_entry(manifest))
 
 
 def mark_verified(services: Services, report: VerificationReport) -> None:
     manifest, _ = load_manifest(services.reader, report.cluster_id, report.backup_id)
-    _write_entry(services.writer, _verified(manifest, report))
+    _write_entry(services.writer, _verified_entry(manifest, report))
 
 
 def mark_damaged(services: Services, cluster_id: str, backup: str) -> None:
@@ -44,8 +44,8 @@ def mark_damaged(services: Services, cluster_id: str, backup: str) -> None:
 
 def remove_names(services: Services, cluster_id: str, backup: str) -> None:
     """Remove a backup's catalogue keys except its hold marker, which retention has no permission to delete."""
-    found = [info.key for info in services.reader.list(names_prefix(cluster_id, backup))]
-    services.remover.remove(key for key in found if key != hold_key(cluster_id, backup))
+    keys = [info.key for info in services.reader.list(names_prefix(cluster_id, backup))]
+    services.remover.remove(key for key in keys if key != hold_key(cluster_id, backup))
 
 
 @dataclass(frozen=True)
@@ -67,15 +67,15 @@ def index(services: Services, cluster_id: str) -> Indexed:
     If the Retain state removes a backup at the same time, its entry may remain until the next rebuild.
     """
     keys = [info.key for info in services.reader.list(catalog_prefix(cluster_id))]
-    known = {entry.backup_id: entry.state for entry in read_catalog_keys(cluster_id, keys).entries}
+    indexed_states = {entry.backup_id: entry.state for entry in read_catalog_keys(cluster_id, keys).entries}
     stored = [
-        _damaged_if_unsealed(entry) if entry.backup_id in known else entry
+        _damaged_if_unsealed(entry) if entry.backup_id in indexed_states else entry
         for entry in scan_objects(services.reader, cluster_id)
-        if entry.state != "unsealed" or entry.backup_id in known
+        if entry.state != "unsealed" or entry.backup_id in indexed_states
     ]
     written, unreadable = [], []
     for entry in stored:
-        if known.get(entry.backup_id) == entry.state:
+        if indexed_states.get(entry.backup_id) == entry.state:
             continue
         try:
             actual = _entry_from_files(services.reader, entry)
@@ -86,15 +86,15 @@ def index(services: Services, cluster_id: str) -> Indexed:
             continue
         if (entry.state, actual.state) == ("verified", "sealed"):
             unreadable.append((entry.backup_id, "report_unreadable"))
-        if known.get(entry.backup_id) == actual.state:
+        if indexed_states.get(entry.backup_id) == actual.state:
             continue
         _write_entry(services.writer, actual)
         services.remover.remove(_stale_keys(keys, actual))
         written.append(actual)
-    gone = sorted(known.keys() - {entry.backup_id for entry in stored})
-    for backup in gone:
+    removed = sorted(indexed_states.keys() - {entry.backup_id for entry in stored})
+    for backup in removed:
         remove_names(services, cluster_id, backup)
-    return Indexed(tuple(written), tuple(gone), tuple(unreadable))
+    return Indexed(tuple(written), tuple(removed), tuple(unreadable))
 
 
 def _damaged_if_unsealed(entry: BackupEntry) -> BackupEntry:
@@ -126,13 +126,13 @@ def _entry_from_files(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
     body = read_or_none(reader, backup_key(entry.cluster_id, entry.backup_id, VERIFIED))
     if entry.state == "verified" and body is not None:
         try:
-            return _verified(manifest, parse_report(body, entry.cluster_id, entry.backup_id))
+            return _verified_entry(manifest, parse_report(body, entry.cluster_id, entry.backup_id))
         except PermanentError:
-            return _sealed(manifest)
-    return _sealed(manifest)
+            return _sealed_entry(manifest)
+    return _sealed_entry(manifest)
 
 
-def _sealed(manifest: Manifest) -> BackupEntry:
+def _sealed_entry(manifest: Manifest) -> BackupEntry:
     taken_at, kind = parse_backup_id(manifest.backup_id)
     return BackupEntry(
         cluster_id=manifest.cluster_id,
@@ -146,11 +146,11 @@ def _sealed(manifest: Manifest) -> BackupEntry:
     )
 
 
-def _verified(manifest: Manifest, report: VerificationReport) -> BackupEntry:
-    found = report.database
-    resources = resources_digest(name for name, counted in found.resources.items() if counted.count)
-    figures = {"live_keys": found.live_keys, "resources": resources}
-    return _sealed(manifest).model_copy(update={"state": "verified", **figures})
+def _verified_entry(manifest: Manifest, report: VerificationReport) -> BackupEntry:
+    database = report.database
+    resources = resources_digest(name for name, usage in database.resources.items() if usage.count)
+    figures = {"live_keys": database.live_keys, "resources": resources}
+    return _sealed_entry(manifest).model_copy(update={"state": "verified", **figures})
 
 
 def _write_entry(writer: ObjectWriter, entry: BackupEntry) -> None:

@@ -12,7 +12,7 @@ rancher() { # if Rancher created the cluster, it runs an agent pod on every host
 	within 10 docker ps --filter name=cattle-node-agent --format '{{.Names}}' | grep -q . && echo rancher=runs
 }
 
-source_of() { # PATH: print the host folder that is mounted there
+mount_source() { # PATH: print the host folder that is mounted there
 	printf '%s\n' "$etcd" "$apiserver" "$worker" | sed -n "s|^mount=\(/.*\):$1/\{0,1\}\$|\1|p" | head -n 1
 }
 
@@ -24,7 +24,7 @@ paths() { # print etcd's mounts, and the files that a new node needs besides the
 etcd=$(container etcd 2>/dev/null)
 apiserver=$(container kube-apiserver 2>/dev/null)
 worker=$(container kubelet 2>/dev/null)
-kubernetes=$(source_of /etc/kubernetes)
+kubernetes=$(mount_source /etc/kubernetes)
 kubernetes=${kubernetes:-/etc/kubernetes}
 kubelet=$(processes kubelet | head -n 1)
 kubelet=$([ -z "$kubelet" ] || arguments "$kubelet")

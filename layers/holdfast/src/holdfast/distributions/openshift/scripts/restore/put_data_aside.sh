@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Move all of this host's etcd data aside. Its member will sync from the restored one.
+# Move all of this host's etcd data aside. The host's member will sync from the restored member.
 # Variables: keep, data_dir.
 old_data
 not_in_use

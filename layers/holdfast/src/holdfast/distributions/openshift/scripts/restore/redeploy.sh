@@ -3,30 +3,30 @@
 # redeployment reason is unique to the run, so a retry starts no second rollout.
 # Variables: kind (etcd, kubeapiserver, kubecontrollermanager, kubescheduler), reason, keep, limit_s.
 need_keep
-rollout() { # set state, message and revisions; more than one revision means that some nodes are behind
+read_rollout() { # set state, message and revisions; more than one revision means that some nodes are behind
 	see "$kind" cluster -o 'jsonpath={.status.conditions[?(@.type=="NodeInstallerProgressing")].reason}' || return 1
 	state=$output
 	see "$kind" cluster -o 'jsonpath={.status.conditions[?(@.type=="NodeInstallerProgressing")].message}' || return 1
 	message=$output
 	revisions=$(printf '%s\n' "$message" | grep -o 'revision [0-9][0-9]*' | cut -d ' ' -f 2 | sort -un)
 }
-knows_revision() {
-	rollout || return 1
+has_revision() {
+	read_rollout || return 1
 	output="NodeInstallerProgressing is ${state:-unknown}: $message"
 	[ -n "$revisions" ]
 }
 if [ ! -s "$keep/before-$kind" ]; then
-	wait_for knows_revision || stopped_by openshift_api_silent "oc get $kind" "$output"
+	wait_for has_revision || stopped_by openshift_api_silent "oc get $kind" "$output"
 	{ printf '%s\n' "$revisions" | tail -n 1 >"$keep/before-$kind.new" && mv "$keep/before-$kind.new" "$keep/before-$kind"; } ||
 		give_up restore_disk_full "cannot write to $keep/before-$kind"
 fi
 before=$(cat "$keep/before-$kind")
-is_asked() {
+request_rollout() {
 	output=$(ask_oc patch "$kind" cluster --type=merge -p "{\"spec\":{\"forceRedeploymentReason\":\"$reason\"}}" 2>&1 </dev/null)
 }
-wait_for is_asked || stopped_by openshift_api_silent "oc patch $kind cluster" "$output"
+wait_for request_rollout || stopped_by openshift_api_silent "oc patch $kind cluster" "$output"
 is_rolled_out() {
-	rollout || return 1
+	read_rollout || return 1
 	output="NodeInstallerProgressing is ${state:-unknown}: $message (before: revision $before)"
 	say "$kind: $output"
 	[ "$state" = AllNodesAtLatestRevision ] && [ "$(printf '%s\n' "$revisions" | grep -c .)" -eq 1 ] && [ "$revisions" -gt "$before" ]

@@ -6,8 +6,8 @@ need_kubelets_etcd
 need_voters
 [ -n "$corrupt" ] || [ "$healthy" -eq "$healthy_others" ] ||
 	give_up member_returned "member $member_id on $node_name is responding again: $healthy of $voters voters are healthy"
-again=$(printf '%s\n' "$members" | awk -F ', ' -v id="$member_id" -v name="$node_name" 'NF >= 5 && $3 == name && $1 != id { print $1 }')
-[ -z "$again" ] || give_up member_returned "the member on $node_name was added again, as $again"
+readded_id=$(printf '%s\n' "$members" | awk -F ', ' -v id="$member_id" -v name="$node_name" 'NF >= 5 && $3 == name && $1 != id { print $1 }')
+[ -z "$readded_id" ] || give_up member_returned "the member on $node_name was added again, as $readded_id"
 need_quorum "$healthy_others" "$voters" "without $node_name"
 see_in_time node "$node_name" --ignore-not-found -o "jsonpath={.metadata.name} {$ready_status}"
 case $node_wanted:${output#* } in

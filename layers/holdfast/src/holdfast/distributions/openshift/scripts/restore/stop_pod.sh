@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Move manifests out of the static pod folder, and wait until crictl no longer shows their containers.
-# Variables: components (of etcd, kube-apiserver, kube-controller-manager, kube-scheduler), aside, node_name, limit_s.
+# Variables: components (any of etcd, kube-apiserver, kube-controller-manager, kube-scheduler), aside, node_name,
+# limit_s.
 crictl ps -q >/dev/null 2>&1 || give_up restore_runtime_silent "crictl is not responding on this host"
 output=$(mkdir -p "$aside" 2>&1 && chmod 700 "$aside" 2>&1) || stopped_by restore_tool_failed "creating $aside" "$output"
 for each in $components; do

@@ -3,7 +3,7 @@
 # that were stopped manually. So the policy is turned off while a container must stay down. $aside/NAME records its
 # previous state as "RUNNING POLICY:RETRIES".
 
-ask_docker() { # NAME FORMAT: inspect a container and print one line; Docker prints a blank line before an error
+inspect_container() { # NAME FORMAT: inspect a container and print one line; Docker prints a blank line before an error
 	inspected=$(docker inspect --type container --format "$2" "$1" 2>&1 </dev/null)
 	code=$?
 	printf '%s\n' "$inspected" | tr '\n' ' ' | sed 's/^ *//; s/ *$//'
@@ -15,7 +15,7 @@ need_docker() {
 }
 
 hold_back() { # NAME: keep Docker from restarting the container
-	was=$(ask_docker "$1" '{{.State.Running}} {{.HostConfig.RestartPolicy.Name}}:{{.HostConfig.RestartPolicy.MaximumRetryCount}}') ||
+	was=$(inspect_container "$1" '{{.State.Running}} {{.HostConfig.RestartPolicy.Name}}:{{.HostConfig.RestartPolicy.MaximumRetryCount}}') ||
 		stopped_by container_missing "the container $1" "$was"
 	if [ ! -s "$aside/$1" ]; then # record it only once: a retry would see this script's changes
 		output=$({ printf '%s\n' "$was" >"$aside/.$1.new" && mv "$aside/.$1.new" "$aside/$1"; } 2>&1) ||
@@ -24,7 +24,7 @@ hold_back() { # NAME: keep Docker from restarting the container
 	output=$(docker update --restart=no "$1" 2>&1) || stopped_by container_not_stopped "docker update --restart=no $1" "$output"
 }
 
-policy_of() { # POLICY:RETRIES: convert it for docker update
+convert_policy() { # POLICY:RETRIES: convert it for docker update
 	case $1 in
 	on-failure:*) echo "$1" ;;
 	:*) echo no ;;
@@ -36,7 +36,7 @@ let_go() { # NAME: restore the restart policy, and set $ran to whether the conta
 	ran=true
 	[ -s "$aside/$1" ] || return 0
 	read -r ran policy <"$aside/$1"
-	policy=$(policy_of "$policy")
+	policy=$(convert_policy "$policy")
 	output=$(docker update "--restart=$policy" "$1" 2>&1) ||
 		stopped_by container_not_started "docker update --restart=$policy $1" "$output"
 }
@@ -48,7 +48,7 @@ start_again() { # NAME: restore the restart policy, and start the container
 }
 
 states() { # print "NAME STATE" for each container; a crash loop shows as "restarting"
-	for name in $containers; do echo "$name $(ask_docker "$name" '{{.State.Status}}')"; done
+	for name in $containers; do echo "$name $(inspect_container "$name" '{{.State.Status}}')"; done
 }
 
 none_runs() {

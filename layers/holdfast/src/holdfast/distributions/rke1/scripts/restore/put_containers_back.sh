@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Undo stop_containers: restore all restart policies, and start the containers that were running. One that stays down is
-# reported, but is not an error.
+# Undo stop_containers: restore all restart policies, and start the containers that were running. A container that stays
+# down is reported, but is not an error.
 # Variables: aside, containers (their names), limit_s.
 need_docker
 all=$containers containers=""
