@@ -42,15 +42,15 @@ def list_runs(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Runs:
     current_request().require("view")
     services = current_request().services
     # One extra record shows whether there is another page.
-    found = services.runs.list(cluster, limit + 1, after=_after(cursor))
-    if not found and not cursor:
+    records = services.runs.list(cluster, limit + 1, after=_parse_cursor(cursor))
+    if not records and not cursor:
         services.clusters.get(cluster)  # raises `cluster_unknown`
-    last = found[limit - 1] if len(found) > limit else None
+    last = records[limit - 1] if len(records) > limit else None
     next_cursor = cursor_of(last.started_at.isoformat(), last.run_id) if last else ""
-    return Runs(runs=tuple(map(public, found[:limit])), next=next_cursor)
+    return Runs(runs=tuple(map(public, records[:limit])), next=next_cursor)
 
 
-def _after(cursor: str) -> tuple[datetime, str] | None:
+def _parse_cursor(cursor: str) -> tuple[datetime, str] | None:
     if not cursor:
         return None
     started_at, run = parts_of(cursor, 2)

@@ -37,7 +37,7 @@ class TimeLimitedCheck:
     def __init__(self, asked: RequestContext, command: str) -> None:
         self._services, self._budget, self._command = asked.services, asked.sleep, command
         self._failures: dict[str, TransientError] = {}
-        self._left_at_start: dict[tuple[str, str], float] = {}
+        self._remaining_at_start: dict[tuple[str, str], float] = {}
 
     @property
     def services(self) -> "Services":
@@ -59,10 +59,10 @@ class TimeLimitedCheck:
             raise TransientError(failure.code, failure.message, hint=failure.hint)
         if self._budget.left <= 0:
             raise OutOfTimeError(self._command)
-        left_at_start = self._left_at_start.setdefault((node, key), self._budget.left)
+        remaining_at_start = self._remaining_at_start.setdefault((node, key), self._budget.left)
         try:
             result = nodes.run(node, key, command, handle)
-            if isinstance(result, Running) and left_at_start - self._budget.left > STEP_TIMEOUT_S:
+            if isinstance(result, Running) and remaining_at_start - self._budget.left > STEP_TIMEOUT_S:
                 nodes.cancel(node, key)
                 text = f"{node} did not respond within {STEP_TIMEOUT_S:.0f} seconds"
                 raise TransientError("node_unreachable", text, hint=f"Use the CLI, which waits longer: {self._command}")

@@ -8,18 +8,18 @@ import re
 from base64 import b64decode
 
 # During a rotation the old secret may be present too, for example as previous_signing_secret. Accept both.
-_SIGNING = re.compile(r"signing[ _-]?secret\W{1,12}([0-9a-f]{32})(?![0-9a-z])", re.IGNORECASE)
-_TOKEN = re.compile(r"(?<![\w.-])(?:xoxe\.)?xoxb-[A-Za-z0-9-]{10,}")
+_SIGNING_SECRET = re.compile(r"signing[ _-]?secret\W{1,12}([0-9a-f]{32})(?![0-9a-z])", re.IGNORECASE)
+_BOT_TOKEN = re.compile(r"(?<![\w.-])(?:xoxe\.)?xoxb-[A-Za-z0-9-]{10,}")
 
 
 def signing_secrets(text: str) -> tuple[str, ...]:
     """Return every signing secret in the text."""
-    return tuple(each.lower() for each in _find_all(_SIGNING, text))
+    return tuple(each.lower() for each in _find_all(_SIGNING_SECRET, text))
 
 
 def bot_token(text: str) -> str:
     """Return the bot token, or "" if there is none."""
-    return next(iter(_find_all(_TOKEN, text)), "")
+    return next(iter(_find_all(_BOT_TOKEN, text)), "")
 
 
 def _find_all(pattern: re.Pattern[str], text: str) -> list[str]:

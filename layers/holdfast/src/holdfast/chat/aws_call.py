@@ -66,18 +66,18 @@ class AwsCalls:
         all_headers = {**headers, "x-amz-date": timestamp}
         if token := self._environment.get("AWS_SESSION_TOKEN"):
             all_headers["x-amz-security-token"] = token
-        names = ";".join(sorted(all_headers))
-        lines = "".join(f"{name}:{all_headers[name]}\n" for name in sorted(all_headers))
-        request = f"POST\n{path}\n\n{lines}\n{names}\n{hashlib.sha256(body).hexdigest()}"
+        signed_headers = ";".join(sorted(all_headers))
+        header_lines = "".join(f"{name}:{all_headers[name]}\n" for name in sorted(all_headers))
+        request = f"POST\n{path}\n\n{header_lines}\n{signed_headers}\n{hashlib.sha256(body).hexdigest()}"
         scope = f"{timestamp[:8]}/{region}/{service}/aws4_request"
-        text = f"AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
+        string_to_sign = f"AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
         key = f"AWS4{self._environment['AWS_SECRET_ACCESS_KEY']}".encode()
         for part in scope.split("/"):
             key = _hmac(key, part)
-        signature = _hmac(key, text).hex()
+        signature = _hmac(key, string_to_sign).hex()
         credential = f"Credential={self._environment['AWS_ACCESS_KEY_ID']}/{scope}"
         return all_headers | {
-            "authorization": f"AWS4-HMAC-SHA256 {credential}, SignedHeaders={names}, Signature={signature}"
+            "authorization": f"AWS4-HMAC-SHA256 {credential}, SignedHeaders={signed_headers}, Signature={signature}"
         }
 
 

@@ -100,7 +100,7 @@ def _section(text: Markup) -> Block:
 
 
 def _mrkdwn(text: Markup) -> Block:
-    # Without verbatim, Slack turns names of users and channels into mentions.
+    # Without `verbatim`, Slack turns names of users and channels into mentions.
     return {"type": "mrkdwn", "text": text, "verbatim": True}
 
 

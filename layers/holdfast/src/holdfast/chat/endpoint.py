@@ -20,10 +20,10 @@ from holdfast.errors import HoldfastError, PermanentError
 
 # A button click includes the whole message: at most 50 blocks of 3,000 characters.
 MAX_BODY_BYTES = 1024**2
-# How long the secret is cached: normally, and when a request's signature does not match it.
+# The secret is cached for _CACHE_S. A signature mismatch reloads it early, at most once per _RELOAD_S.
 _CACHE_S, _RELOAD_S = 300.0, 15.0
 _DIALOG_TIMEOUT_S = 1.0
-_FAILED = "Holdfast could not accept the request and did nothing. Retry in a minute, or use the command line."
+_FAILURE_MESSAGE = "Holdfast could not accept the request and did nothing. Retry in a minute, or use the command line."
 
 type Answer = dict[str, Any]
 
@@ -74,11 +74,11 @@ class Endpoint:
         if self._clock() - self._read_at > max_age_s:
             self._secret = self._aws.secret(self._environment["HOLDFAST_CHAT_SECRET"])
             self._read_at = self._clock()
-        found = signing_secrets(self._secret)
-        if not found:
+        secrets = signing_secrets(self._secret)
+        if not secrets:
             name = self._environment["HOLDFAST_CHAT_SECRET"]
             raise PermanentError("secret_malformed", f"the secret {name} has no signing_secret of 32 hex digits")
-        return found
+        return secrets
 
     def _dispatch(self, request: dict[str, str]) -> Answer:
         trigger = request.pop("trigger")
@@ -107,9 +107,9 @@ class Endpoint:
 
 def _failure(kind: str) -> Answer:
     if kind == "command":
-        return _ephemeral(_FAILED)
+        return _ephemeral(_FAILURE_MESSAGE)
     if kind == "dialog":
-        return _json({"response_action": "errors", "errors": {dialogs.INPUT: _FAILED}})
+        return _json({"response_action": "errors", "errors": {dialogs.INPUT: _FAILURE_MESSAGE}})
     return _status(500)  # Slack shows a warning beside the button
 
 
@@ -127,6 +127,6 @@ def _status(code: int) -> Answer:
 
 
 def _log(error: HoldfastError) -> None:
-    """Log an error in the same format as the other functions."""
+    """Log an error in the same format as the other Lambda functions."""
     line = {"level": "WARNING", "service": "holdfast", "code": error.code, "message": error.message}
     print(json.dumps(line), flush=True)  # noqa: T201 - standard output is the function's log

@@ -81,13 +81,13 @@ class Root(TyperGroup):
     def get_command(self, _ctx: Any, cmd_name: str) -> Any:
         if cmd_name not in _ENTRIES:
             return None
-        found = load(cmd_name)
+        command = load(cmd_name)
         if COMPLETE in os.environ:
             from holdfast.cli.usage.completion import complete_ids
 
-            for command in (found, *(getattr(found, "commands", {}).values())):
-                complete_ids(command)
-        return found
+            for each in (command, *(getattr(command, "commands", {}).values())):
+                complete_ids(each)
+        return command
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         listing = _Listing(
@@ -128,28 +128,28 @@ class _Listing(TyperGroup):
 def load(name: str) -> Any:
     """Import and build a command or group."""
     module, _, attribute = _ENTRIES[name].target.partition(":")
-    found = getattr(import_module(f"holdfast.cli.{module}"), attribute)
+    target = getattr(import_module(f"holdfast.cli.{module}"), attribute)
     parent = typer.Typer(add_completion=False, rich_markup_mode="rich")
-    if isinstance(found, typer.Typer):
-        parent.add_typer(found, name=name)
+    if isinstance(target, typer.Typer):
+        parent.add_typer(target, name=name)
     else:
-        parent.command(name=name)(found)
+        parent.command(name=name)(target)
     group: Any = typer.main.get_group(parent)
     for path, command in walk(group):
-        _complete_help(path, command)
+        _prepare_help(path, command)
     return group.commands[name]
 
 
 def every_command() -> dict[str, Any]:
     """Import all commands and return them by full name, excluding groups."""
-    found = {name: load(name) for name in _ENTRIES}
-    below = {
+    top_level = {name: load(name) for name in _ENTRIES}
+    nested = {
         f"{name} {path}": each
-        for name, group in found.items()
+        for name, group in top_level.items()
         if hasattr(group, "commands")
         for path, each in walk(group)
     }
-    return {path: each for path, each in (found | below).items() if not hasattr(each, "commands")}
+    return {path: each for path, each in (top_level | nested).items() if not hasattr(each, "commands")}
 
 
 def walk(group: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
@@ -161,7 +161,7 @@ def walk(group: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
             yield from walk(command, path)
 
 
-def _complete_help(path: str, command: Any) -> None:
+def _prepare_help(path: str, command: Any) -> None:
     from holdfast.cli.usage.examples import EXAMPLES, MAIN_COMMANDS
 
     # Unwrap the docstring, so that it reflows to the terminal's width.
@@ -179,13 +179,13 @@ def _is_narrow_terminal() -> bool:
 
 def _hide_flag_types(command: Any) -> None:
     """Hide Typer's <bool>, which suggests that a flag takes a value."""
-    parameters = command.get_params
+    get_params = command.get_params
 
     def without_types(context: Any) -> Any:
-        found = parameters(context)
-        for parameter in found:
+        parameters = get_params(context)
+        for parameter in parameters:
             if getattr(parameter, "is_flag", False):
                 parameter.metavar = ""
-        return found
+        return parameters
 
     command.get_params = without_types

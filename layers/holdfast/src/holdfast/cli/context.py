@@ -31,7 +31,7 @@ def _ask_hidden(question: str) -> str:
     return str(typer.prompt(question, err=True, hide_input=True))
 
 
-def _attended() -> bool:
+def _is_interactive() -> bool:
     return sys.stdin.isatty()
 
 
@@ -51,7 +51,7 @@ class Session:
 
     connect: "Callable[[GlobalOptions], Services]" = _connect_to_aws
     sleep: Callable[[float], None] = time.sleep
-    attended: Callable[[], bool] = _attended
+    attended: Callable[[], bool] = _is_interactive
     ask: Callable[[str], str] = _ask
     ask_hidden: Callable[[str], str] = _ask_hidden
     detach: Callable[[Callable[[], None]], None] = _detach

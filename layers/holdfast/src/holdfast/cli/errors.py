@@ -32,17 +32,17 @@ def guarded(work: Callable[[], object], *, as_json: bool, debug: bool = False) -
         show_error(error.code, error.family, error.message, error.hint, as_json=as_json)
         return exit_code(error)
     except typer.TyperException as error:
-        return _usage(error, as_json=as_json)
+        return _report_usage_error(error, as_json=as_json)
     except (KeyboardInterrupt, typer.Abort):
-        return _interrupted()
+        return _report_interrupt()
     except BrokenPipeError:
-        # The reader has closed the pipe. Without this, Python reports another error when it flushes at exit.
+        # The reader has closed the pipe. Redirect stdout, or Python reports another error when it flushes at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return FAILED
     except Exception as error:  # noqa: BLE001 - the one place where an exception becomes an exit code
-        return _unexpected(error, as_json=as_json, debug=debug)
+        return _report_unexpected(error, as_json=as_json, debug=debug)
     code = returned if isinstance(returned, int) else OK
-    return _interrupted() if code == INTERRUPTED else code
+    return _report_interrupt() if code == INTERRUPTED else code
 
 
 def show_error(code: str, family: str, message: str, hint: str, *, as_json: bool) -> None:
@@ -65,7 +65,7 @@ def _indented(text: str) -> str:
     return printable(text).rstrip("\n").replace("\n", "\n  ")
 
 
-def _usage(error: typer.TyperException, *, as_json: bool) -> int:
+def _report_usage_error(error: typer.TyperException, *, as_json: bool) -> int:
     message = error.format_message()
     if not message:  # a group without a command: its help was printed
         return USAGE
@@ -77,12 +77,12 @@ def _usage(error: typer.TyperException, *, as_json: bool) -> int:
     return USAGE
 
 
-def _interrupted() -> int:
+def _report_interrupt() -> int:
     typer.echo("interrupted", err=True)
     return INTERRUPTED
 
 
-def _unexpected(error: Exception, *, as_json: bool, debug: bool) -> int:
+def _report_unexpected(error: Exception, *, as_json: bool, debug: bool) -> int:
     if debug:
         traceback.print_exc()
     if isinstance(error, OSError) and error.filename is not None:

@@ -29,10 +29,10 @@ def resolve_backup(session: "Session", cluster: str, typed: str, *, changes: boo
             f"note: {newer} is newer and may be intact; to check it: holdfast backup verify {cluster} {newer}",
         )
 
-    found = resolve_backup_id(session.services, cluster, typed, doubtful=note_newer)
-    if changes and found != typed:
-        say(console(stderr=True), f"{typed} of {cluster} is {found}")
-    return found
+    backup_id = resolve_backup_id(session.services, cluster, typed, doubtful=note_newer)
+    if changes and backup_id != typed:
+        say(console(stderr=True), f"{typed} of {cluster} is {backup_id}")
+    return backup_id
 
 
 def resolve_run(
@@ -44,10 +44,10 @@ def resolve_run(
     """
     from holdfast.engine.short_ids import resolve_run_id
 
-    found = resolve_run_id(session.services, typed, cluster, restores=restores, changes=changes)
-    if changes and found[1] != typed:
-        say(console(stderr=True), f"{typed} is the run {found[1]}")
-    return found
+    resolved = resolve_run_id(session.services, typed, cluster, restores=restores, changes=changes)
+    if changes and resolved[1] != typed:
+        say(console(stderr=True), f"{typed} is the run {resolved[1]}")
+    return resolved
 
 
 def selected_clusters(

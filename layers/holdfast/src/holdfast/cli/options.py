@@ -8,7 +8,7 @@ from enum import StrEnum
 STACK = "holdfast"
 NOTE = "Global options: -o, --context, --stack, --profile, --region, --endpoint-url, --debug."
 
-_WITH_VALUE = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context")
+_VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context")
 _FLAGS = ("--debug",)
 
 
@@ -79,11 +79,11 @@ def _split(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
             break
         name, has_value, _ = argument.partition("=")
         attached = argument.startswith("-o") and argument != "-o"
-        if rest[:2] == ["object", "extract"] and _names_directory(argument, remaining):
+        if rest[:2] == ["object", "extract"] and _is_output_directory(argument, remaining):
             rest.append(argument)
-        elif argument in _FLAGS or attached or (has_value and name in _WITH_VALUE):
+        elif argument in _FLAGS or attached or (has_value and name in _VALUE_OPTIONS):
             moved.append(argument)
-        elif argument in _WITH_VALUE or argument == "-o":
+        elif argument in _VALUE_OPTIONS or argument == "-o":
             moved += [argument, *remaining[:1]]
             remaining = remaining[1:]
         else:
@@ -91,7 +91,7 @@ def _split(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
     return moved, rest
 
 
-def _names_directory(argument: str, following: Sequence[str]) -> bool:
+def _is_output_directory(argument: str, following: Sequence[str]) -> bool:
     """Return whether `-o` names a directory, which is the case if its value is not an output format."""
     value = argument.removeprefix("-o").removeprefix("=") or "".join(following[:1])
     return argument.startswith("-o") and value not in OutputFormat

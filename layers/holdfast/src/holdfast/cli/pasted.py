@@ -11,8 +11,8 @@ _DASHES = "\u2010-\u2015\u2212\u2e3a\u2e3b"
 _OPTION = re.compile(rf"[-{_DASHES}]*[{_DASHES}][-{_DASHES}]*(?=[A-Za-z])([^=]*)")
 _INVISIBLE = re.compile("[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff]")
 _SPACES = re.compile("[\u00a0\u2000-\u200a\u202f\u205f\u3000]+")
-_OPENING = re.compile("(-[^=]*=)?[\u201c-\u201f\u2018\u201a\u00ab]")
-_CLOSING = re.compile("[\u201c\u201d\u2018\u2019\u00bb]$")
+_OPENING_QUOTE = re.compile("(-[^=]*=)?[\u201c-\u201f\u2018\u201a\u00ab]")
+_CLOSING_QUOTE = re.compile("[\u201c\u201d\u2018\u2019\u00bb]$")
 
 
 def normalize_pasted(arguments: Sequence[str]) -> list[str]:
@@ -27,14 +27,14 @@ def _unquoted(arguments: Sequence[str]) -> Iterator[str]:
     remaining = list(arguments)
     while remaining:
         words = [remaining.pop(0)]
-        if _OPENING.match(words[0]) and " " not in words[0]:
-            end = next((at for at, each in enumerate([*words, *remaining]) if _CLOSING.search(each)), None)
+        if _OPENING_QUOTE.match(words[0]) and " " not in words[0]:
+            end = next((index for index, each in enumerate([*words, *remaining]) if _CLOSING_QUOTE.search(each)), None)
             if end is not None:
                 words += remaining[:end]
                 del remaining[:end]
-                opened = _OPENING.match(words[0])
+                opening = _OPENING_QUOTE.match(words[0])
                 text = " ".join(words)
-                yield (opened[1] or "" if opened else "") + text[opened.end() if opened else 0 : -1]
+                yield (opening[1] or "" if opening else "") + text[opening.end() if opening else 0 : -1]
                 continue
         yield words[0]
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 app = typer.Typer(help="Control who may use the HTTP API and chat commands.", no_args_is_help=True)
 
-_NONE = "no access file is stored: IAM callers have full access to the API, and chat users have none"
+_NO_ACCESS_FILE = "no access file is stored: IAM callers have full access to the API, and chat users have none"
 
 
 @app.command(epilog=NOTE)
@@ -72,7 +72,7 @@ def show(context: typer.Context) -> None:
     """Show the stored access file."""
     session = session_of(context)
     spec = session.services.access.get()
-    result({"access": spec}, lambda: access_view(spec) if spec else (_NONE,), as_json=session.as_json)
+    result({"access": spec}, lambda: access_view(spec) if spec else (_NO_ACCESS_FILE,), as_json=session.as_json)
 
 
 def access_view(spec: "AccessSpec") -> "Iterator[RenderableType]":

@@ -59,11 +59,11 @@ def add(
     from holdfast.cli.files.context_file import FIELDS, NamedContext, add_context
 
     session = session_of(context)
-    given = {field: getattr(session.given, field) for field in FIELDS if field in session.given.typed}
-    if not given:
+    values = {field: getattr(session.given, field) for field in FIELDS if field in session.given.typed}
+    if not values:
         context.fail("pass at least one of --stack, --profile, --region and --endpoint-url")
-    saved = NamedContext(**given)
-    _change(lambda text: add_context(text, name, saved, replace=replaces))
+    saved = NamedContext(**values)
+    _edit_file(lambda text: add_context(text, name, saved, replace=replaces))
     result(
         {"context": {"name": name} | asdict(saved)},
         lambda: [f"context {name} is saved; to use it for all commands: holdfast context use {name}"],
@@ -82,7 +82,7 @@ def use(
 
     if (name is None) is not none:
         context.fail("pass either a context or --none")
-    _change(lambda text: use_context(text, name or ""))
+    _edit_file(lambda text: use_context(text, name or ""))
     text = f"context {name} is now in use" if name else "no context is in use"
     result({"in_use": name}, lambda: [text, *_override_note()], as_json=session_of(context).as_json)
 
@@ -101,7 +101,7 @@ def remove(context: typer.Context, name: NameArgument) -> None:
     """Remove a context. The installation is not affected."""
     from holdfast.cli.files.context_file import remove_context
 
-    _change(lambda text: remove_context(text, name))
+    _edit_file(lambda text: remove_context(text, name))
     result({"removed": name}, lambda: [f"context {name} is removed"], as_json=session_of(context).as_json)
 
 
@@ -128,7 +128,7 @@ def _path() -> Path:
     return config_folder() / "contexts"
 
 
-def _text() -> str:
+def _read_file() -> str:
     """Read the contexts file in any Unicode encoding, with or without a byte-order mark."""
     import json
 
@@ -148,14 +148,14 @@ def _text() -> str:
 def load_contexts() -> "Contexts":
     from holdfast.cli.files.context_file import read
 
-    return read(_text(), str(_path()))
+    return read(_read_file(), str(_path()))
 
 
-def _change(edit: Callable[[str], str]) -> None:
+def _edit_file(edit: Callable[[str], str]) -> None:
     """Edit the file under a lock, so that concurrent commands do not lose changes."""
     from holdfast.cli.files.atomic_write import write_atomically
     from holdfast.local.locks import waiting
 
     with waiting(_path().with_name("contexts.lock")):
         load_contexts()  # reports syntax errors with the file's name
-        write_atomically(_path(), edit(_text()))
+        write_atomically(_path(), edit(_read_file()))

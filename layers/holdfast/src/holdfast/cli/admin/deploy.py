@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from holdfast.deployment.target import Target
 
 # If CloudFormation replaces one of these resources, the new one does not get the old one's data.
-_WITH_DATA = ("AWS::S3::Bucket", "AWS::DynamoDB::Table", "AWS::KMS::Key")
+_STATEFUL_TYPES = ("AWS::S3::Bucket", "AWS::DynamoDB::Table", "AWS::KMS::Key")
 
 
 def deploy(
@@ -84,8 +84,8 @@ def outputs(context: typer.Context) -> None:
     session = session_of(context)
     options = session.options
     client = aws_session(options).client("cloudformation", endpoint_url=options.endpoint_url, config=client_config())
-    found = stack_outputs(client, options.stack)
-    result({"outputs": found}, lambda: [facts(sorted(found.items()))], as_json=session.as_json)
+    values = stack_outputs(client, options.stack)
+    result({"outputs": values}, lambda: [facts(sorted(values.items()))], as_json=session.as_json)
 
 
 def _target_facts(target: "Target", template: str) -> Iterator[tuple[str, str]]:
@@ -113,7 +113,7 @@ def _execute(changes: "ChangeSet", progress: Callable[[str], None]) -> dict[str,
 
 
 def _changes_view(changes: "ChangeSet") -> "Iterator[RenderableType]":
-    """Yield the changes. A new stack gets one line per resource type, not 200 names."""
+    """Yield the changes. For a new stack, count the resources by type instead of listing about 200 names."""
     yield ""
     if changes.kind == "CREATE":
         kinds = [each.type for each in changes.changes]
@@ -125,7 +125,7 @@ def _changes_view(changes: "ChangeSet") -> "Iterator[RenderableType]":
     lost = [
         each.resource
         for each in changes.changes
-        if each.type in _WITH_DATA and (each.replaced or each.action == "Remove")
+        if each.type in _STATEFUL_TYPES and (each.replaced or each.action == "Remove")
     ]
     if lost:
         yield ""

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
     from holdfast.state.base import ClusterRegistry
 
 # Connection errors that doctor reports as findings instead of exiting on them.
-_DIAGNOSED = frozenset({"aws_access_denied", "aws_refused", "setting_missing", "stack_missing", "stack_not_ready"})
+_DIAGNOSED_CODES = frozenset(
+    {"aws_access_denied", "aws_refused", "setting_missing", "stack_missing", "stack_not_ready"}
+)
 
 
 def doctor(context: typer.Context) -> None:
@@ -34,9 +36,9 @@ def doctor(context: typer.Context) -> None:
     clusters = _clusters(session)
     stack, probe = session.options.stack, account_of(session.options).installation
     with working(f"checking the stack {stack}"):
-        found = examine(probe, clusters, stack, release=__version__, clock=lambda: datetime.now(UTC))
-    result({"doctor": found}, lambda: _view(found), as_json=session.as_json)
-    if found.wrong:
+        report = examine(probe, clusters, stack, release=__version__, clock=lambda: datetime.now(UTC))
+    result({"doctor": report}, lambda: _view(report), as_json=session.as_json)
+    if report.wrong:
         raise typer.Exit(FAILED)
 
 
@@ -45,25 +47,25 @@ def _clusters(session: Session) -> "ClusterRegistry | None":
     try:
         return session.services.clusters
     except HoldfastError as error:
-        if error.code not in _DIAGNOSED:
+        if error.code not in _DIAGNOSED_CODES:
             raise
         return None
 
 
-def _view(found: "DoctorReport") -> "Iterator[RenderableType]":
+def _view(report: "DoctorReport") -> "Iterator[RenderableType]":
     from holdfast.cli.clusters.check_view import finding_row
 
-    if found.status:
-        release = f", release {found.release}" if found.release else ""
-        plural = "" if found.clusters == 1 else "s"
-        clusters = "" if found.clusters is None else f", {found.clusters} cluster{plural}"
-        yield f"stack {found.stack} in {found.account}, {found.region}: {found.status}{release}{clusters}"
+    if report.status:
+        release = f", release {report.release}" if report.release else ""
+        plural = "" if report.clusters == 1 else "s"
+        clusters = "" if report.clusters is None else f", {report.clusters} cluster{plural}"
+        yield f"stack {report.stack} in {report.account}, {report.region}: {report.status}{release}{clusters}"
         yield ""
-    if found.findings:
-        yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refused="problem") for each in found.findings))
+    if report.findings:
+        yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refused="problem") for each in report.findings))
         yield ""
-    problems = [each.code for each in found.findings if each.level == "refuse"]
+    problems = [each.code for each in report.findings if each.level == "refuse"]
     if problems:
         yield f"problems: {', '.join(dict.fromkeys(problems))}"
     else:
-        yield "no problems found" if found.status else "Not deployed yet. Next: holdfast deploy"
+        yield "no problems found" if report.status else "Not deployed yet. Next: holdfast deploy"

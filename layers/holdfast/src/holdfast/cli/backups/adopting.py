@@ -41,8 +41,8 @@ def adopt(
             context.fail("--list takes neither SNAPSHOT nor --wait")
         _list(session, cluster)
         return
-    named = None if snapshot == LATEST else snapshot
-    started = start_adoption(session.services, cluster, secrets.token_hex(8), named)
+    snapshot_name = None if snapshot == LATEST else snapshot
+    started = start_adoption(session.services, cluster, secrets.token_hex(8), snapshot_name)
     if wait:
         watch_backup(session, cluster, started.run_id, just_started=True)
         return
@@ -58,15 +58,15 @@ def _list(session: Session, cluster: str) -> None:
     from holdfast.engine.backups.adoption import list_own
 
     with waiting_line() as wait:
-        found = list_own(session.services, cluster, f"look-{secrets.token_hex(6)}", wait=wait)
+        snapshots = list_own(session.services, cluster, f"look-{secrets.token_hex(6)}", wait=wait)
     result(
-        {"own_snapshots": found},
-        lambda: [_table(found) if found else f"{cluster} has no snapshots of its own"],
+        {"own_snapshots": snapshots},
+        lambda: [_table(snapshots) if snapshots else f"{cluster} has no snapshots of its own"],
         as_json=session.as_json,
     )
 
 
-def _table(found: "list[Listed]") -> "RenderableType":
+def _table(snapshots: "list[Listed]") -> "RenderableType":
     rows = (
         (
             each.name,
@@ -75,6 +75,6 @@ def _table(found: "list[Listed]") -> "RenderableType":
             human_bytes(each.size),
             f"not usable: {each.problem}" if each.problem else each.backup,
         )
-        for each in found
+        for each in snapshots
     )
     return table(("SNAPSHOT", "TAKEN", "WHERE", "SIZE", "BACKUP"), rows, right=("SIZE",), drop=("TAKEN", "SIZE"))

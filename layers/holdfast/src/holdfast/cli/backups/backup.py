@@ -68,13 +68,13 @@ def run_backup(
     session = session_of(context)
     if bool(clusters) == bool(group):
         context.fail("pass either cluster ids or --group")
-    named = clusters_of(session.services, group) if group else tuple(clusters or ())
-    if group or len(named) > 1:
+    cluster_ids = clusters_of(session.services, group) if group else tuple(clusters or ())
+    if group or len(cluster_ids) > 1:
         if force:
             context.fail("--force takes a single cluster")
-        _run_many(session, named, at_once or (1 if group else None), wait=wait)
+        _run_many(session, cluster_ids, at_once or (1 if group else None), wait=wait)
         return
-    cluster = named[0]
+    cluster = cluster_ids[0]
     started = start_manual(session.services, cluster, secrets.token_hex(8), force=force, by=caller(session.services))
     if wait:
         watch_backup(session, cluster, started.run_id, just_started=True)
@@ -99,11 +99,11 @@ def run_all(
     _run_many(session_of(context), (), at_once, wait=wait)
 
 
-def _run_many(session: Session, clusters: "Sequence[str]", at_once: int | None, *, wait: bool) -> None:
+def _run_many(session: Session, clusters: "Sequence[str]", concurrency: int | None, *, wait: bool) -> None:
     from holdfast.cli.backups.fleet import show_started, watch_fleet
     from holdfast.engine.overview.fleet import start_fleet
 
-    fleet = start_fleet(session.services, clusters, secrets.token_hex(8), at_once=at_once)
+    fleet = start_fleet(session.services, clusters, secrets.token_hex(8), at_once=concurrency)
     if wait:
         watch_fleet(session, fleet.fleet_id)
     else:
@@ -126,18 +126,18 @@ def show(context: typer.Context, cluster: ClusterArgument, backup: BackupArgumen
 
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    found = load_details(session.services, cluster, resolve_backup(session, cluster, backup))
+    info = load_details(session.services, cluster, resolve_backup(session, cluster, backup))
     result(
         {
-            "manifest": found.manifest,
-            "signature": found.signature,
-            "copy": found.copy,
-            "verification": found.verification,
-            "damage": found.damage,
-            "hold": found.hold,
-            "locks": backup_holding.as_values(found.protected),
+            "manifest": info.manifest,
+            "signature": info.signature,
+            "copy": info.copy,
+            "verification": info.verification,
+            "damage": info.damage,
+            "hold": info.hold,
+            "locks": backup_holding.as_values(info.protected),
         },
-        lambda: details(found),
+        lambda: details(info),
         as_json=session.as_json,
     )
 
@@ -195,10 +195,10 @@ def verify(
 
 
 def _verified_line(manifest: "Manifest", report: "VerificationReport") -> str:
-    found = report.database
+    database = report.database
     return (
         f"sound: {manifest.backup_id}, {human_bytes(manifest.snapshot.raw_size)} read and checked"
-        f" in {human_seconds(report.seconds)}: revision {found.head.revision}, {found.live_keys} keys"
+        f" in {human_seconds(report.seconds)}: revision {database.head.revision}, {database.live_keys} keys"
     )
 
 
@@ -272,10 +272,10 @@ def signing_key(context: typer.Context) -> None:
 
     session = session_of(context)
     key = public_key_info(session.services.signing)
-    result({"signing_key": key}, lambda: [_lines(key.public_key)], as_json=session.as_json)
+    result({"signing_key": key}, lambda: [_verbatim(key.public_key)], as_json=session.as_json)
 
 
-def _lines(text: str) -> "RenderableType":
+def _verbatim(text: str) -> "RenderableType":
     from rich.text import Text
 
     return Text(text.rstrip("\n"))

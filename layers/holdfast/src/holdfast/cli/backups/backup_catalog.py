@@ -59,17 +59,17 @@ def recent_backups(
     _print_listing(session, backups_of_all(session.services, objects=objects), limit, with_cluster=True)
 
 
-def _print_listing(session: Session, found: "Listing", limit: int | None, *, with_cluster: bool = False) -> None:
-    entries = found.entries[:limit]
-    notes = [*found.notes]
-    if len(entries) < len(found.entries):
-        hidden, total = len(found.entries) - len(entries), len(found.entries)
+def _print_listing(session: Session, listing: "Listing", limit: int | None, *, with_cluster: bool = False) -> None:
+    entries = listing.entries[:limit]
+    notes = [*listing.notes]
+    if len(entries) < len(listing.entries):
+        hidden, total = len(listing.entries) - len(entries), len(listing.entries)
         notes.append(f"{hidden} older backups are not shown; to show them: --limit {total}")
     now = session.services.clock()
     result(
         {"backups": entries, "notes": notes},
         lambda: [
-            backup_table(entries, now, with_cluster=with_cluster) if entries else found.empty,
+            backup_table(entries, now, with_cluster=with_cluster) if entries else listing.empty,
             *(f"note: {note}" for note in notes),
         ],
         as_json=session.as_json,
@@ -133,28 +133,28 @@ def index_backups(
         say(console(stderr=True), f"indexing {manifest.backup_id} ({human_bytes(manifest.snapshot.size)})")
 
     session = session_of(context)
-    done = index(session.services, cluster)
-    if not (done.written or done.gone or done.unreadable):
+    changes = index(session.services, cluster)
+    if not (changes.written or changes.gone or changes.unreadable):
         session.services.clusters.get(cluster)
-    unreadable = [{"backup_id": backup, "code": code} for backup, code in done.unreadable]
+    unreadable = [{"backup_id": backup, "code": code} for backup, code in changes.unreadable]
     indexed = indexing.IndexedObjects()
     if objects:
         indexed = indexing.index_backups(session.services, cluster, Path(gettempdir()), announce)
     result(
-        {"written": done.written, "gone": done.gone, "unreadable": unreadable, "objects": indexed},
-        lambda: _index_view(cluster, done, indexed),
+        {"written": changes.written, "gone": changes.gone, "unreadable": unreadable, "objects": indexed},
+        lambda: _index_view(cluster, changes, indexed),
         as_json=session.as_json,
     )
 
 
-def _index_view(cluster: str, done: "Indexed", objects: "IndexedObjects") -> "Iterator[RenderableType]":
-    if not (done.written or done.gone or done.unreadable):
+def _index_view(cluster: str, changes: "Indexed", objects: "IndexedObjects") -> "Iterator[RenderableType]":
+    if not (changes.written or changes.gone or changes.unreadable):
         yield f"the catalogue of {cluster} is up to date"
-    for entry in done.written:
+    for entry in changes.written:
         yield f"{entry.backup_id} is {entry.state}: written to the catalogue"
-    for backup in done.gone:
+    for backup in changes.gone:
         yield f"{backup} no longer exists: removed from the catalogue"
-    for backup, code in done.unreadable:
+    for backup, code in changes.unreadable:
         yield f"{backup} could not be read, so its entry is unchanged: {code}"
     for backup in objects.indexed:
         yield f"{backup}: objects indexed"

@@ -84,24 +84,24 @@ def _transport(source: SnapshotSource) -> str:
     return f"{source.transport}, on node {source.node}" if source.node else source.transport
 
 
-def _state(found: BackupDetails) -> str:
-    if found.damage:
-        return f"damaged: {found.damage.message} [{found.damage.code}]"
-    if found.verification:
-        return f"verified {moment(found.verification.verified_at)} in {human_seconds(found.verification.seconds)}"
-    if found.manifest.possibly_dirty:
+def _state(backup: BackupDetails) -> str:
+    if backup.damage:
+        return f"damaged: {backup.damage.message} [{backup.damage.code}]"
+    if backup.verification:
+        return f"verified {moment(backup.verification.verified_at)} in {human_seconds(backup.verification.seconds)}"
+    if backup.manifest.possibly_dirty:
         return "sealed, possibly dirty: taken with --force, never verified"
     return "sealed, not verified"
 
 
-def _lines(found: BackupDetails) -> Iterator[tuple[str, str]]:
-    manifest = found.manifest
+def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
+    manifest = backup.manifest
     snapshot, source = manifest.snapshot, manifest.source
     seconds = (snapshot.finished_at - snapshot.started_at).total_seconds()
     yield "backup", f"{manifest.backup_id} ({manifest.kind}) of cluster {manifest.cluster_id}"
-    yield "state", _state(found)
-    yield "signature", SIGNATURES[found.signature]
-    yield "copy", f"{_COPIES[found.copy.kind]}: {found.copy.reason}"
+    yield "state", _state(backup)
+    yield "signature", SIGNATURES[backup.signature]
+    yield "copy", f"{_COPIES[backup.copy.kind]}: {backup.copy.reason}"
     speed = f"in {human_seconds(seconds)}, {human_speed(snapshot.raw_size, seconds)}"
     if source.own_snapshot:
         yield "taken", f"{moment(parse_backup_id(manifest.backup_id)[0])} by the cluster itself: {source.own_snapshot}"
@@ -120,10 +120,10 @@ def _lines(found: BackupDetails) -> Iterator[tuple[str, str]]:
         "revision",
         f"{manifest.database.revision}, " + (f"compacted at {compacted}" if compacted >= 0 else "never compacted"),
     )
-    if found.verification:
-        database = found.verification.database
+    if backup.verification:
+        database = backup.verification.database
         yield "keys", f"{database.live_keys} live, {database.records} records, {len(database.resources)} resources"
     yield "sha256", snapshot.sha256
     yield "object", snapshot.key
-    yield "held", hold_line(found.hold)
+    yield "held", hold_line(backup.hold)
     yield "secrets", _bundles_line(manifest)

@@ -42,22 +42,22 @@ def hold_backup(
 
     session = session_of(context)
     backup = resolve_backup(session, cluster, backup, changes=True)
-    held = hold(session.services, cluster, backup, reason=reason)
-    if held.already is not None:
-        say(console(stderr=True), f"note: {backup} was already held {hold_line(held.already)}")
-        if reason not in ("", held.already.reason):
+    outcome = hold(session.services, cluster, backup, reason=reason)
+    if outcome.already is not None:
+        say(console(stderr=True), f"note: {backup} was already held {hold_line(outcome.already)}")
+        if reason not in ("", outcome.already.reason):
             release = f"holdfast backup unhold {cluster} {backup}"
             say(
                 console(stderr=True),
                 f"note: the reason was not changed; to change it: {release}, then hold the backup again",
             )
     result(
-        {"held": backup, **_affected_objects(held)},
+        {"held": backup, **_affected_objects(outcome)},
         lambda: [
-            f"{backup} is held: retention keeps it, with legal holds on {_count(held)}",
+            f"{backup} is held: retention keeps it, with legal holds on {_object_count(outcome)}",
             *(
                 f"note: the {bucket} bucket has no Object Lock: users with permission can still delete the objects"
-                for bucket in held.without_lock
+                for bucket in outcome.without_lock
             ),
         ],
         as_json=session.as_json,
@@ -77,21 +77,23 @@ def unhold_backup(context: typer.Context, cluster: ClusterArgument, backup: Back
             hint=f"to see which backups are held: holdfast backup list {cluster}",
         )
     backup = resolve_backup(session, cluster, backup, changes=True)
-    held = unhold(session.services, cluster, backup)
+    outcome = unhold(session.services, cluster, backup)
     result(
-        {"released": backup, **_affected_objects(held)},
-        lambda: [f"{backup} is released: retention may remove it again; legal holds were cleared on {_count(held)}"],
+        {"released": backup, **_affected_objects(outcome)},
+        lambda: [
+            f"{backup} is released: retention may remove it again; legal holds were cleared on {_object_count(outcome)}"
+        ],
         as_json=session.as_json,
     )
 
 
-def _affected_objects(held: "HoldResult") -> dict[str, Any]:
-    objects = [{"bucket": bucket, "key": key} for bucket, key in held.objects]
-    return {"objects": objects, "without_object_lock": held.without_lock}
+def _affected_objects(outcome: "HoldResult") -> dict[str, Any]:
+    objects = [{"bucket": bucket, "key": key} for bucket, key in outcome.objects]
+    return {"objects": objects, "without_object_lock": outcome.without_lock}
 
 
-def _count(held: "HoldResult") -> str:
-    return f"{len(held.objects)} {'object' if len(held.objects) == 1 else 'objects'}"
+def _object_count(outcome: "HoldResult") -> str:
+    return f"{len(outcome.objects)} {'object' if len(outcome.objects) == 1 else 'objects'}"
 
 
 def hold_line(hold: "Hold | None") -> str:

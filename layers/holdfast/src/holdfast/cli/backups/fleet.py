@@ -16,10 +16,10 @@ if TYPE_CHECKING:
 
 
 def show_started(session: Session, fleet: "Fleet") -> None:
-    result({"fleet": fleet}, lambda: [_started(fleet)], as_json=session.as_json)
+    result({"fleet": fleet}, lambda: [_started_message(fleet)], as_json=session.as_json)
 
 
-def _started(fleet: "Fleet") -> str:
+def _started_message(fleet: "Fleet") -> str:
     count = len(fleet.backups)
     return (
         f"backups of {count} {'cluster' if count == 1 else 'clusters'} have started, {fleet.at_once} at once;"
@@ -56,11 +56,11 @@ def watch_fleet(session: Session, fleet_id: str) -> None:
 
 
 def _line(backup: "FleetBackup") -> str:
-    took = f" in {_took(backup)}" if backup.finished_at else ""
-    return f"{backup.cluster_id} {backup.status}{took}" + (f" ({backup.error.shown})" if backup.error else "")
+    duration = f" in {_duration(backup)}" if backup.finished_at else ""
+    return f"{backup.cluster_id} {backup.status}{duration}" + (f" ({backup.error.shown})" if backup.error else "")
 
 
-def _took(backup: "FleetBackup") -> str:
+def _duration(backup: "FleetBackup") -> str:
     return lasted(backup.started_at, backup.finished_at) if backup.started_at and backup.finished_at else ""
 
 
@@ -73,7 +73,7 @@ def _view(fleet: "Fleet") -> "Iterator[RenderableType]":
             Text(each.status, style=RUN_STYLES[each.status]),
             each.phase,
             moment(each.started_at) if each.started_at else "",
-            _took(each),
+            _duration(each),
             each.error.shown if each.error else "",
         )
         for each in fleet.backups

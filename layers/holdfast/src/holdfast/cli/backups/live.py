@@ -35,7 +35,7 @@ def _show_live(screen: Console, observations: Iterable[Observation], indent: int
     with Live(Padding(view, (0, 0, 0, indent), expand=False), console=screen, refresh_per_second=10):
         for observation in observations:
             view.observation = observation
-    return _last(view.observation)
+    return _require_observation(view.observation)
 
 
 def _show_lines(screen: Console, observations: Iterable[Observation], indent: int) -> Observation:
@@ -47,10 +47,10 @@ def _show_lines(screen: Console, observations: Iterable[Observation], indent: in
             now = None if last.ended and line in last.entered else datetime.now(UTC)
             say(screen, f"{stamp(last.began(line) or now)} {line}", indent=indent)
             previous = line
-    return _last(last)
+    return _require_observation(last)
 
 
-def _last(observation: Observation | None) -> Observation:
+def _require_observation(observation: Observation | None) -> Observation:
     if observation is None:
         raise ValueError("the run was never observed")
     return observation
@@ -58,14 +58,14 @@ def _last(observation: Observation | None) -> Observation:
 
 def _new_lines(observation: Observation, previous: str) -> Iterator[str]:
     """Yield the new lines since `previous`, including phases that started and ended between two polls."""
-    before = previous.split()[0] if previous else ""
-    start = observation.entered.index(before) + 1 if before in observation.entered else 0
-    yield from observation.entered[start:-1] if before != observation.phase else ()
+    previous_phase = previous.split()[0] if previous else ""
+    start = observation.entered.index(previous_phase) + 1 if previous_phase in observation.entered else 0
+    yield from observation.entered[start:-1] if previous_phase != observation.phase else ()
     line = observation.phase
     progress = observation.progress
     if progress is not None and not observation.ended:
         line += f" {node_messages(progress) or f'{percentage(progress)} % of {human_bytes(progress.total)}'}"
-    if line and line != previous and (line != observation.phase or before != observation.phase):
+    if line and line != previous and (line != observation.phase or previous_phase != observation.phase):
         yield line
 
 
@@ -82,7 +82,7 @@ class _PhaseTable:
 
     def __init__(self) -> None:
         self._observation: Observation | None = None
-        self._since = time.monotonic()
+        self._phase_started_at = time.monotonic()
         self._spinner = Spinner("dots", style="cyan")
 
     @property
@@ -92,12 +92,12 @@ class _PhaseTable:
     @observation.setter
     def observation(self, observation: Observation) -> None:
         if self._observation is None or observation.phase != self._observation.phase:
-            self._since = time.monotonic()
+            self._phase_started_at = time.monotonic()
         self._observation = observation
 
     def __rich__(self) -> RenderableType:
         rows = Table.grid(Column(width=1), Column(width=8), Column(min_width=8), padding=(0, 1))
-        elapsed = human_seconds(max(1.0, time.monotonic() - self._since))
+        elapsed = human_seconds(max(1.0, time.monotonic() - self._phase_started_at))
         if self._observation is None or not self._observation.phase:
             rows.add_row(self._spinner, "waiting", Text(elapsed, style="dim"))
             return rows
@@ -112,13 +112,13 @@ class _PhaseTable:
         if phase not in observation.entered:
             return Text("·", style="dim"), Text(phase, style="dim"), ""
         if phase != observation.phase or (outcome and outcome.status == "succeeded"):
-            return Text("✓", style="green"), phase, Text(_figures(phase, outcome), style="dim")
+            return Text("✓", style="green"), phase, Text(_phase_statistics(phase, outcome), style="dim")
         if outcome:
             return Text("✗", style="red"), Text(phase, style="red"), outcome.error.code if outcome.error else ""
         return self._spinner, Text(phase, style="bold"), _bar(observation.progress) or Text(elapsed, style="dim")
 
 
-def _figures(phase: str, outcome: "Outcome | None") -> str:
+def _phase_statistics(phase: str, outcome: "Outcome | None") -> str:
     """Return the statistics of a finished phase, or ""."""
     if outcome is None or outcome.figures is None:
         return ""

@@ -63,15 +63,17 @@ def apply(
 
     session = session_of(context)
     services = session.services
-    wanted = digest
-    if wanted is None:
+    plan_digest = digest
+    if plan_digest is None:
         retention = _plan(session, cluster)
         if not yes:
             _confirm(session, retention)
-        wanted = retention.digest
+        plan_digest = retention.digest
     owner = retention_owner(cluster, secrets.token_hex(8))
     with removing_bar(console(stderr=True)) as progress:
-        applied = apply_retention(services, cluster, digest=wanted, owner=owner, progress=progress, by=caller(services))
+        applied = apply_retention(
+            services, cluster, digest=plan_digest, owner=owner, progress=progress, by=caller(services)
+        )
     result({"applied": applied}, lambda: applied_lines(applied), as_json=session.as_json)
 
 

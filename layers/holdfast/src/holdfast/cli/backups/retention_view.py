@@ -32,13 +32,13 @@ def plan_view(plan: "RetentionPlan") -> "Iterator[RenderableType]":
 def _row(verdict: "Verdict") -> "tuple[str | Text, ...]":
     from rich.text import Text
 
-    word = "keep" if verdict.keep else "remove"
+    label = "keep" if verdict.keep else "remove"
     return (
         verdict.backup_id,
         verdict.kind,
         verdict.state,
         human_bytes(verdict.size),
-        Text(word, style="" if verdict.keep else "yellow"),
+        Text(label, style="" if verdict.keep else "yellow"),
         verdict.reason,
     )
 
@@ -46,11 +46,11 @@ def _row(verdict: "Verdict") -> "tuple[str | Text, ...]":
 def _summary(plan: "RetentionPlan") -> str:
     removals = len(plan.removals)
     if not removals and not plan.orphans:
-        return f"nothing to remove: {plan.cluster_id} keeps {_backups(len(plan.verdicts))}"
-    return f"{removals} of {_backups(len(plan.verdicts))} would be removed, {human_bytes(plan.freed)} of snapshots"
+        return f"nothing to remove: {plan.cluster_id} keeps {_backup_count(len(plan.verdicts))}"
+    return f"{removals} of {_backup_count(len(plan.verdicts))} would be removed, {human_bytes(plan.freed)} of snapshots"
 
 
-def _backups(number: int) -> str:
+def _backup_count(number: int) -> str:
     return f"{number} backup" if number == 1 else f"{number} backups"
 
 
@@ -61,8 +61,8 @@ def next_lines(plan: "RetentionPlan") -> Iterator[str]:
 
 
 def question(plan: "RetentionPlan") -> str:
-    removals = [_backups(len(plan.removals))] if plan.removals else []
-    removals += [f"the secrets of {_backups(len(plan.orphans))}"] if plan.orphans else []
+    removals = [_backup_count(len(plan.removals))] if plan.removals else []
+    removals += [f"the secrets of {_backup_count(len(plan.orphans))}"] if plan.orphans else []
     return f'Type "yes" to permanently remove {" and ".join(removals)} of {plan.cluster_id}'
 
 
@@ -73,7 +73,8 @@ def applied_lines(applied: "Applied") -> Iterator[str]:
         yield f"removed  the secrets of {orphan}"
     for each in applied.spared:
         yield f"kept     {each.backup_id}: {each.reason}"
-    yield f"{_backups(len(applied.removed))} of {applied.cluster_id} removed, {human_bytes(applied.freed)} of snapshots"
+    count = _backup_count(len(applied.removed))
+    yield f"{count} of {applied.cluster_id} removed, {human_bytes(applied.freed)} of snapshots"
 
 
 @contextmanager

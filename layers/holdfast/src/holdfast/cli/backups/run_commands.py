@@ -70,7 +70,7 @@ def run_table(records: "list[RunRecord]") -> "RenderableType":
             _kind(record),
             Text(record.status, style=RUN_STYLES[record.status]),
             record.outcome.phase if record.outcome else record.progress.phase,
-            _took(record.outcome),
+            _duration(record.outcome),
             record.outcome.error.shown if record.outcome and record.outcome.error else "",
             record.backup_id or "-",
             moment(record.outcome.finished_at) if record.outcome else "-",
@@ -85,7 +85,7 @@ def _kind(record: "RunRecord") -> str:
     return "verification" if record.read_again else record.kind if record.job == "backup" else record.job
 
 
-def _took(outcome: "Outcome | None") -> str:
+def _duration(outcome: "Outcome | None") -> str:
     return lasted(outcome.started_at, outcome.finished_at) if outcome else ""
 
 
@@ -174,7 +174,7 @@ def _lines(record: "RunRecord") -> Iterator[tuple[str, str]]:
     if outcome is None:
         yield "status", f"{record.status}, phase {record.progress.phase}"
         return
-    yield "status", f"{outcome.status} in {_took(outcome)}, phase {outcome.phase}"
+    yield "status", f"{outcome.status} in {_duration(outcome)}, phase {outcome.phase}"
     if outcome.followed_by:
         yield "next", f"a fresh backup has started: holdfast run watch {outcome.followed_by}"
     if outcome.figures:

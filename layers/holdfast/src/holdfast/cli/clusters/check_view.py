@@ -41,23 +41,23 @@ def waiting_line() -> Iterator[Callable[["Pending"], None]]:
 
 
 def check_view(found: "Checked", rows: Iterable[tuple[str, str]] = ()) -> Iterator["RenderableType"]:
-    """Yield the result of a check. `rows` are names and values that the distribution adds."""
+    """Yield the result of a check. `rows` are extra (name, value) pairs from the distribution."""
     if found.members:
         yield table(
             ("MEMBER", "VERSION", "SIZE", "ROLE", "REVISION"),
-            (_member(status) for status in found.members),
+            (_member_row(status) for status in found.members),
             right=("SIZE", "REVISION"),
         )
         yield ""
     if found.nodes:
         yield table(
             ("NODE", "TOPOLOGY", "KUBERNETES", "FREE", "CLOCK", "COMPRESSION", "SECRETS"),
-            map(_node, found.nodes),
+            map(_node_row, found.nodes),
             right=("FREE", "CLOCK"),
         )
         yield ""
-    if more := tuple(rows):
-        yield facts(more)
+    if extra_rows := tuple(rows):
+        yield facts(extra_rows)
         yield ""
     if found.failures:
         yield table(("ENDPOINT", "ERROR"), ((each.endpoint, f"{each.code}: {each.message}") for each in found.failures))
@@ -68,12 +68,12 @@ def check_view(found: "Checked", rows: Iterable[tuple[str, str]] = ()) -> Iterat
     yield _summary(found)
 
 
-def _member(status: "MemberStatus") -> tuple[str, ...]:
+def _member_row(status: "MemberStatus") -> tuple[str, ...]:
     role = "learner" if status.is_learner else "leader" if status.is_leader else "follower"
     return (status.endpoint, status.version, human_bytes(status.db_size), role, str(status.revision))
 
 
-def _node(survey: "NodeSurvey") -> tuple[str, ...]:
+def _node_row(survey: "NodeSurvey") -> tuple[str, ...]:
     compression = "zstd" if "zstd" in survey.tools else "gzip" if "gzip" in survey.tools else "-"
     return (
         survey.node,
@@ -88,17 +88,17 @@ def _node(survey: "NodeSurvey") -> tuple[str, ...]:
 
 def finding_row(finding: "Finding", *, refused: str = "refused") -> tuple[str | Text, ...]:
     """Return a finding's table row. `refused` is the label for blocking findings."""
-    word, style = _LEVELS[finding.level]
+    label, style = _LEVELS[finding.level]
     return (
-        Text(refused if finding.level == "refuse" else word, style=style),
+        Text(refused if finding.level == "refuse" else label, style=style),
         finding.code,
         Text(f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text),
     )
 
 
-def _summary(found: "Checked") -> str:
-    choice = found.choice
-    if choice is None or found.refused:
-        codes = [finding.code for finding in found.findings if finding.level == "refuse"]
+def _summary(report: "Checked") -> str:
+    choice = report.choice
+    if choice is None or report.refused:
+        codes = [finding.code for finding in report.findings if finding.level == "refuse"]
         return f"a backup would be refused: {', '.join(codes)}"
     return f"a backup would be taken from {choice.node or choice.endpoint}: {choice.reason}"

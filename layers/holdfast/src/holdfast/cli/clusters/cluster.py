@@ -76,12 +76,14 @@ def list_clusters(context: typer.Context) -> None:
     specs = session.services.clusters.list()
     result(
         {"clusters": specs},
-        lambda: [table(("ID", "DRIVER", "TRANSPORT", "SCHEDULE", "RETENTION"), map(_row, specs)) if specs else _NONE],
+        lambda: [
+            table(("ID", "DRIVER", "TRANSPORT", "SCHEDULE", "RETENTION"), map(_row, specs)) if specs else _NO_CLUSTERS
+        ],
         as_json=session.as_json,
     )
 
 
-_NONE = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
+_NO_CLUSTERS = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
 
 
 def _row(spec: "ClusterSpec") -> tuple[str, str, str, str, str]:
@@ -170,10 +172,10 @@ def check(context: typer.Context, cluster: ClusterArgument) -> None:
     session = session_of(context)
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
     with waiting_line() as wait:
-        found = check_cluster(session.services, spec, f"check-{secrets.token_hex(6)}", wait=wait)
-    rows = distribution_of(spec.driver).rows(found.nodes) if found.nodes else ()
-    result({"check": found}, lambda: check_view(found, rows), as_json=session.as_json)
-    if found.refused:
+        report = check_cluster(session.services, spec, f"check-{secrets.token_hex(6)}", wait=wait)
+    rows = distribution_of(spec.driver).rows(report.nodes) if report.nodes else ()
+    result({"check": report}, lambda: check_view(report, rows), as_json=session.as_json)
+    if report.refused:
         raise typer.Exit(REFUSED)
 
 

@@ -38,7 +38,7 @@ class _SurveyedHost:
 
 
 @dataclass(frozen=True)
-class _Jump:
+class _JumpHost:
     name: str
     address: "Destination"
     host: "Host"
@@ -78,7 +78,9 @@ def init(
     session = session_of(context)
     names = tuple(dict.fromkeys((*(ssh or ()), *(more or ()))))
     if not names:
-        raise typer.BadParameter(f"name the control-plane nodes: {EXAMPLES['cluster init']}", ctx=context)
+        raise typer.BadParameter(
+            f"specify the control-plane nodes, for example: {EXAMPLES['cluster init']}", ctx=context
+        )
     known_transport(session.services.clusters, cluster)  # refuses an invalid id
     settings = settings_of(schedule, "", adopt=False)
     path = write / f"{cluster}.yaml"
@@ -92,13 +94,13 @@ def init(
     # Do all read-only checks first, so that an unusable host leaves nothing behind.
     with working(f"inspecting {len(names)} hosts"):
         driver, surveyed = _survey(names, driver)
-        jump = _jump(surveyed) if transport is TransportChoice.ssh else None
-    route = (
+        jump = _jump_host(surveyed) if transport is TransportChoice.ssh else None
+    transport_fields = (
         _ssh_transport(surveyed, jump, secret)
         if transport is TransportChoice.ssh
         else _etcd_transport(surveyed, secret)
     )
-    spec = _spec(path, {"id": cluster, "driver": driver, "transport": route, **settings})
+    spec = _spec(path, {"id": cluster, "driver": driver, "transport": transport_fields, **settings})
     with working("storing the credentials"):
         if transport is TransportChoice.ssh:
             _store_key(cluster, writer, secret, surveyed, jump, replace=replace)
@@ -127,7 +129,7 @@ def _survey(names: Sequence[str], driver: str) -> tuple[str, tuple[_SurveyedHost
     return driver, tuple(map(_SurveyedHost, names, addresses, hosts, surveys))
 
 
-def _jump(surveyed: Sequence[_SurveyedHost]) -> _Jump | None:
+def _jump_host(surveyed: Sequence[_SurveyedHost]) -> _JumpHost | None:
     """Return the jump host shared by all nodes, if any."""
     from holdfast.cli.clusters.root_shell import destination
     from holdfast.engine.registry.new_cluster import read_host
@@ -135,32 +137,32 @@ def _jump(surveyed: Sequence[_SurveyedHost]) -> _Jump | None:
     jumps = {_common_value("jump host", {each.name: each.address.jump for each in surveyed})} - {""}
     for jump in jumps:
         name = jump if "://" in jump else f"ssh://{jump}"
-        return _Jump(name, destination(name), read_host(name, _runner(name, as_root=False)))
+        return _JumpHost(name, destination(name), read_host(name, _runner(name, as_root=False)))
     return None
 
 
-def _common_value(what: str, found: dict[str, str]) -> str:
+def _common_value(setting: str, by_host: dict[str, str]) -> str:
     """Return the value common to all hosts. Raises InvalidInputError `ssh_hosts_differ`."""
-    if len(set(found.values())) > 1:
-        values = ", ".join(f"{name}: {value or 'none'}" for name, value in found.items())
+    if len(set(by_host.values())) > 1:
+        values = ", ".join(f"{name}: {value or 'none'}" for name, value in by_host.items())
         raise InvalidInputError(
             "ssh_hosts_differ",
-            f"all nodes must have the same {what}, but these hosts differ ({values})",
+            f"all nodes must have the same {setting}, but these hosts differ ({values})",
             hint="Use the same user and jump host for every host.",
         )
-    return next(iter(found.values()))
+    return next(iter(by_host.values()))
 
 
-def _ssh_transport(surveyed: Sequence[_SurveyedHost], jump: _Jump | None, secret: str) -> dict[str, object]:
+def _ssh_transport(surveyed: Sequence[_SurveyedHost], jump: _JumpHost | None, secret: str) -> dict[str, object]:
     from holdfast.engine.registry.new_cluster import ssh_node
 
     user = _common_value("user", {each.name: each.address.user for each in surveyed})
     nodes = [ssh_node(each.host, each.survey, each.address.host, each.address.port) for each in surveyed]
-    route: dict[str, object] = {"kind": "ssh", "user": user, "credentials": secret, "nodes": nodes}
+    fields: dict[str, object] = {"kind": "ssh", "user": user, "credentials": secret, "nodes": nodes}
     if jump:
         address, keys = jump.address, list(jump.host.host_keys)
-        route["jump"] = {"host": address.host, "port": address.port, "user": address.user, "host_keys": keys}
-    return route
+        fields["jump"] = {"host": address.host, "port": address.port, "user": address.user, "host_keys": keys}
+    return fields
 
 
 def _etcd_transport(surveyed: Sequence[_SurveyedHost], secret: str) -> dict[str, object]:
@@ -182,7 +184,7 @@ def _store_key(
     writer: "SecretWriter",
     secret: str,
     surveyed: Sequence[_SurveyedHost],
-    jump: _Jump | None,
+    jump: _JumpHost | None,
     *,
     replace: bool,
 ) -> None:

@@ -124,8 +124,8 @@ def kubeconfig(
 
 
 def _kubeconfig_view(stored: "StoredKubeconfig") -> Iterator[str]:
-    ends = f", valid until {moment(stored.not_after)}" if stored.not_after else ""
-    yield f"secret {stored.secret} {stored.change}: {stored.server}{ends}"
+    validity = f", valid until {moment(stored.not_after)}" if stored.not_after else ""
+    yield f"secret {stored.secret} {stored.change}: {stored.server}{validity}"
     yield "To use it with kubectl, save it to a file that only you can read:"
     yield f"  aws secretsmanager get-secret-value --secret-id {stored.secret} --query SecretString --output text"
 

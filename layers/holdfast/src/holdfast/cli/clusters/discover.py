@@ -80,25 +80,25 @@ def discover(
     server = sign_in(session, rancher, credentials, ca)
     with working(f"reading the clusters of {server.url}"):
         files = None if write is None else tuple(specs_in(write))
-        found = discover_rancher(session.services, server, settings, files=files)
-    to_change = [each for each in found if each.state == "new" or (renew_token and each.key == "other")]
+        clusters = discover_rancher(session.services, server, settings, files=files)
+    to_change = [each for each in clusters if each.state == "new" or (renew_token and each.key == "other")]
     change, expires = "planned" if to_change else "none", server.token_expires()
     prompted = bool(to_change) and not yes and session.attended() and not session.as_json
     if prompted:
-        _confirm(session, server, found, to_change, write)
+        _confirm(session, server, clusters, to_change, write)
     if to_change and (yes or prompted):
         writer = account_of(session.options).secrets(session.options.stack)
-        keep = None if write is None else lambda spec: write_spec(write, spec)
-        found = register(session.services, writer, server, found, renew=renew_token, keep=keep)
+        save = None if write is None else lambda spec: write_spec(write, spec)
+        clusters = register(session.services, writer, server, clusters, renew=renew_token, keep=save)
         change = "done"
     # The prompt already showed the table.
-    listed = [each for each in found if each.state == "failed"] if prompted else found
+    listed = [each for each in clusters if each.state == "failed"] if prompted else clusters
     result(
-        {"rancher": {"url": server.url, "token_expires": expires}, "change": change, "clusters": found},
-        lambda: [*_view(listed), *_summary(found, change, write, expires)],
+        {"rancher": {"url": server.url, "token_expires": expires}, "change": change, "clusters": clusters},
+        lambda: [*_view(listed), *_summary(clusters, change, write, expires)],
         as_json=session.as_json,
     )
-    if any(each.state == "failed" for each in found):
+    if any(each.state == "failed" for each in clusters):
         raise typer.Exit(FAILED)
 
 
@@ -121,26 +121,26 @@ def settings_of(schedule: str, image: str, *, adopt: bool) -> dict[str, object]:
 
 
 def _confirm(
-    session: Session, rancher: "Rancher", found: "Sequence[Found]", to_change: "Sequence[Found]", write: Path | None
+    session: Session, rancher: "Rancher", clusters: "Sequence[Found]", to_change: "Sequence[Found]", folder: Path | None
 ) -> None:
     """Show the clusters and prompt for confirmation. Raises RefusedError `discover_declined`."""
     screen = console(stderr=True)
-    for part in _view(found):
+    for part in _view(clusters):
         say(screen, part)
     new = [each for each in to_change if each.state == "new"]
-    parts = [f"write {_clusters(new)} to {write}" if write else f"register {_clusters(new)}"] if new else []
+    parts = [f"write {_cluster_count(new)} to {folder}" if folder else f"register {_cluster_count(new)}"] if new else []
     if len(to_change) > len(new):
-        parts.append(f"store this token for {_clusters([each for each in to_change if each not in new])}")
+        parts.append(f"store this token for {_cluster_count([each for each in to_change if each not in new])}")
     if session.ask(f"From {rancher.url}, {' and '.join(parts)}? Type yes").strip().lower() != "yes":
         raise RefusedError("discover_declined", "not confirmed: nothing was changed")
 
 
-def _clusters(found: "Sequence[Found]") -> str:
-    return f"{len(found)} cluster{'' if len(found) == 1 else 's'}"
+def _cluster_count(clusters: "Sequence[Found]") -> str:
+    return f"{len(clusters)} cluster{'' if len(clusters) == 1 else 's'}"
 
 
-def _view(found: "Sequence[Found]") -> "Iterator[RenderableType]":
-    if found:
+def _view(clusters: "Sequence[Found]") -> "Iterator[RenderableType]":
+    if clusters:
         columns = (
             "IN RANCHER",
             "STATE",
@@ -150,43 +150,53 @@ def _view(found: "Sequence[Found]") -> "Iterator[RenderableType]":
             "BACKUPS",
             "NOTE",
         )
-        yield table(columns, map(_row, found), drop=("RANCHER'S SNAPSHOTS", "KUBERNETES", "BACKUPS"))
+        yield table(columns, map(_row, clusters), drop=("RANCHER'S SNAPSHOTS", "KUBERNETES", "BACKUPS"))
         yield ""
 
 
-def _row(found: "Found") -> tuple[str, ...]:
+def _row(cluster: "Found") -> tuple[str, ...]:
     from holdfast.cli.clusters.cluster import schedule_summary
     from holdfast.planning.lifecycle.retention import summarize_retention
 
-    spec = found.spec
-    kind = " ".join(each for each in (found.distribution, found.version, found.origin) if each)
+    spec = cluster.spec
+    kind = " ".join(each for each in (cluster.distribution, cluster.version, cluster.origin) if each)
     adopted = "its own, " if spec and spec.schedule and spec.schedule.adopt else ""
     backups = f"{adopted}{schedule_summary(spec)}; keeps {summarize_retention(spec.retention)}" if spec else "-"
-    other = "its secret contains a different token or Rancher address" if found.key == "other" else ""
-    remark = "; ".join(each for each in (found.why, other) if each)
-    return found.name, found.state, found.cluster_id or "-", kind or "-", _own(found.own_snapshots), backups, remark
+    mismatch = "its secret contains a different token or Rancher address" if cluster.key == "other" else ""
+    remark = "; ".join(each for each in (cluster.why, mismatch) if each)
+    return (
+        cluster.name,
+        cluster.state,
+        cluster.cluster_id or "-",
+        kind or "-",
+        _snapshot_summary(cluster.own_snapshots),
+        backups,
+        remark,
+    )
 
 
-def _own(own: "OwnSnapshots | None") -> str:
-    if own is None:
+def _snapshot_summary(snapshots: "OwnSnapshots | None") -> str:
+    if snapshots is None:
         return "-"
-    return f"{own.schedule}; keeps {own.keeps}, {own.place}" if own.schedule else "none"
+    return f"{snapshots.schedule}; keeps {snapshots.keeps}, {snapshots.place}" if snapshots.schedule else "none"
 
 
-def _summary(found: "Sequence[Found]", change: str, write: Path | None, expires: "datetime | None") -> Iterator[str]:
-    created = [each for each in found if each.state == "created"]
-    if not found:
+def _summary(
+    clusters: "Sequence[Found]", change: str, folder: Path | None, expires: "datetime | None"
+) -> Iterator[str]:
+    created = [each for each in clusters if each.state == "created"]
+    if not clusters:
         yield "no Rancher clusters are visible to this user"
     elif change == "planned":
         yield "nothing was changed; to apply the changes, pass --yes"
     elif change == "none":
         yield "nothing to change"
-    elif write is not None and created:
+    elif folder is not None and created:
         yield (
-            f"{_clusters(created)} written; to register one: holdfast cluster apply -f "
-            f"{write}/{created[0].cluster_id}.yaml"
+            f"{_cluster_count(created)} written; to register one: holdfast cluster apply -f "
+            f"{folder}/{created[0].cluster_id}.yaml"
         )
     elif created:
-        yield f"{_clusters(created)} registered; to check one: holdfast cluster check {created[0].cluster_id}"
+        yield f"{_cluster_count(created)} registered; to check one: holdfast cluster check {created[0].cluster_id}"
     if expires is not None:
         yield (f"The token expires on {moment(expires)}, and backups will then fail. Replace it with --renew-token.")

@@ -27,37 +27,37 @@ def discover_managed(session: Session, admin: str, schedule: str, write: Path | 
     from holdfast.models.cluster import ScheduleSpec
 
     spec = session.services.clusters.get(resolve_cluster(session, admin))
-    wanted = None if schedule.strip().lower() == "none" else ScheduleSpec.model_validate({"cron": schedule})
+    schedule_spec = None if schedule.strip().lower() == "none" else ScheduleSpec.model_validate({"cron": schedule})
     with waiting_line() as wait:
-        found = find_managed(session.services, spec, wanted, f"discover-{secrets.token_hex(6)}", wait=wait)
-    new = [each for each in found if each.state == "new" or (write and each.state == "incomplete" and each.draft)]
+        clusters = find_managed(session.services, spec, schedule_spec, f"discover-{secrets.token_hex(6)}", wait=wait)
+    new = [each for each in clusters if each.state == "new" or (write and each.state == "incomplete" and each.draft)]
     change = "planned" if new else "none"
     if new and not yes and session.attended() and not session.as_json:
-        say(console(stderr=True), _view(found))
+        say(console(stderr=True), _view(clusters))
         question = f"{'Write' if write else 'Register'} {len(new)} of the clusters that {spec.id} manages? Type yes"
         if session.ask(question).strip().lower() != "yes":
             raise RefusedError("discover_declined", "not confirmed: nothing was changed")
         yes = True
     if new and yes:
-        keep = None if write is None else partial(_write_file, write)
-        found, change = register_managed(session.services, found, keep=keep), "done"
-    incomplete = [each for each in found if each.state == "incomplete"]
+        save = None if write is None else partial(_write_file, write)
+        clusters, change = register_managed(session.services, clusters, keep=save), "done"
+    incomplete = [each for each in clusters if each.state == "incomplete"]
     summaries = {
         "planned": "nothing was changed; to apply the changes, pass --yes",
-        "none": "nothing to change" if found else f"{spec.id} manages no clusters",
-        "done": _done(spec, found, write),
+        "none": "nothing to change" if clusters else f"{spec.id} manages no clusters",
+        "done": _done_message(spec, clusters, write),
     }
     result(
-        {"admin": spec.id, "change": change, "clusters": found},
+        {"admin": spec.id, "change": change, "clusters": clusters},
         lambda: [
-            *([_view(found), ""] if found else []),
+            *([_view(clusters), ""] if clusters else []),
             summaries[change],
-            *_missing(incomplete, write),
-            *_secrets(spec, found),
+            *_incomplete_notes(incomplete, write),
+            *_secret_commands(spec, clusters),
         ],
         as_json=session.as_json,
     )
-    if any(each.state == "failed" for each in found):
+    if any(each.state == "failed" for each in clusters):
         raise typer.Exit(FAILED)
 
 
@@ -70,10 +70,10 @@ def _write_file(folder: Path, cluster: "ManagedCluster") -> None:
         write_spec(folder, cluster.spec)
 
 
-def _done(admin: "ClusterSpec", found: "Sequence[ManagedCluster]", write: Path | None) -> str:
-    if write is not None:
-        return f"written to {write}"
-    if not any(each.state == "created" for each in found):
+def _done_message(admin: "ClusterSpec", clusters: "Sequence[ManagedCluster]", folder: Path | None) -> str:
+    if folder is not None:
+        return f"written to {folder}"
+    if not any(each.state == "created" for each in clusters):
         return "nothing was registered"
     return (
         f"registered; to back up all of them: holdfast backup run --group {admin.group}"
@@ -82,11 +82,11 @@ def _done(admin: "ClusterSpec", found: "Sequence[ManagedCluster]", write: Path |
     )
 
 
-def _secrets(admin: "ClusterSpec", found: "Sequence[ManagedCluster]") -> "Iterator[str]":
+def _secret_commands(admin: "ClusterSpec", clusters: "Sequence[ManagedCluster]") -> "Iterator[str]":
     """Yield the commands that create the missing secrets, without which the clusters cannot be registered."""
-    wanted = [(each, getattr(each.spec, "transport", None)) for each in found if each.state == "failed"]
+    failed = [(each, getattr(each.spec, "transport", None)) for each in clusters if each.state == "failed"]
     in_pods = [
-        (each, namespace) for each, transport in wanted if (namespace := getattr(transport, "etcd_namespace", None))
+        (each, namespace) for each, transport in failed if (namespace := getattr(transport, "etcd_namespace", None))
     ]
     if in_pods:
         yield f"Run these commands first, with a control-plane node of {admin.id} as HOST:"
@@ -95,17 +95,17 @@ def _secrets(admin: "ClusterSpec", found: "Sequence[ManagedCluster]") -> "Iterat
         yield f"  holdfast credentials etcd {each.cluster_id} --ssh HOST --namespace {namespace}"
 
 
-def _missing(incomplete: "Sequence[ManagedCluster]", write: Path | None) -> "Iterator[str]":
+def _incomplete_notes(incomplete: "Sequence[ManagedCluster]", folder: Path | None) -> "Iterator[str]":
     for each in incomplete:
-        if each.draft and write:
-            yield f"{write / each.cluster_id}.yaml is incomplete: its first lines list what is missing"
+        if each.draft and folder:
+            yield f"{folder / each.cluster_id}.yaml is incomplete: its first lines list what is missing"
         elif each.draft:
             yield f"{each.name} has nodes with unknown addresses; to write a draft file, pass --write DIR"
         else:
             yield f"{each.name}: {' '.join(each.why.split())}"
 
 
-def _view(found: "Sequence[ManagedCluster]") -> "RenderableType":
+def _view(clusters: "Sequence[ManagedCluster]") -> "RenderableType":
     from holdfast.cli.clusters.cluster import schedule_summary
 
     columns = ("CLUSTER", "STATE", "HOLDFAST ID", "GROUP", "BACKUPS", "NOTE")
@@ -117,13 +117,13 @@ def _view(found: "Sequence[ManagedCluster]") -> "RenderableType":
                 each.state,
                 each.cluster_id,
                 (each.spec.group if each.spec else None) or "-",
-                _backups(each.spec, schedule_summary) if each.spec else "-",
+                _schedule_cell(each.spec, schedule_summary) if each.spec else "-",
                 each.why if each.state == "failed" else "",
             )
-            for each in found
+            for each in clusters
         ),
     )
 
 
-def _backups(spec: "ClusterSpec", summarize_schedule: "Callable[[ClusterSpec], str]") -> str:
+def _schedule_cell(spec: "ClusterSpec", summarize_schedule: "Callable[[ClusterSpec], str]") -> str:
     return "with its group" if spec.schedule is None and spec.group else summarize_schedule(spec)

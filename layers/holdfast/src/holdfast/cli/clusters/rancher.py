@@ -55,7 +55,7 @@ class _Selection:
 
 
 def _now() -> datetime:
-    """Return the time without using the services' clock: a Rancher restore needs no AWS."""
+    """Return the current time. Avoids the services' clock, so that a Rancher restore works without AWS."""
     return datetime.now(UTC)
 
 
@@ -84,25 +84,25 @@ def snapshots(
 
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
-    found = rancher_cluster.snapshots(selection.rancher, selection.cluster)
+    available = rancher_cluster.snapshots(selection.rancher, selection.cluster)
     columns = ("SNAPSHOT", "TAKEN", "AGE", "SIZE", "NODE", "PLACE", "KUBERNETES", "STATE")
     result(
-        {"cluster": selection.cluster, "snapshots": found},
+        {"cluster": selection.cluster, "snapshots": available},
         lambda: [
-            table(columns, map(_row, found), right=("SIZE",), drop=("KUBERNETES", "NODE", "AGE"))
-            if found
+            table(columns, map(_row, available), right=("SIZE",), drop=("KUBERNETES", "NODE", "AGE"))
+            if available
             else f"Rancher has no snapshot of {selection.name}"
         ],
         as_json=session.as_json,
     )
 
 
-def _row(each: "RancherSnapshot") -> tuple[str, ...]:
-    taken = moment(each.taken_at) if each.taken_at else "-"
-    age_text = age((_now() - each.taken_at).total_seconds()) if each.taken_at else "-"
-    state = each.why_not or ("ready, size unknown" if each.warning else "ready")
-    size = human_bytes(each.size) if each.size else "-"
-    return each.name, taken, age_text, size, each.node or "-", each.place, each.kubernetes or "-", state
+def _row(snapshot: "RancherSnapshot") -> tuple[str, ...]:
+    taken = moment(snapshot.taken_at) if snapshot.taken_at else "-"
+    age_text = age((_now() - snapshot.taken_at).total_seconds()) if snapshot.taken_at else "-"
+    state = snapshot.why_not or ("ready, size unknown" if snapshot.warning else "ready")
+    size = human_bytes(snapshot.size) if snapshot.size else "-"
+    return snapshot.name, taken, age_text, size, snapshot.node or "-", snapshot.place, snapshot.kubernetes or "-", state
 
 
 @app.command(epilog=NOTE)
@@ -120,10 +120,12 @@ def save(
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
     require_supported(selection.cluster)
-    _refuse_busy(selection, "running")
-    seen = last_request(selection.rancher, selection.cluster, "save")
+    _refuse_if_busy(selection, "running")
+    previous = last_request(selection.rancher, selection.cluster, "save")
     _follow(
-        session, selection, request_operation(selection.rancher, selection.cluster, Operation(kind="save"), seen=seen)
+        session,
+        selection,
+        request_operation(selection.rancher, selection.cluster, Operation(kind="save"), seen=previous),
     )
 
 
@@ -164,14 +166,14 @@ def restore(
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
     require_supported(selection.cluster)
-    found = rancher_cluster.snapshots(selection.rancher, selection.cluster)
-    picked = rancher_cluster.chosen_snapshot(found, snapshot)
-    require_restorable(selection.cluster, picked, config)
+    available = rancher_cluster.snapshots(selection.rancher, selection.cluster)
+    selected = rancher_cluster.chosen_snapshot(available, snapshot)
+    require_restorable(selection.cluster, selected, config)
     if not replace:
-        _refuse_busy(selection, "running", "waiting")
-    seen = last_request(selection.rancher, selection.cluster, "restore")
+        _refuse_if_busy(selection, "running", "waiting")
+    previous = last_request(selection.rancher, selection.cluster, "restore")
     if not session.as_json:
-        for part in _plan(selection, picked, config):
+        for part in _plan_view(selection, selected, config):
             say(console(stderr=True), part)
     if confirm is None:
         session.refuse_unattended("approval_unattended", hint="pass --confirm with the id of the cluster")
@@ -183,9 +185,9 @@ def restore(
             hint=f"Type {selection.name} to confirm the restore.",
         )
     operation = Operation(
-        kind="restore", snapshot=picked.name, config="" if selection.cluster.asked_by == "object" else config
+        kind="restore", snapshot=selected.name, config="" if selection.cluster.asked_by == "object" else config
     )
-    _follow(session, selection, request_operation(selection.rancher, selection.cluster, operation, seen=seen))
+    _follow(session, selection, request_operation(selection.rancher, selection.cluster, operation, seen=previous))
 
 
 @app.command(epilog=NOTE)
@@ -210,7 +212,7 @@ def watch(
     _follow(session, selection, current[0])
 
 
-def _refuse_busy(selection: _Selection, *states: str) -> None:
+def _refuse_if_busy(selection: _Selection, *states: str) -> None:
     from holdfast.engine.rancher.rancher_work import current_operation
 
     current = current_operation(selection.rancher, selection.cluster, now=_now())
@@ -228,28 +230,28 @@ def _describe(operation: "Operation") -> str:
     return f"restore from {operation.snapshot}" if operation.kind == "restore" else "snapshot"
 
 
-def _plan(selection: _Selection, picked: "RancherSnapshot", config: Config) -> "Iterable[RenderableType]":
-    cluster, taken = selection.cluster, picked.taken_at
+def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: Config) -> "Iterable[RenderableType]":
+    cluster, taken = selection.cluster, snapshot.taken_at
     scopes = {
         Config.none: "the database only",
-        Config.kubernetes_version: f"the database, and Kubernetes {picked.kubernetes}",
-        Config.all: f"the database, all Rancher settings, and Kubernetes {picked.kubernetes}",
+        Config.kubernetes_version: f"the database, and Kubernetes {snapshot.kubernetes}",
+        Config.all: f"the database, all Rancher settings, and Kubernetes {snapshot.kubernetes}",
     }
     age_text = f"{moment(taken)}, {age((_now() - taken).total_seconds())} ago" if taken else "unknown"
     yield facts(
         (
             ("cluster", f"{cluster.name} ({cluster.id}) of {selection.rancher.url}"),
             ("runs", f"{cluster.distribution} {cluster.version}"),
-            ("snapshot", picked.name),
+            ("snapshot", snapshot.name),
             ("taken", age_text),
-            ("size", human_bytes(picked.size) if picked.size else "unknown"),
-            ("where", f"{picked.place} {picked.node}".strip()),
+            ("size", human_bytes(snapshot.size) if snapshot.size else "unknown"),
+            ("where", f"{snapshot.place} {snapshot.node}".strip()),
             ("restored", scopes[config]),
         )
     )
     yield ""
-    if picked.warning:
-        yield f"warning: {picked.warning}. Check the file first: {picked.file}"
+    if snapshot.warning:
+        yield f"warning: {snapshot.warning}. Check the file first: {snapshot.file}"
     yield "Rancher stops Kubernetes on every node. Data written since the snapshot is lost."
     yield f"To save the current data first, if the cluster still responds: holdfast backup run {selection.name} --wait"
     yield ""
@@ -260,38 +262,38 @@ def _follow(session: Session, selection: _Selection, operation: "Operation") -> 
 
     started = _now()
     try:
-        seen = _show_progress(
+        progress = _show_progress(
             follow(selection.rancher, selection.cluster, operation, clock=_now, sleep=session.sleep), _now
         )
     except KeyboardInterrupt:
         typer.echo(f"Rancher continues; to follow it again: holdfast rancher watch {selection.name}", err=True)
         raise
-    summary = f"the {_describe(operation)} of {selection.name} {seen.state} after {lasted(started, _now())}"
-    after = f". To back up the restored cluster: holdfast backup run {selection.name}"
+    summary = f"the {_describe(operation)} of {selection.name} {progress.state} after {lasted(started, _now())}"
+    next_step = f". To back up the restored cluster: holdfast backup run {selection.name}"
     result(
-        {"cluster": selection.cluster, "work": operation, "progress": seen},
+        {"cluster": selection.cluster, "work": operation, "progress": progress},
         lambda: [
-            summary + (f": {seen.words}" if seen.state == "failed" and seen.words else ""),
+            summary + (f": {progress.words}" if progress.state == "failed" and progress.words else ""),
             *(
-                [f"Agents reconnect automatically{after}"]
-                if operation.kind == "restore" and seen.state == "succeeded"
+                [f"Agents reconnect automatically{next_step}"]
+                if operation.kind == "restore" and progress.state == "succeeded"
                 else []
             ),
         ],
         as_json=session.as_json,
     )
-    if seen.state == "failed":
+    if progress.state == "failed":
         raise typer.Exit(FAILED)
 
 
-def _show_progress(seen: "Iterable[Progress]", clock: Callable[[], datetime]) -> "Progress":
+def _show_progress(updates: "Iterable[Progress]", clock: Callable[[], datetime]) -> "Progress":
     """Print a line to standard error for each new phase or status message, and return the last progress."""
     from rich.text import Text
 
     screen, previous = console(stderr=True), ""
     last: Progress | None = None
     with screen.status(Text("waiting for Rancher")) as status:
-        for last in seen:
+        for last in updates:
             line = f"{last.phase or 'not started'}{f': {last.words}' if last.words else ''}"
             if line != previous:
                 say(screen, f"{moment(clock())} {line}")

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from holdfast.rancher.base import Rancher
 
 TOKEN = "HOLDFAST_RANCHER_TOKEN"  # noqa: S105 - the name of a variable
-_MAX_BYTES = 65_536
+_MAX_TOKEN_BYTES = 65_536
 
 CredentialsOption = Annotated[
     str,
@@ -60,7 +60,7 @@ def _read_token(session: Session) -> "RancherKey":
         return parse_rancher_key(f"in {TOKEN}", token)
     if session.attended():
         return parse_rancher_key("from the prompt", session.ask_hidden("Rancher API token (hidden)"))
-    data = sys.stdin.buffer.read(_MAX_BYTES)
+    data = sys.stdin.buffer.read(_MAX_TOKEN_BYTES)
     if not data.strip():
         raise InvalidInputError(
             "rancher_token_missing",

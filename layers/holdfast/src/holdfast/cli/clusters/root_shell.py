@@ -68,11 +68,11 @@ def output_of(program: str, host: str, *, as_root: bool = True) -> bytes:
     `ssh_missing`.
     """
     # -T: no remote terminal, so the output is a plain pipe.
-    done = _ssh("-T", "--", host, _AS_ROOT if as_root else "/bin/sh -s", program=program)
-    if done.returncode == 255 and not done.stdout:  # ssh's own failures
+    process = _ssh("-T", "--", host, _AS_ROOT if as_root else "/bin/sh -s", program=program)
+    if process.returncode == 255 and not process.stdout:  # ssh's own failures
         raise TransientError(
             "node_unreachable",
             f"ssh could not connect to {host}; its error is above",
             hint=f"to test the connection: ssh {host}",
         )
-    return done.stdout
+    return process.stdout

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 app = typer.Typer(help="Manage the etcd and kube-apiserver releases that drills use.", no_args_is_help=True)
 
-_CHECKSUMS_BYTES = 1 << 16
+_MAX_CHECKSUMS_BYTES = 1 << 16
 
 
 @app.command()
@@ -55,7 +55,7 @@ def add(
     bucket = session.services.drill_tools
     file_url, checksum_url = release.urls(mirror)
     with working(f"adding {name} {release.version}"):
-        published = download(checksum_url, _CHECKSUMS_BYTES).decode(errors="replace") if sha256 is None else sha256
+        published = download(checksum_url, _MAX_CHECKSUMS_BYTES).decode(errors="replace") if sha256 is None else sha256
         checksum = parse_checksum(published, release.file_name)
         if file:
             with file.open("rb") as opened:

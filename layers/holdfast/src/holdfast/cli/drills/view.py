@@ -47,7 +47,9 @@ def drill_details(record: DrillRecord, *, with_error: bool = True) -> Iterator[R
             (
                 check.name,
                 Text(check.status, style=_STYLES[check.status]),
-                f"{check.found} (expected {check.expected})" if check.status == "failed" else _short(check.found),
+                f"{check.found} (expected {check.expected})"
+                if check.status == "failed"
+                else _shorten_hash(check.found),
             )
             for check in record.checks
         )
@@ -55,9 +57,9 @@ def drill_details(record: DrillRecord, *, with_error: bool = True) -> Iterator[R
         yield table(("CHECK", "RESULT", "FOUND"), rows)
 
 
-def _short(found: str) -> str:
+def _shorten_hash(value: str) -> str:
     """Abbreviate a SHA-256."""
-    return found[:12] if len(found) == 64 and found.isalnum() else found
+    return value[:12] if len(value) == 64 and value.isalnum() else value
 
 
 def _lines(record: DrillRecord) -> Iterator[tuple[str, str]]:

@@ -57,10 +57,10 @@ def evidence(
     session, period, outputs = session_of(context), parse_period(first, last), _outputs(context, html, json)
     with working("reading the records"):
         if unsigned or not outputs:
-            report = build_report(session.services, period, _ids(clusters))
+            report = build_report(session.services, period, _cluster_ids(clusters))
             _write_unsigned(report, outputs)
         else:
-            event = EvidenceEvent(period=period, clusters=_ids(clusters))
+            event = EvidenceEvent(period=period, clusters=_cluster_ids(clusters))
             report = _download(session, request_report(session.services, event), outputs)
     _print_report(session, report, outputs)
 
@@ -81,7 +81,8 @@ def sign_off_report(
     session, outputs = session_of(context), _outputs(context, html, json)
     if not outputs:
         context.fail("--html or --json is required")
-    reviewer, comment = _text(context, "--reviewer", reviewer), comment and _text(context, "--comment", comment)
+    reviewer = _validated_text(context, "--reviewer", reviewer)
+    comment = comment and _validated_text(context, "--comment", comment)
     reviewed = read_signed(file).document_id
     with working("signing the report"):
         report = _download(session, sign_off(session.services, reviewed, reviewer, comment), outputs)
@@ -103,7 +104,8 @@ def accept(
     from holdfast.planning.evidence.period import parse_period
     from holdfast.planning.text.figures import minute
 
-    session, period, reason = session_of(context), parse_period(first, last), _text(context, "--reason", reason)
+    session, period = session_of(context), parse_period(first, last)
+    reason = _validated_text(context, "--reason", reason)
     services = session.services
     known_clusters(services, [cluster])
     exception = AcceptedException(
@@ -138,7 +140,7 @@ def sample(
     session, period = session_of(context), parse_period(first, last)
     _check_output(context, "--zip", archive)
     with working("reading the records"):
-        facts = build_report(session.services, period, _ids(clusters)).facts
+        facts = build_report(session.services, period, _cluster_ids(clusters)).facts
         drawn = draw_sample(facts, seed, count)
         if archive:
             write_atomically(archive, sample_archive(session.services, drawn))
@@ -158,11 +160,11 @@ def sample(
     )
 
 
-def _ids(clusters: list[str] | None) -> tuple[str, ...]:
+def _cluster_ids(clusters: list[str] | None) -> tuple[str, ...]:
     return tuple(name.strip() for each in clusters or () for name in each.split(","))
 
 
-def _text(context: typer.Context, option: str, value: str) -> str:
+def _validated_text(context: typer.Context, option: str, value: str) -> str:
     from holdfast.models.words import WORDS_LIMIT
 
     if not 0 < len(value.strip()) <= WORDS_LIMIT:

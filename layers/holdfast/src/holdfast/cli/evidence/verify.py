@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from holdfast.signing.documents import Signed
 
 _MAX_REPORT_BYTES, _MAX_KEY_BYTES = 512 * 1024**2, 64 * 1024
-_EXPORT_KEY = "holdfast backup signing-key > KEY.pem"
+_EXPORT_KEY_COMMAND = "holdfast backup signing-key > KEY.pem"
 
 
 def verify(
@@ -32,7 +32,7 @@ def verify(
         raise DamagedError(
             "evidence_key_mismatch",
             f"{file} was signed by a key that is not in {key}: sha256:{fingerprint}",
-            hint=f"Do not trust the report, unless you passed the wrong key. To export the key: {_EXPORT_KEY}",
+            hint=f"Do not trust the report, unless you passed the wrong key. To export the key: {_EXPORT_KEY_COMMAND}",
         )
     if key:
         lines = [f"{file}: report {signed.document_id} is unchanged since it was signed by a key in {key}"]
@@ -40,7 +40,7 @@ def verify(
         lines = [
             f"{file}: signer NOT verified. Report {signed.document_id} was only checked against its embedded key.",
             "Anyone can edit a report and sign it again with their own key.",
-            f"To verify the signer, pass --key with the output of: {_EXPORT_KEY}",
+            f"To verify the signer, pass --key with the output of: {_EXPORT_KEY_COMMAND}",
         ]
     lines.append(f"Key: sha256:{fingerprint}")
     value = {"report_id": signed.document_id, "key_sha256": fingerprint, "key_trusted": key is not None}
