@@ -19,7 +19,7 @@ from holdfast.planning.restores.restore_findings import ordered
 from holdfast.planning.restores.restore_seen import ChosenBackup
 
 # Planning must fit in one function invocation. Dry runs that would start after this time are marked as deferred.
-_PLANNING_TIME = timedelta(seconds=180)
+_MAX_PLANNING_TIME = timedelta(seconds=180)
 
 
 def plan_objects(
@@ -38,7 +38,7 @@ def plan_objects(
     `open_backup`, `select` and `connect`.
     """
     now, manifest = services.clock(), backup.manifest
-    deadline = now + _PLANNING_TIME
+    deadline = now + _MAX_PLANNING_TIME
     with open_backup(services, spec.id, manifest.backup_id, whole=not preview) as snapshot:
         selected = select(snapshot, objects)
     candidates = selected.candidates
@@ -49,7 +49,7 @@ def plan_objects(
         items = decide(candidates, writer.lookup, objects, None if manifest.bundles and not keys else keys)
         items = tuple(_dry_run(services, writer, candidates, items, deadline))
     warnings = selection_warnings(spec.id, candidates, selected.hidden)
-    found = (*state(backup), *signature(backup), *warnings, *findings(spec.id, candidates, items))
+    all_findings = (*state(backup), *signature(backup), *warnings, *findings(spec.id, candidates, items))
     return RestorePlan(
         job=request.job,
         cluster_id=spec.id,
@@ -61,7 +61,7 @@ def plan_objects(
         signature=backup.signature,
         manifest_sha256=backup.manifest_sha256,
         allowed=request.allow,
-        findings=ordered(request.allow, found),
+        findings=ordered(request.allow, all_findings),
         steps=STEPS,
         requested_by=request.requested_by,
         objects=ObjectPlan(request=objects, route=cluster.route, contents_sha256=selected.sha256, items=items),
@@ -75,11 +75,11 @@ def _dry_run(
     items: Sequence[PlannedObject],
     deadline: datetime,
 ) -> Iterator[PlannedObject]:
-    missing = {each.name for each in items if (each.kind, each.state) == ("Namespace", "missing")}
+    missing_namespaces = {each.name for each in items if (each.kind, each.state) == ("Namespace", "missing")}
     for candidate, item in zip(candidates, items, strict=True):
         if not item.writes:
             yield item
         elif services.clock() > deadline:
             yield item.model_copy(update={"dry_run": "deferred"})
         else:
-            yield writer.dry_run(candidate, item, namespace_exists=item.namespace not in missing)
+            yield writer.dry_run(candidate, item, namespace_exists=item.namespace not in missing_namespaces)

@@ -34,20 +34,20 @@ def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_B
     Raises PermanentError `object_unknown`, InvalidInputError `object_ambiguous` and `selector_invalid`, and
     RefusedError `too_many_objects`.
     """
-    return _Selection(snapshot, request, max_bytes).result()
+    return _SelectionBuilder(snapshot, request, max_bytes).result()
 
 
-class _Selection:
+class _SelectionBuilder:
     def __init__(self, snapshot: Snapshot, request: ObjectRequest, max_bytes: int) -> None:
         self._snapshot, self._request, self._max_bytes = snapshot, request, max_bytes
         self._values: dict[Place, tuple[Entry, bytes]] = {}
         self._size = self._hidden = 0
 
     def result(self) -> Selected:
-        chosen = list(self._named() if self._request.names else self._in_namespace())
+        chosen = list(self._by_name() if self._request.names else self._in_namespace())
         chosen += list(self._dependencies(chosen))
         if not chosen:
-            raise self._unknown("matching objects")
+            raise self._not_found_error("matching objects")
         chosen.sort(key=restore_order)
         digest = hashlib.sha256()
         for entry, value in (self._values[each.place] for each in chosen):
@@ -56,19 +56,19 @@ class _Selection:
 
     def _in_namespace(self) -> Iterator[Candidate]:
         wanted = Filter.parse(self._request.namespace, self._request.kind, self._request.selector)
-        by_value = replace(wanted, namespace=None)
+        value_filter = replace(wanted, namespace=None)
 
         def matches(stored: StoredObject) -> bool:
             with suppress(DamagedError):  # a damaged value is selected, so that the plan reports it
                 if listed := stored.listed():
-                    if by_value.hides(listed):
+                    if value_filter.hides(listed):
                         self._hidden += 1
-                    return by_value.fits(listed)
+                    return value_filter.fits(listed)
             return True
 
         return self._read(self._entries(wanted, lambda place: place.resource not in TRANSIENT_RESOURCES), matches)
 
-    def _named(self) -> Iterable[Candidate]:
+    def _by_name(self) -> Iterable[Candidate]:
         pairs = [each.split("/", 1) for each in self._request.names]
         names, namespace = {name for _, name in pairs}, self._request.namespace
 
@@ -78,17 +78,19 @@ class _Selection:
                 name == place.name and KindName(kind).may_be(place.resource) for kind, name in pairs
             )
 
-        found = list(self._read(self._entries(Filter(name=min(names) if len(names) == 1 else None), is_named)))
-        chosen = (self._single_match(found, kind, name) for kind, name in pairs)
+        candidates = list(self._read(self._entries(Filter(name=min(names) if len(names) == 1 else None), is_named)))
+        chosen = (self._single_match(candidates, kind, name) for kind, name in pairs)
         return {each.place: replace(each, named=True) for each in chosen}.values()
 
-    def _single_match(self, found: Iterable[Candidate], kind: str, name: str) -> Candidate:
+    def _single_match(self, candidates: Iterable[Candidate], kind: str, name: str) -> Candidate:
         fits = KindName(kind).fits
         matches = [
-            each for each in found if each.place.name == name and fits(each.kind, each.place.resource, each.api_version)
+            each
+            for each in candidates
+            if each.place.name == name and fits(each.kind, each.place.resource, each.api_version)
         ]
         if not matches:
-            raise self._unknown(f"{kind}/{name}")
+            raise self._not_found_error(f"{kind}/{name}")
         if len(matches) > 1:
             places = summarize(" in ".join(filter(None, each.place[:2])) for each in matches)
             hint = "Specify the namespace with -n, or the API group as in deployments.apps."
@@ -106,17 +108,17 @@ class _Selection:
         needed |= {Place("persistentvolumes", "", name) for name in volumes}
         needed -= {each.place for each in chosen}
         for each in self._read(self._entries(Filter(namespace=""), needed.__contains__)):
-            yield each if whole_namespace and each.place.resource == "namespaces" else replace(each, dependency=True)
+            yield (each if whole_namespace and each.place.resource == "namespaces" else replace(each, dependency=True))
 
     def _entries(self, wanted: Filter, accept: Callable[[Place], bool]) -> list[tuple[Place, Entry]]:
         """Return the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
-        found = []
+        entries = []
         for entry in self._snapshot.entries(wanted):
             if (place := place_of(entry.key)) and accept(place):
-                found.append((place, entry))
-                if len(found) > MAX_OBJECTS and not (wanted.kind or wanted.labels):
-                    raise _too_many(self._max_bytes)
-        return sorted(found, key=lambda each: each[1].offset)
+                entries.append((place, entry))
+                if len(entries) > MAX_OBJECTS and not (wanted.kind or wanted.labels):
+                    raise _too_many_error(self._max_bytes)
+        return sorted(entries, key=lambda each: each[1].offset)
 
     def _read(
         self, entries: Iterable[tuple[Place, Entry]], matches: Callable[[StoredObject], bool] = lambda _: True
@@ -128,7 +130,7 @@ class _Selection:
                 self._values[place] = entry, value
                 self._size += len(value)
                 if len(self._values) > MAX_OBJECTS or self._size > self._max_bytes:
-                    raise _too_many(self._max_bytes)
+                    raise _too_many_error(self._max_bytes)
                 yield candidate_of(stored, place, allow_unknown_fields=self._request.allow_unknown_fields)
 
     def _decrypted(self, candidate: Candidate) -> Candidate:
@@ -146,13 +148,13 @@ class _Selection:
             decrypted, encryption=candidate.encryption, named=candidate.named, dependency=candidate.dependency
         )
 
-    def _unknown(self, description: str) -> PermanentError:
+    def _not_found_error(self, description: str) -> PermanentError:
         namespace = self._request.namespace
         where, option = (f" in namespace {namespace}", f" -n {shlex.quote(namespace)}") if namespace else ("", "")
         hint = f"Choose a backup from before the deletion, or list the objects: {self._snapshot.list_command}{option}"
         return PermanentError("object_unknown", f"the backup has no {description}{where}", hint=hint)
 
 
-def _too_many(max_bytes: int) -> RefusedError:
+def _too_many_error(max_bytes: int) -> RefusedError:
     text = f"the selection has more than {MAX_OBJECTS} objects or {max_bytes // 1_000_000} MB"
     return RefusedError("too_many_objects", text, hint="Split it with --kind or --selector.")

@@ -27,8 +27,8 @@ from holdfast.planning.object_restore.summary import API_SERVER, COMPARE, LINK, 
 
 BATCH_TIME = timedelta(seconds=60)
 # How long to wait for the API server to serve the kind of a restored CustomResourceDefinition.
-_ESTABLISH_TIME = timedelta(seconds=60)
-_UNWRITTEN: dict[str, ObjectResult] = {"keep": "kept", "skip": "skipped", "blocked": "failed", "lost": "lost"}
+_ESTABLISH_TIMEOUT = timedelta(seconds=60)
+_UNWRITTEN_RESULTS: dict[str, ObjectResult] = {"keep": "kept", "skip": "skipped", "blocked": "failed", "lost": "lost"}
 
 
 class ObjectSteps:
@@ -117,7 +117,7 @@ class ObjectSteps:
             return writer.link_owners(candidate, earlier) if earlier and created and candidate.owners else None
         if earlier and earlier.written:
             return writer.compare(candidate, item, earlier)
-        return earlier or _unwritten(item)
+        return earlier or _unwritten_result(item)
 
     def _awaits_definition(self, position: int, writer: LiveWriter) -> bool:
         candidate = self._candidates[position]
@@ -125,7 +125,7 @@ class ObjectSteps:
             return False
         written = (self._candidates[index] for index, each in self._results.items() if each.written)
         defined = any((each.group_kind, each.place.name) == (DEFINITION, candidate.place.resource) for each in written)
-        return defined and self._services.clock() - self._since < _ESTABLISH_TIME
+        return defined and self._services.clock() - self._since < _ESTABLISH_TIMEOUT
 
     def _raise_for_failures(self) -> None:
         results = self._results.values()
@@ -135,7 +135,9 @@ class ObjectSteps:
             raise PermanentError("objects_not_restored", text)
 
 
-def _unwritten(item: PlannedObject) -> RestoredObject:
+def _unwritten_result(item: PlannedObject) -> RestoredObject:
     if item.state == "unchanged":
         return result_of(item, "unchanged")
-    return result_of(item, _UNWRITTEN[item.action], "differs from the backup" if item.fields and not item.code else "")
+    return result_of(
+        item, _UNWRITTEN_RESULTS[item.action], "differs from the backup" if item.fields and not item.code else ""
+    )

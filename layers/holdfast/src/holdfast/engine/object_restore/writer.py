@@ -49,7 +49,7 @@ class LiveWriter:
             manifest["metadata"]["namespace"] = _SUBSTITUTE_NAMESPACE
         live = self.lookup.current(candidate)
         if live:
-            response = self._patch(resource, live, self._change(item, manifest, live), dry_run=True)
+            response = self._patch(resource, live, self._build_patch(item, manifest, live), dry_run=True)
         else:
             response = self._post(resource, manifest, candidate.opaque, dry_run=True)
         if response.ok:
@@ -87,11 +87,11 @@ class LiveWriter:
         """Give a created object its owner references, with the uids that the owners have now."""
         resource, (_, namespace, name) = self.lookup.resource(candidate), candidate.place
         references, missing_owners = [], []
-        for each in candidate.owners:
-            if owner := self.lookup.owner(namespace, each):
-                references.append(each | {"apiVersion": owner["apiVersion"], "uid": owner["metadata"]["uid"]})
+        for reference in candidate.owners:
+            if owner := self.lookup.owner(namespace, reference):
+                references.append(reference | {"apiVersion": owner["apiVersion"], "uid": owner["metadata"]["uid"]})
             else:
-                missing_owners.append(f"{each['kind']}/{each['name']}")
+                missing_owners.append(f"{reference['kind']}/{reference['name']}")
         if missing_owners:
             created = _with_note(created, f"without its owner {first_of(missing_owners, 3)}, which is gone")
         for _ in range(_PATCH_ATTEMPTS):
@@ -135,21 +135,21 @@ class LiveWriter:
         return result_of(item, "failed", "was created by another client after the plan was made", "object_changed")
 
     def _update(self, resource: Resource, manifest: Object, item: PlannedObject) -> RestoredObject:
-        done: ObjectResult = "rebound" if item.action == "rebind" else "overwritten"
+        success: ObjectResult = "rebound" if item.action == "rebind" else "overwritten"
         for _ in range(_PATCH_ATTEMPTS):
             live = self._read(resource, manifest)
             if live and item.action == "overwrite" and not differences(manifest, live):
-                return result_of(item, done if self._is_restored(live) else "unchanged")
+                return result_of(item, success if self._is_restored(live) else "unchanged")
             if live is None or version_of(live) != item.live_version:
                 if live and item.action == "rebind" and self._is_restored(live):
-                    return result_of(item, done)
+                    return result_of(item, success)
                 return result_of(item, "failed", "has changed since the plan was made", "object_changed")
-            response = self._patch(resource, live, self._change(item, manifest, live))
+            response = self._patch(resource, live, self._build_patch(item, manifest, live))
             if response.status != HTTPStatus.CONFLICT:
                 break
-        return result_of(item, done) if response.ok else _rejected(item, response)
+        return result_of(item, success) if response.ok else _rejected(item, response)
 
-    def _change(self, item: PlannedObject, manifest: Object, live: Object) -> Object:
+    def _build_patch(self, item: PlannedObject, manifest: Object, live: Object) -> Object:
         if item.action != "rebind":
             return with_origin(overwrite_patch(manifest, live), self._backup_id)
         metadata = {"resourceVersion": live["metadata"]["resourceVersion"]}

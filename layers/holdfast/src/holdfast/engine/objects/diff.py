@@ -109,19 +109,22 @@ def _read_pairs(
     """
     with SpooledTemporaryFile(SPOOL_BYTES) as spool:
         positions = {}
-        for entry in sorted((each.old for each in keys if each.old), key=lambda entry: entry.offset):
+        for entry in sorted((changed.old for changed in keys if changed.old), key=lambda entry: entry.offset):
             positions[entry.key] = spool.tell()
             spool.write(old.value(entry))
-        for each in sorted(keys, key=lambda each: each.new.offset if each.new else 0):
+        for changed in sorted(keys, key=lambda changed: changed.new.offset if changed.new else 0):
             before = None
-            if each.old:
-                spool.seek(positions[each.key])
-                before = old.to_object(each.key, each.old.revision, spool.read(each.old.size))
-            yield before, new.to_object(each.key, each.new.revision, new.value(each.new)) if each.new else None
+            if changed.old:
+                spool.seek(positions[changed.key])
+                before = old.to_object(changed.key, changed.old.revision, spool.read(changed.old.size))
+            after = None
+            if changed.new:
+                after = new.to_object(changed.key, changed.new.revision, new.value(changed.new))
+            yield before, after
 
 
-def _change(named: Listed, before: StoredObject | None, after: StoredObject | None, *, everything: bool) -> Change:
-    identity = (named.kind, named.api_version, named.namespace, named.name)
+def _change(listed: Listed, before: StoredObject | None, after: StoredObject | None, *, everything: bool) -> Change:
+    identity = (listed.kind, listed.api_version, listed.namespace, listed.name)
     if after is None:
         return Change("removed", *identity)
     if after.encryption or (before and before.encryption):
@@ -136,7 +139,7 @@ def change_between(before: dict[str, Any] | None, after: dict[str, Any], *, ever
     if before is None or before["metadata"].get("uid") != meta.get("uid"):
         return Change("recreated" if before else "added", *identity, by=managers({}, after))
     paths = tuple(changed_fields(before, after))
-    others = tuple(path for path in paths if path.partition(".")[0] != "status")
-    change = "changed" if others else "status" if paths else "touched"
+    non_status_paths = tuple(path for path in paths if path.partition(".")[0] != "status")
+    change = "changed" if non_status_paths else "status" if paths else "touched"
     by = managers(before, after, status=change == "status")
-    return Change(change, *identity, fields=paths if everything else others, by=by)
+    return Change(change, *identity, fields=paths if everything else non_status_paths, by=by)

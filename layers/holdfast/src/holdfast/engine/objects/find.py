@@ -95,8 +95,8 @@ def _matches(
 
 
 def _versions(history: History, points: list[Point], backups: Sequence[bytes]) -> tuple[ObjectVersion, ...]:
-    found = list(spans(points, backups))
-    continued = {len(backups), *(start for start, _, _ in found)}
+    version_spans = list(spans(points, backups))
+    no_gap_at = {len(backups), *(start for start, _, _ in version_spans)}
 
     def parse(start: int, end: int, version: bytes) -> ObjectVersion:
         revision, size, digest = version.decode().split(",")
@@ -107,10 +107,10 @@ def _versions(history: History, points: list[Point], backups: Sequence[bytes]) -
             first_backup=backups[start].decode(),
             last_backup=backups[end - 1].decode(),
             backups=end - start,
-            missing_from=None if end in continued else backups[end].decode(),
+            missing_from=None if end in no_gap_at else backups[end].decode(),
         )
 
     try:
-        return tuple(parse(*span) for span in found)
+        return tuple(parse(*span) for span in version_spans)
     except ValueError as error:
         raise history.file.invalid("a line is malformed") from error

@@ -28,7 +28,7 @@ from holdfast.storage.base import ObjectReader, ObjectWriter
 LOOKBACK = 50
 _MAX_DELETIONS, _MAX_EXAMPLES = 5, 3
 # Resources that controllers delete routinely, so their deletions are not reported.
-_SHORT_LIVED = frozenset(
+_SHORT_LIVED_RESOURCES = frozenset(
     (
         "certificatesigningrequests",
         "controllerrevisions",
@@ -134,7 +134,7 @@ class _Deletions:
     def add(self, head: bytes, last: Point) -> None:
         backup, version = last
         place = None if version else place_of(_etcd_key(head))
-        if place is None or place.resource in _SHORT_LIVED:
+        if place is None or place.resource in _SHORT_LIVED_RESOURCES:
             return
         is_namespace = place.resource == "namespaces"
         group = (backup.decode(), place.name if is_namespace else place.namespace)

@@ -23,7 +23,7 @@ from holdfast.planning.naming import OBJECT_INDEX, backup_key
 _LOG = logging.getLogger(__name__)
 # Each open index buffers a few megabytes.
 _MAX_OPEN_INDEXES = 16
-_KEYS_PER_CHECK = 1000
+_KEYS_PER_DEADLINE_CHECK = 1000
 
 
 def index_verified(
@@ -33,7 +33,7 @@ def index_verified(
     cluster_id, backup = manifest.cluster_id, manifest.backup_id
 
     def until_deadline[T](items: Iterator[T]) -> Iterator[T]:
-        for batch in batched(items, _KEYS_PER_CHECK, strict=False):
+        for batch in batched(items, _KEYS_PER_DEADLINE_CHECK, strict=False):
             if deadline and services.clock() >= deadline:
                 raise TimeoutError("the time limit was reached")
             yield from batch
@@ -43,7 +43,7 @@ def index_verified(
             write_index(services.writer, manifest, until_deadline(scan(source)), work_dir)
         existing = stored_backup_ids(services.reader, cluster_id)
         base = _intact_history(services, cluster_id, existing)
-        # Also add earlier backups that have an index but never made it into the history (history.py).
+        # Also add earlier backups that have an index but are missing from the history (history.py).
         newest = max(base.summary.backups, default="") if base else ""
         pending = [each for each in sorted(existing)[-LOOKBACK:] if each > newest]
         _extend_history(services, cluster_id, base, {backup, *pending}, existing, until_deadline)
@@ -91,13 +91,13 @@ def _extend_history(
     base: History | None,
     backups: set[str],
     existing: Collection[str],
-    checked: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
+    guard: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
 ) -> list[str]:
     """Add the `backups` that have an intact index and are not in the history yet, and return their ids."""
     missing = sorted(backups.difference(base.summary.backups if base else ()))
     added: list[str] = []
     for batch in batched(_indexes(services, cluster_id, missing), _MAX_OPEN_INDEXES, strict=False):
-        newest = write_history(services.writer, cluster_id, base, dict(batch), existing, checked)
+        newest = write_history(services.writer, cluster_id, base, dict(batch), existing, guard)
         base = newest_history(services.reader, cluster_id, [newest])
         added += (backup for backup, _ in batch)
     return added

@@ -37,26 +37,26 @@ def list_objects(
     listing = Listing()
     for stored in snapshot.objects(wanted) if among is None else among:
         try:
-            found = describe(snapshot, stored)
+            listed = describe(snapshot, stored)
         except DamagedError as error:
             listing.unreadable.append(Unreadable(stored.key, error.message))
             continue
-        if found is None:
+        if listed is None:
             listing.other_keys += [stored.key] if wanted == Filter() else []
-        elif wanted.fits(found):
-            listing.counts[found.kind] += 1
+        elif wanted.fits(listed):
+            listing.counts[listed.kind] += 1
             if not count_only:
-                listing.objects.append(found)
-        elif wanted.hides(found):
+                listing.objects.append(listed)
+        elif wanted.hides(listed):
             listing.hidden += 1
-    listing.objects.sort(key=lambda found: (found.namespace, found.kind, found.name))
+    listing.objects.sort(key=lambda listed: (listed.namespace, listed.kind, listed.name))
     listing.other_keys.sort()
     return listing
 
 
 def describe(snapshot: Snapshot, stored: StoredObject) -> Listed | None:
     """Return `stored.listed()`, with the kind of an encrypted custom resource taken from its definition."""
-    found = stored.listed()
-    if found and found.encryption and "." in found.kind:
-        return replace(found, kind=snapshot.custom_kinds.get(found.kind, found.kind))
-    return found
+    listed = stored.listed()
+    if listed and listed.encryption and "." in listed.kind:
+        return replace(listed, kind=snapshot.custom_kinds.get(listed.kind, listed.kind))
+    return listed

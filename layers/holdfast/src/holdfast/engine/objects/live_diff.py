@@ -20,7 +20,7 @@ _ALIAS_GROUPS = ("events.k8s.io", "extensions")
 _VOLATILE = (("", "events"), ("coordination.k8s.io", "leases"))
 
 
-class _Saved(NamedTuple):
+class _SavedObject(NamedTuple):
     """An object from the backup, and the position of its value in the temporary file."""
 
     listed: Listed
@@ -43,7 +43,7 @@ class _LiveDiff:
         self._result = Comparison()
         self._damaged: set[Place | None] = set()
         # Keyed by API group and kind, then by namespace and name. The group is None for an encrypted built-in object.
-        self._saved: defaultdict[tuple[str | None, str], dict[tuple[str, str], _Saved]] = defaultdict(dict)
+        self._saved: defaultdict[tuple[str | None, str], dict[tuple[str, str], _SavedObject]] = defaultdict(dict)
 
     def run(self) -> Comparison:
         self._read_backup()
@@ -77,7 +77,7 @@ class _LiveDiff:
                 self._damaged.add(place_of(entry.key))
                 continue
             if listed:
-                saved = _Saved(listed, entry, self._spool.tell())
+                saved = _SavedObject(listed, entry, self._spool.tell())
                 self._saved[_group(listed), listed.kind][listed.namespace, listed.name] = saved
                 self._spool.write(value)
 
@@ -95,8 +95,9 @@ class _LiveDiff:
         for name in (resource.kind, resource.plural):
             objects |= self._saved.pop((None, name), {})
         # Fields are comparable only within one API version.
-        if stored_as := next((each.listed.api_version for each in objects.values() if each.listed.api_version), None):
-            resource = self._cluster.resource(stored_as, resource.kind) or resource
+        api_versions = (each.listed.api_version for each in objects.values() if each.listed.api_version)
+        if stored_version := next(api_versions, None):
+            resource = self._cluster.resource(stored_version, resource.kind) or resource
         labels = self._wanted.labels
         for live in self._cluster.list(resource, self._wanted.namespace or ""):
             meta = live["metadata"]
@@ -114,7 +115,7 @@ class _LiveDiff:
         resources = (resource.plural, f"{resource.plural}.{resource.group}")
         return any(Place(each, namespace, name) in self._damaged for each in resources)
 
-    def _compare_object(self, saved: _Saved | None, live: dict[str, Any]) -> None:
+    def _compare_object(self, saved: _SavedObject | None, live: dict[str, Any]) -> None:
         change = change_between(None, live, everything=self._everything)
         if saved:
             listed, entry, position = saved
@@ -134,7 +135,7 @@ class _LiveDiff:
                 change = change_between(before | {"apiVersion": live["apiVersion"]}, live, everything=self._everything)
         self._result.add(change, everything=self._everything)
 
-    def _report_removed(self, objects: dict[tuple[str, str], _Saved]) -> None:
+    def _report_removed(self, objects: dict[tuple[str, str], _SavedObject]) -> None:
         for listed, entry, _ in objects.values():
             if self._wanted.fits(listed):
                 self._result.changes.append(

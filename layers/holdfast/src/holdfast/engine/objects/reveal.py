@@ -14,7 +14,7 @@ from holdfast.planning.naming import reveal_key
 def permit_reveal(services: Services, caller: Caller) -> None:
     """Raise RefusedError `access_denied` unless the access file makes the API caller an admin.
 
-    Without an access file, nobody may reveal Secrets, although every caller may perform the other actions.
+    Without an access file, revealing Secrets is always denied, although all other actions are allowed.
     """
     if services.access.get() is None:
         text = "only an admin may reveal Secrets, and no access file is stored"

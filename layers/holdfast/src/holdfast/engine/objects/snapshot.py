@@ -122,9 +122,9 @@ class Snapshot:
         first: StoredObject | None = None
         places: list[str] = []
         for stored in self.objects(wanted):
-            if (found := stored.listed()) and wanted.fits(found):
+            if (listed := stored.listed()) and wanted.fits(listed):
                 first = first or stored
-                places.append(f"{found.resource} in {found.namespace}" if found.namespace else found.resource)
+                places.append(f"{listed.resource} in {listed.namespace}" if listed.namespace else listed.resource)
         if first is None:
             where = f" in namespace {namespace}" if namespace else ""
             hint = f"List its objects: {self.list_command} --kind {quote(kind)}"
@@ -137,7 +137,7 @@ class Snapshot:
 
     @cached_property
     def custom_kinds(self) -> Mapping[str, str]:
-        """Maps resource names, such as moorings.quay.example.com, to kinds. An encrypted object hides its kind."""
+        """Map resource names, such as moorings.quay.example.com, to kinds, which encrypted objects do not reveal."""
         kinds: dict[str, str] = {}
         for stored in self.objects(Filter("", KindName(_DEFINITIONS))):
             if stored.place and stored.place.resource == _DEFINITIONS:

@@ -124,9 +124,9 @@ class SortedFile:
 
     def lines(self, prefix: bytes = b"", containing: bytes = b"") -> Iterator[bytes]:
         """Yield the lines that start with `prefix` and contain `containing`, in order."""
-        short = prefix[:_FIRST_LINE_BYTES]
-        first = max(bisect_left(self._first_lines, short) - 1, 0)
-        end = bisect_left(self._first_lines, True, key=lambda line: line[: len(short)] > short)
+        short_prefix = prefix[:_FIRST_LINE_BYTES]
+        first = max(bisect_left(self._first_lines, short_prefix) - 1, 0)
+        end = bisect_left(self._first_lines, True, key=lambda line: line[: len(short_prefix)] > short_prefix)
         for numbers in batched(range(first, end), _BLOCKS_PER_READ, strict=False):
             base = self._offsets[numbers[0]]
             data = self._read(base, self._offsets[numbers[-1] + 1])

@@ -46,8 +46,8 @@ def examine(
     `clusters` is None if the stack has no table. `release` is the version of the command line.
     """
     facts = probe.look(stack)
-    specs, broken, facts = _registered(clusters, facts)
-    found = installation_findings(facts, specs, tuple(broken), release=release, now=clock())
+    specs, broken, facts = _read_registry(clusters, facts)
+    findings = installation_findings(facts, specs, tuple(broken), release=release, now=clock())
     unreadable = tuple(refuse(error.code, error.message, error.hint) for error in broken.values())
     return DoctorReport(
         stack=stack,
@@ -56,11 +56,11 @@ def examine(
         status=facts.stack.status if facts.stack else "",
         release=facts.stack.outputs.get("Release", "") if facts.stack else "",
         clusters=None if specs is None else len(specs) + len(broken),
-        findings=(*unreadable, *found),
+        findings=(*unreadable, *findings),
     )
 
 
-def _registered(
+def _read_registry(
     clusters: ClusterRegistry | None, facts: InstallationFacts
 ) -> tuple[tuple[ClusterSpec, ...] | None, dict[str, HoldfastError], InstallationFacts]:
     """Return the specs, the errors of unreadable specs, and `facts`.

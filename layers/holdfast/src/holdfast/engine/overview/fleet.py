@@ -36,7 +36,7 @@ def start_fleet(services: Services, named: Sequence[str], seed: str, *, at_once:
     backup = backup_id(services.clock(), "manual", seed)
     request = FleetRequest(clusters=clusters, at_once=min(at_once or AT_ONCE, len(clusters)), suffix=backup)
     services.fleets.start(fleet_id(backup), request.model_dump_json())
-    return _fleet(request, backup, ended=False, backups=[_waiting(each, backup) for each in clusters])
+    return _fleet(request, backup, ended=False, backups=[_waiting_backup(each, backup) for each in clusters])
 
 
 def start_group(services: Services, event: ScheduleEvent) -> StartedRun:
@@ -50,14 +50,14 @@ def start_group(services: Services, event: ScheduleEvent) -> StartedRun:
     return StartedRun(run_id=run_id(leader.id, backup), new=new, execution=name)
 
 
-def _select_clusters(services: Services, named: Sequence[str]) -> tuple[str, ...]:
+def _select_clusters(services: Services, cluster_ids: Sequence[str]) -> tuple[str, ...]:
     readable, broken = services.clusters.readable()
     registered = sorted({spec.id for spec in readable} | set(broken))
     if not registered:
         raise PermanentError(
             "cluster_unknown", "no cluster is registered", hint="Register one: holdfast cluster apply -f FILE"
         )
-    clusters = tuple(dict.fromkeys(named)) or tuple(registered)
+    clusters = tuple(dict.fromkeys(cluster_ids)) or tuple(registered)
     unknown = [each for each in clusters if each not in registered]
     if unknown:
         text = f"not registered: {first_of(unknown, 10)}; no backup was started"
@@ -119,7 +119,7 @@ def _poll(services: Services, fleet: str, ended: Mapping[str, FleetBackup]) -> F
             return FleetBackup.of(record.outcome)
         if finished:
             return _without_outcome(cluster, run, record, reported.get(cluster, ""))
-        return _running(record) if record else _waiting(cluster, backup)
+        return _running_backup(record) if record else _waiting_backup(cluster, backup)
 
     with ThreadPoolExecutor(_THREADS) as pool:
         backups = list(pool.map(backup_of, request.clusters))
@@ -137,11 +137,11 @@ def _fleet(request: FleetRequest, backup: str, *, ended: bool, backups: Sequence
     )
 
 
-def _waiting(cluster: str, backup: str) -> FleetBackup:
+def _waiting_backup(cluster: str, backup: str) -> FleetBackup:
     return FleetBackup(cluster_id=cluster, run_id=run_id(cluster, backup), status="waiting")
 
 
-def _running(record: RunRecord) -> FleetBackup:
+def _running_backup(record: RunRecord) -> FleetBackup:
     return FleetBackup(
         cluster_id=record.cluster_id,
         run_id=record.run_id,

@@ -51,8 +51,8 @@ def check_freshness(
         return cluster_freshness(reader, spec, now, copies_of)
 
     with ThreadPoolExecutor(max_workers=threads) as pool:
-        found = [*pool.map(check_one, specs), *(unknown(name, error) for name, error in unreadable.items())]
-    return FreshnessReport(checked_at=now, clusters=tuple(sorted(found, key=lambda each: each.cluster_id)))
+        results = [*pool.map(check_one, specs), *(unknown(name, error) for name, error in unreadable.items())]
+    return FreshnessReport(checked_at=now, clusters=tuple(sorted(results, key=lambda each: each.cluster_id)))
 
 
 def registered(
@@ -62,11 +62,11 @@ def registered(
     if clusters is None:
         specs, unreadable = services.clusters.readable()
         return as_scheduled(specs), unreadable
-    named = [services.clusters.get(name) for name in clusters]
-    if not any(spec.group and spec.schedule is None for spec in named):
-        return named, {}
+    requested = [services.clusters.get(name) for name in clusters]
+    if not any(spec.group and spec.schedule is None for spec in requested):
+        return requested, {}
     scheduled = {spec.id: spec for spec in as_scheduled(services.clusters.readable()[0])}
-    return [scheduled.get(spec.id, spec) for spec in named], {}
+    return [scheduled.get(spec.id, spec) for spec in requested], {}
 
 
 def _no_copies(_cluster_id: str) -> None:
@@ -86,13 +86,13 @@ def cluster_freshness(
 
 
 def _check_cluster(reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: CopiesOf) -> Freshness:
-    entries, found = _entries(reader, spec.id)
+    entries, findings = _entries(reader, spec.id)
     complete, defects = _complete_backups(reader, [entry for entry in entries if entry.state == "verified"])
     present = [entry for entry in entries if entry.backup_id not in defects]
-    found += [*_missing_findings(spec.id, defects), *_replica_findings(copies_of, present, now)]
+    findings += [*_missing_findings(spec.id, defects), *_replica_findings(copies_of, present, now)]
     drills = drill_results(reader, spec.id, now)
-    found += drill_findings(spec, with_causes(reader, spec, drills, now), now)
-    return freshness(spec, complete, found, _suspicions(reader, present, now), now).model_copy(
+    findings += drill_findings(spec, with_causes(reader, spec, drills, now), now)
+    return freshness(spec, complete, findings, _suspicions(reader, present, now), now).model_copy(
         update={"last_drill": drills.latest, "last_restored": restored_backup(drills, present, now)}
     )
 

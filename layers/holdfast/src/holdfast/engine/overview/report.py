@@ -36,8 +36,8 @@ MAX_CLUSTERS = 2000
 _RUNS_TO_READ = 200
 _SHOWN_RUNS = 5
 # In these phases a restore holds the lease only briefly, so it does not block another restore.
-_BEFORE_CHANGES = ("Started", "Approval")
-_RESTORES = ("restore", "restore-quorum")
+_PHASES_BEFORE_CHANGES = ("Started", "Approval")
+_RESTORE_JOBS = ("restore", "restore-quorum")
 
 
 def fleet_report(services: Services, clusters: Sequence[str] | None = None) -> FleetReport:
@@ -54,19 +54,19 @@ def fleet_report(services: Services, clusters: Sequence[str] | None = None) -> F
             hint="Select fewer clusters: holdfast report ID ID … --html FILE",
         )
     with ThreadPoolExecutor(max_workers=THREADS) as pool:
-        found = list(pool.map(lambda spec: _cluster(services, spec), specs))
-    found += [ClusterReport(status=unreadable_status(name, error)) for name, error in unreadable.items()]
+        reports = list(pool.map(lambda spec: _cluster_report(services, spec), specs))
+    reports += [ClusterReport(status=unreadable_status(name, error)) for name, error in unreadable.items()]
     return FleetReport(
-        checked_at=services.clock(), clusters=tuple(sorted(found, key=lambda each: severity_key(each.status)))
+        checked_at=services.clock(), clusters=tuple(sorted(reports, key=lambda each: severity_key(each.status)))
     )
 
 
-def _cluster(services: Services, spec: ClusterSpec) -> ClusterReport:
+def _cluster_report(services: Services, spec: ClusterSpec) -> ClusterReport:
     status = cluster_status(services, spec)
     refusal = _result_or_error(lambda: _refusal(services, spec, status))
     report = ClusterReport(status=status, description=spec.description, group=spec.group or "", refusal=refusal)
-    found = _result_or_error(lambda: _history(services, spec, report))
-    return report.model_copy(update={"history_error": found}) if isinstance(found, ErrorInfo) else found
+    result = _result_or_error(lambda: _with_history(services, spec, report))
+    return report.model_copy(update={"history_error": result}) if isinstance(result, ErrorInfo) else result
 
 
 def _refusal(services: Services, spec: ClusterSpec, status: ClusterStatus) -> ErrorInfo | None:
@@ -75,7 +75,7 @@ def _refusal(services: Services, spec: ClusterSpec, status: ClusterStatus) -> Er
         if finding.code == UNFINISHED:
             return ErrorInfo(code=finding.code, family="refused", message=finding.text, hint=finding.hint)
     for run in status.runs:
-        if run.job != "backup" and run.phase not in _BEFORE_CHANGES:
+        if run.job != "backup" and run.phase not in _PHASES_BEFORE_CHANGES:
             return ErrorInfo(
                 code="run_at_work", family="refused", message=f"the {run.job} {run.run_id} {run.text}", hint=run.hint
             )
@@ -92,34 +92,34 @@ def _result_or_error[T](action: Callable[[], T]) -> T | ErrorInfo:
         return ErrorInfo.of(PermanentError("unclassified", f"{type(error).__name__}: {error}"[:500]))
 
 
-def _history(services: Services, spec: ClusterSpec, report: ClusterReport) -> ClusterReport:
+def _with_history(services: Services, spec: ClusterSpec, report: ClusterReport) -> ClusterReport:
     entries = list_backups(services.reader, spec.id)
     records = services.runs.list(spec.id, _RUNS_TO_READ)
     deletions = _result_or_error(lambda: recent_deletions(services.reader, spec.id, entries))
-    all_runs = len(records) < _RUNS_TO_READ
-    restored = next((each for each in records if each.job in _RESTORES and each.outcome), None)
+    has_all_runs = len(records) < _RUNS_TO_READ
+    last_restore = next((each for each in records if each.job in _RESTORE_JOBS and each.outcome), None)
     return report.model_copy(
         update={
-            "days": backup_days(schedule_request(spec), entries, records, services.clock(), all_runs=all_runs),
+            "days": backup_days(schedule_request(spec), entries, records, services.clock(), all_runs=has_all_runs),
             "backups": _figures(entries, records),
-            "runs": tuple(_run(services, record) for record in records[:_SHOWN_RUNS]),
-            "last_restore": _outline(restored, restored.status) if restored else None,
-            "all_runs": all_runs,
+            "runs": tuple(_run_report(services, record) for record in records[:_SHOWN_RUNS]),
+            "last_restore": _run_summary(last_restore, last_restore.status) if last_restore else None,
+            "all_runs": has_all_runs,
             "deletions_error" if isinstance(deletions, ErrorInfo) else "deletions": deletions,
         }
     )
 
 
 def _figures(entries: Iterable[BackupEntry], records: Iterable[RunRecord]) -> tuple[BackupFigures, ...]:
-    """Return the figures of each day's last backup. For removed backups, use the run records."""
-    measured = {each.backup_id: _figures_from_entry(each) for each in entries if each.raw_size}
+    """Return the statistics of each day's last backup. For removed backups, use the run records."""
+    by_backup = {each.backup_id: _figures_from_entry(each) for each in entries if each.raw_size}
     for record in records:
         outcome = record.outcome
         if outcome and outcome.backup_id and outcome.figures:
-            known = measured.get(outcome.backup_id) or _figures_from_run(outcome.backup_id, outcome.figures)
+            known = by_backup.get(outcome.backup_id) or _figures_from_run(outcome.backup_id, outcome.figures)
             duration_s = (outcome.finished_at - outcome.started_at).total_seconds()
-            measured[outcome.backup_id] = known.model_copy(update={"took_s": duration_s})
-    last_of_day = {each.taken_at.date(): each for each in sorted(measured.values(), key=lambda each: each.taken_at)}
+            by_backup[outcome.backup_id] = known.model_copy(update={"took_s": duration_s})
+    last_of_day = {each.taken_at.date(): each for each in sorted(by_backup.values(), key=lambda each: each.taken_at)}
     return tuple(last_of_day.values())[-DAYS:]
 
 
@@ -138,23 +138,23 @@ def _figures_from_run(backup_id: str, figures: Figures) -> BackupFigures:
     )
 
 
-def _run(services: Services, record: RunRecord) -> RunReport:
+def _run_report(services: Services, record: RunRecord) -> RunReport:
     outcome = record.outcome
-    backup = record.job == "backup"
-    executions = services.executions if backup else services.changes
+    is_backup = record.job == "backup"
+    executions = services.executions if is_backup else services.changes
     execution = None if outcome else if_known(lambda: executions.view(name_of(record)))
     observed = Observation(record, execution)
-    steps = () if backup else _result_or_error(lambda: _steps(services, record))
-    return _outline(record, record.status if outcome or observed.at_work else "lost").model_copy(
+    steps = () if is_backup else _result_or_error(lambda: _step_reports(services, record))
+    return _run_summary(record, record.status if outcome or observed.at_work else "lost").model_copy(
         update={
-            "phases": tuple(_phase(observed, name) for name in observed.phases) if backup else (),
+            "phases": tuple(_phase_report(observed, name) for name in observed.phases) if is_backup else (),
             "steps": () if isinstance(steps, ErrorInfo) else steps,
             "steps_error": steps if isinstance(steps, ErrorInfo) else None,
         }
     )
 
 
-def _outline(record: RunRecord, status: RunStatus | Literal["lost"]) -> RunReport:
+def _run_summary(record: RunRecord, status: RunStatus | Literal["lost"]) -> RunReport:
     """Return the run without its phases and steps."""
     outcome = record.outcome
     return RunReport(
@@ -170,26 +170,26 @@ def _outline(record: RunRecord, status: RunStatus | Literal["lost"]) -> RunRepor
     )
 
 
-def _phase(observed: Observation, name: str) -> PhaseReport:
+def _phase_report(observed: Observation, name: str) -> PhaseReport:
     outcome = observed.record.outcome if observed.record else None
     if name not in observed.entered:
         return PhaseReport(name=name, state="open")
     if name == observed.phase and (outcome is None or outcome.status != "succeeded"):
         return PhaseReport(name=name, state="failed" if outcome else "at work")
     figures = outcome.figures if outcome else None
-    measured = {"Snapshot": figures.snapshot_seconds, "Verify": figures.verify_seconds} if figures else {}
-    return PhaseReport(name=name, state="done", took_s=measured.get(name))
+    durations = {"Snapshot": figures.snapshot_seconds, "Verify": figures.verify_seconds} if figures else {}
+    return PhaseReport(name=name, state="done", took_s=durations.get(name))
 
 
-def _steps(services: Services, record: RunRecord) -> tuple[StepReport, ...]:
+def _step_reports(services: Services, record: RunRecord) -> tuple[StepReport, ...]:
     run = run_of(record)
     pin_run_storage(services, record)
     plan = plan_if_intact(services, run, record)
     states = step_states(plan, Journal(services, run).marks) if plan else ()
-    return tuple(_step(state, record) for state in states)
+    return tuple(_step_report(state, record) for state in states)
 
 
-def _step(state: StepState, record: RunRecord) -> StepReport:
+def _step_report(state: StepState, record: RunRecord) -> StepReport:
     step, progress = state.step, record.progress
     is_current = record.outcome is None and progress.step == step.name
     return StepReport(

@@ -34,9 +34,9 @@ def fleet_status(services: Services, clusters: Sequence[str] | None = None) -> F
     """
     specs, unreadable = registered(services, clusters)
     with ThreadPoolExecutor(max_workers=THREADS) as pool:
-        found = list(pool.map(lambda spec: cluster_status(services, spec), specs))
-    found += [unreadable_status(name, error) for name, error in unreadable.items()]
-    return FleetStatus(checked_at=services.clock(), clusters=tuple(sorted(found, key=severity_key)))
+        statuses = list(pool.map(lambda spec: cluster_status(services, spec), specs))
+    statuses += [unreadable_status(name, error) for name, error in unreadable.items()]
+    return FleetStatus(checked_at=services.clock(), clusters=tuple(sorted(statuses, key=severity_key)))
 
 
 def unreadable_status(cluster_id: str, error: HoldfastError) -> ClusterStatus:
@@ -45,16 +45,16 @@ def unreadable_status(cluster_id: str, error: HoldfastError) -> ClusterStatus:
 
 
 def cluster_status(services: Services, spec: ClusterSpec) -> ClusterStatus:
-    checked = cluster_freshness(services.reader, spec, services.clock(), services.copies)
+    freshness = cluster_freshness(services.reader, spec, services.clock(), services.copies)
     runs, findings = _runs(services, spec.id)
-    next_at, every = _next_backup(spec, services.clock())
+    next_at, interval = _next_backup(spec, services.clock())
     return ClusterStatus.model_validate(
-        dict(checked)
+        dict(freshness)
         | {
-            "findings": (*findings, *checked.findings),
+            "findings": (*findings, *freshness.findings),
             "driver": spec.driver,
             "next_at": next_at,
-            "every_s": int(every.total_seconds()) if every else None,
+            "every_s": int(interval.total_seconds()) if interval else None,
             "runs": runs,
         }
     )
@@ -76,7 +76,7 @@ def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], t
     """Return the runs in progress and the findings about recent runs."""
     try:
         records = services.runs.list(cluster_id, _RECENT_RUNS)
-        backups = tuple(_backup(record) for record in records if _is_running_backup(services, record))
+        backups = tuple(_active_backup(record) for record in records if _is_running_backup(services, record))
         change = find_unfinished(services, records)
     except HoldfastError as error:
         return (), (warn("runs_unknown", f"{error.code}: {error.message}", error.hint),)
@@ -98,7 +98,7 @@ def _is_running_backup(services: Services, record: RunRecord) -> bool:
     return view is not None and view.status == "RUNNING"
 
 
-def _backup(record: RunRecord) -> RunAtWork:
+def _active_backup(record: RunRecord) -> RunAtWork:
     text = f"is running ({record.progress.phase})"
     return _active_run(record, text, f"To follow it: holdfast run watch {record.run_id}")
 

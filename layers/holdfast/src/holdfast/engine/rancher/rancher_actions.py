@@ -31,7 +31,7 @@ _ABANDONED_AFTER = timedelta(hours=1)
 def backups(rancher: Rancher, cluster: ManagedCluster) -> list[Object]:
     """List the cluster's backup objects. Raises RefusedError `rancher_cannot` if Rancher no longer has that kind."""
     try:
-        found = rancher.v3_objects(BACKUPS, clusterId=cluster.id)
+        objects = rancher.v3_objects(BACKUPS, clusterId=cluster.id)
     except PermanentError as error:
         if error.code != "rancher_not_found":
             raise
@@ -40,13 +40,13 @@ def backups(rancher: Rancher, cluster: ManagedCluster) -> list[Object]:
             f"this Rancher has no snapshots of {cluster.name}: Rancher 2.12 and later do not support RKE1",
             hint="Restore it with Holdfast over ssh or ssm: docs/distributions/rke1.md",
         ) from None
-    return [each for each in found if text_at(each, "clusterId") == cluster.id]
+    return [each for each in objects if text_at(each, "clusterId") == cluster.id]
 
 
 def last_request(rancher: Rancher, cluster: ManagedCluster, kind: str) -> Operation | None:
     """Return the unfinished restore, or the newest manually requested snapshot."""
     if kind == "restore":
-        return requested_restore(_managed(rancher, cluster))
+        return requested_restore(_cluster_object(rancher, cluster))
     manual = [each for each in backups(rancher, cluster) if each.get("manual") is True]
     newest = max(manual, key=lambda each: (text_at(each, "created"), name_of(each)), default=None)
     return Operation(kind="save", operation=name_of(newest)) if newest else None
@@ -57,7 +57,7 @@ def active_operations(
 ) -> Iterator[tuple[Operation, Progress]]:
     """Yield the running and requested operations, except snapshots that are old enough to count as abandoned."""
     if kind == "restore":
-        current = _managed(rancher, cluster)
+        current = _cluster_object(rancher, cluster)
         work = requested_restore(current)
         if work is not None:
             yield work, restore_progress(current, work)
@@ -76,7 +76,7 @@ def request_operation(
 
 
 def _save(rancher: Rancher, cluster: ManagedCluster, work: Operation, last_seen: Operation | None) -> Operation:
-    lost = TransientError(
+    cause = TransientError(
         "rancher_unavailable", f"{rancher.url} did not report which snapshot of {cluster.name} it started"
     )
     try:
@@ -84,13 +84,13 @@ def _save(rancher: Rancher, cluster: ManagedCluster, work: Operation, last_seen:
         if name := text_at(resource, "metadata", "name"):
             return work.model_copy(update={"operation": name})
     except TransientError as error:
-        lost = error
+        cause = error
     try:
         newest = last_request(rancher, cluster, "save")
     except TransientError:
         newest = None
     if newest is None or newest == last_seen:
-        raise outcome_unknown(lost) from None
+        raise outcome_unknown(cause) from None
     return newest
 
 
@@ -101,8 +101,8 @@ def _restore(rancher: Rancher, cluster: ManagedCluster, work: Operation, last_se
     }
     conflict: TransientError | None = None
     for _ in range(_ATTEMPTS):
-        current = _managed(rancher, cluster)
-        if _snapshot(requested_restore(current)) != _snapshot(last_seen):
+        current = _cluster_object(rancher, cluster)
+        if _snapshot_name(requested_restore(current)) != _snapshot_name(last_seen):
             raise concurrent_request(cluster.name)
         started = work.model_copy(update={"number": node_version(current)})
         try:
@@ -121,20 +121,20 @@ def _restore(rancher: Rancher, cluster: ManagedCluster, work: Operation, last_se
 def _has_started(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> bool:
     """Return whether the restore has started; False if Rancher is unreachable."""
     try:
-        return _snapshot(requested_restore(_managed(rancher, cluster))) == work.snapshot
+        return _snapshot_name(requested_restore(_cluster_object(rancher, cluster))) == work.snapshot
     except TransientError:
         return False
 
 
-def _snapshot(work: Operation | None) -> str:
+def _snapshot_name(work: Operation | None) -> str:
     return work.snapshot if work else ""
 
 
 def poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progress:
     """Poll the operation. Raises PermanentError `rancher_work_replaced`."""
     if work.kind == "restore":
-        current = _managed(rancher, cluster)
-        if _snapshot(requested_restore(current)) not in ("", work.snapshot):
+        current = _cluster_object(rancher, cluster)
+        if _snapshot_name(requested_restore(current)) not in ("", work.snapshot):
             raise replaced(cluster.name)
         return restore_progress(current, work)
     resource = next((each for each in backups(rancher, cluster) if name_of(each) == work.operation), None)
@@ -143,9 +143,9 @@ def poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progress
     return backup_progress(resource)
 
 
-def _managed(rancher: Rancher, cluster: ManagedCluster) -> Object:
-    found = rancher.get(CLUSTERS, cluster.id)
-    if found is None or not at(found, "spec", "rancherKubernetesEngineConfig"):
+def _cluster_object(rancher: Rancher, cluster: ManagedCluster) -> Object:
+    resource = rancher.get(CLUSTERS, cluster.id)
+    if resource is None or not at(resource, "spec", "rancherKubernetesEngineConfig"):
         hint = "Check that the cluster still exists and is visible to the token's user."
         raise PermanentError("rancher_not_found", f"Rancher has no configuration for {cluster.name}", hint=hint)
-    return found
+    return resource

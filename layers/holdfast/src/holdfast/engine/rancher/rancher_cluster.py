@@ -46,12 +46,12 @@ def managed_cluster(rancher: Rancher, wanted: str) -> ManagedCluster:
     """
     clusters = list_clusters(rancher)
     by_id = [each for each in clusters if each.id == wanted]
-    found = by_id or [each for each in clusters if each.name == wanted]
-    found = found or [each for each in clusters if slug(each.name) == wanted]
-    if len(found) == 1:
-        return found[0]
-    problem = f"{len(found)} clusters are named {wanted[:60]}" if found else f"no cluster is named {wanted[:60]}"
-    names = [f"{each.name} ({each.id})" for each in found or clusters]
+    matches = by_id or [each for each in clusters if each.name == wanted]
+    matches = matches or [each for each in clusters if slug(each.name) == wanted]
+    if len(matches) == 1:
+        return matches[0]
+    problem = f"{len(matches)} clusters are named {wanted[:60]}" if matches else f"no cluster is named {wanted[:60]}"
+    names = [f"{each.name} ({each.id})" for each in matches or clusters]
     raise InvalidInputError(
         "rancher_cluster_unknown",
         f"{rancher.url}: {problem}",
@@ -69,7 +69,7 @@ def snapshots(rancher: Rancher, cluster: ManagedCluster) -> tuple[RancherSnapsho
 def chosen_snapshot(found: Sequence[RancherSnapshot], typed: str) -> RancherSnapshot:
     """Find a snapshot by part of its name or file name.
 
-    "latest" selects the newest restorable snapshot, preferring a copy in a bucket because any server can fetch it.
+    "latest" selects the newest restorable snapshot. A copy in a bucket is preferred, because any server can fetch it.
     Raises InvalidInputError `rancher_snapshot_unknown` or PermanentError `rancher_snapshot_unfit`.
     """
     if typed == LATEST:

@@ -7,7 +7,7 @@ from holdfast.rancher.base import Rancher
 from holdfast.rancher.models import ManagedCluster
 from holdfast.rancher.reading import CLUSTERS, PROVISIONED, clusters_of, text_at
 
-_OLDEST = (2, 6)  # the first release that provisions K3s and RKE2
+_MIN_VERSION = (2, 6)  # the first release that provisions K3s and RKE2
 
 
 def list_clusters(rancher: Rancher) -> tuple[ManagedCluster, ...]:
@@ -29,7 +29,7 @@ def _refuse_outdated(rancher: Rancher) -> None:
         return
     version = next((text_at(each, "value") for each in settings if text_at(each, "id") == "server-version"), "")
     release = re.match(r"v?(\d+)\.(\d+)\.", version)
-    if release is None or (int(release[1]), int(release[2])) >= _OLDEST:
+    if release is None or (int(release[1]), int(release[2])) >= _MIN_VERSION:
         return
     raise RefusedError(
         "rancher_outdated",

@@ -30,8 +30,8 @@ from holdfast.rancher.work import (
 
 POLL_S = 5.0
 _ATTEMPTS = 10
-_ENDED = ("succeeded", "failed")
-_WATCH = "holdfast rancher watch"
+_FINAL_STATES = ("succeeded", "failed")
+_WATCH_COMMAND = "holdfast rancher watch"
 
 
 def require_supported(cluster: ManagedCluster) -> None:
@@ -62,7 +62,7 @@ def require_restorable(cluster: ManagedCluster, snapshot: RancherSnapshot, confi
     elif (
         cluster.asked_by != "action"
         and config == "none"
-        and _minor(snapshot.kubernetes) < 25 <= _minor(cluster.version)
+        and _minor_version(snapshot.kubernetes) < 25 <= _minor_version(cluster.version)
     ):
         reason = (
             f"the snapshot is from Kubernetes {snapshot.kubernetes}, and {cluster.version} cannot read it: 1.25 "
@@ -72,10 +72,10 @@ def require_restorable(cluster: ManagedCluster, snapshot: RancherSnapshot, confi
         raise RefusedError("rancher_snapshot_unfit", reason, hint="Choose another snapshot or a different --config.")
 
 
-def _minor(release: str) -> int:
+def _minor_version(release: str) -> int:
     """Return the minor version, or 999 if unknown, so that an unknown snapshot version never blocks a restore."""
-    found = re.match(r"v?1\.(\d{1,3})\.", release)
-    return int(found[1]) if found else 999
+    match = re.match(r"v?1\.(\d{1,3})\.", release)
+    return int(match[1]) if match else 999
 
 
 def last_request(rancher: Rancher, cluster: ManagedCluster, kind: str) -> Operation | None:
@@ -109,11 +109,11 @@ def _operations(
         if work is not None:
             yield work, progress_of(_control_plane(rancher, cluster), work)
     elif rancher.knows(OPERATIONS[kind]):
-        for each in rancher.objects(OPERATIONS[kind]):
-            if text_at(each, "metadata", "namespace") == cluster.id:
-                name, snapshot = text_at(each, "metadata", "name"), text_at(each, "spec", "args", "name")
+        for resource in rancher.objects(OPERATIONS[kind]):
+            if text_at(resource, "metadata", "namespace") == cluster.id:
+                name, snapshot = text_at(resource, "metadata", "name"), text_at(resource, "spec", "args", "name")
                 work = Operation(kind="restore" if kind == "restore" else "save", snapshot=snapshot, operation=name)
-                yield work, operation_progress(each)
+                yield work, operation_progress(resource)
 
 
 def request_operation(
@@ -212,13 +212,13 @@ def follow(
                 update={"words": f"Rancher is unreachable; the operation continues: {error.message}"}
             )
         yield progress
-        if progress.state in _ENDED:
+        if progress.state in _FINAL_STATES:
             return
         if progress.phase != last.phase:
             since = clock()
         last = progress
         if clock() - since > timedelta(minutes=deadline_minutes(work.kind, progress.phase)):
-            raise _stuck(rancher, cluster, work, progress)
+            raise _stuck_error(rancher, cluster, work, progress)
         sleep(POLL_S)
 
 
@@ -235,7 +235,7 @@ def _poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progres
     return progress_of(_control_plane(rancher, cluster), work)
 
 
-def _stuck(rancher: Rancher, cluster: ManagedCluster, work: Operation, progress: Progress) -> PermanentError:
+def _stuck_error(rancher: Rancher, cluster: ManagedCluster, work: Operation, progress: Progress) -> PermanentError:
     minutes, detail = (
         deadline_minutes(work.kind, progress.phase),
         f"; Rancher reports: {progress.words}" if progress.words else "",
@@ -250,14 +250,14 @@ def _stuck(rancher: Rancher, cluster: ManagedCluster, work: Operation, progress:
     elif cluster.asked_by == "action":
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
-            f"Rancher keeps retrying. Fix Docker on the hosts that Rancher names, then resume watching: {_WATCH} "
-            "ID. To restore a different snapshot instead, use --replace."
+            f"Rancher keeps retrying. Fix Docker on the hosts that Rancher names, then resume watching: "
+            f"{_WATCH_COMMAND} ID. To restore a different snapshot instead, use --replace."
         )
     else:
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
             "Rancher never times out. Fix the agent on the server that Rancher names (see journalctl -u "
-            f"rancher-system-agent), then resume watching: {_WATCH} ID."
+            f"rancher-system-agent), then resume watching: {_WATCH_COMMAND} ID."
         )
     return PermanentError("rancher_phase_stuck", text, hint=hint)
 

@@ -24,7 +24,7 @@ from holdfast.state.base import ClusterRegistry
 class StoredKubeconfig(Model):
     """A stored kubeconfig.
 
-    `source` is its path on the host, or `given` if the user supplied it. `not_after` is None if it uses a token.
+    `source` is its path on the host, or "given" if the user supplied it. `not_after` is None if it uses a token.
     """
 
     cluster_id: ClusterId
@@ -87,5 +87,5 @@ def store_kubeconfig(
 
 def _fields(access: KubernetesAccess) -> dict[str, str]:
     secrets = {name: getattr(access, name) for name in ("ca", "token", "cert", "key")}
-    found = {name: secret.get_secret_value() for name, secret in secrets.items() if secret is not None}
-    return found | ({"server_name": access.server_name} if access.server_name else {})
+    values = {name: secret.get_secret_value() for name, secret in secrets.items() if secret is not None}
+    return values | ({"server_name": access.server_name} if access.server_name else {})

@@ -124,8 +124,8 @@ def _keep_window(before: ClusterSpec | None, spec: ClusterSpec) -> ClusterSpec:
 
 def _refuse_different_cluster(before: ClusterSpec, spec: ClusterSpec) -> None:
     same_driver = before.driver == spec.driver
-    same_place = set(before.transport.places) & set(spec.transport.places)
-    if same_driver and same_place:
+    shared_endpoints = set(before.transport.places) & set(spec.transport.places)
+    if same_driver and shared_endpoints:
         return
     changed_field = "driver" if not same_driver else "endpoints"
     raise RefusedError(

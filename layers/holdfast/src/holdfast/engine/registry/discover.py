@@ -61,14 +61,14 @@ class Found(Model):
 class _KnownCluster:
     """A cluster that has a spec.
 
-    `server` is its URL at Rancher's proxy. If that is empty, `why` says how the cluster is reached instead, or why its
-    secret cannot be read.
+    `server` is its URL at Rancher's proxy. If that is empty, `detail` says how the cluster is reached instead, or why
+    its secret cannot be read.
     """
 
     spec: ClusterSpec
     server: str = ""
     token: str = ""
-    why: str = ""
+    detail: str = ""
 
 
 def discover_rancher(
@@ -86,26 +86,26 @@ def discover_rancher(
         existing = known if files is None else tuple(pool.map(lambda spec: _known_cluster(services, spec), files))
         checked = tuple(pool.map(lambda each: _check_reachable(rancher, each), clusters))
         discovery = _Discovery(services, rancher, settings, checked, known, existing, frozenset(broken))
-        found = tuple(pool.map(discovery.classify, checked))
-    return _in_order((*found, *discovery.vanished()))
+        discovered = tuple(pool.map(discovery.classify, checked))
+    return _in_display_order((*discovered, *discovery.vanished()))
 
 
-def _in_order(found: Iterable[Found]) -> tuple[Found, ...]:
-    return tuple(sorted(found, key=lambda each: (STATES.index(each.state), each.name, each.rancher_id)))
+def _in_display_order(clusters: Iterable[Found]) -> tuple[Found, ...]:
+    return tuple(sorted(clusters, key=lambda each: (STATES.index(each.state), each.name, each.rancher_id)))
 
 
 def _known_cluster(services: Services, spec: ClusterSpec) -> _KnownCluster:
     if not isinstance(spec.transport, KubernetesTransport):
-        return _KnownCluster(spec, why=f"over {spec.transport.kind}")
+        return _KnownCluster(spec, detail=f"over {spec.transport.kind}")
     try:
         access = services.credentials.kubernetes(spec.transport.credentials)
     except TransientError:
         raise
     except HoldfastError as error:
-        return _KnownCluster(spec, why=error.message)
+        return _KnownCluster(spec, detail=error.message)
     proxy = behind_rancher(access.server)
     if proxy is None:
-        return _KnownCluster(spec, why=f"at {access.server}")
+        return _KnownCluster(spec, detail=f"at {access.server}")
     return _KnownCluster(spec, proxied(*proxy), _token(access))
 
 
@@ -123,8 +123,8 @@ def _check_reachable(rancher: Rancher, cluster: ManagedCluster) -> ManagedCluste
         return cluster.model_copy(update={"why_not": error.message})
     if nodes:
         return cluster
-    why = "none of its nodes runs etcd: it uses SQLite or an external database"
-    return cluster.model_copy(update={"why_not": why})
+    reason = "none of its nodes runs etcd: it uses SQLite or an external database"
+    return cluster.model_copy(update={"why_not": reason})
 
 
 @dataclass(frozen=True)
@@ -144,7 +144,7 @@ class _Discovery:
     unreadable: frozenset[str]
 
     def classify(self, cluster: ManagedCluster) -> Found:
-        found = Found(
+        discovered = Found(
             state="left out",
             name=cluster.name,
             rancher_id=cluster.id,
@@ -162,15 +162,15 @@ class _Discovery:
             same = (existing.server, existing.token) == (server, _token(self.rancher.access(cluster.id)))
             state = "registered" if existing in self.registered else "new"
             update = {"cluster_id": existing.spec.id, "spec": existing.spec, "key": "same" if same else "other"}
-            return found.model_copy(update=update | {"state": state})
+            return discovered.model_copy(update=update | {"state": state})
         if cluster.why_not:
-            return found
+            return discovered
         try:
-            cluster_id = self._id_of(cluster, server)
+            cluster_id = self._derive_id(cluster, server)
             self._refuse_foreign_secret(secret_of(cluster_id), server)
         except PermanentError as error:
-            return found.model_copy(update={"why": error.message})
-        return found.model_copy(
+            return discovered.model_copy(update={"why": error.message})
+        return discovered.model_copy(
             update={"state": "new", "cluster_id": cluster_id, "spec": self._spec(cluster_id, cluster)}
         )
 
@@ -188,33 +188,34 @@ class _Discovery:
         servers.
         """
         ids = {each.id for each in self.clusters if len(each.id) >= _RANDOM_ID_LENGTH}
-        proxy = (behind_rancher(each.server) for each in (*self.known, *self.registered))
-        return frozenset({self.rancher.url, *(each[0] for each in proxy if each is not None and each[1] in ids)})
+        proxies = (behind_rancher(each.server) for each in (*self.known, *self.registered))
+        return frozenset({self.rancher.url, *(each[0] for each in proxies if each is not None and each[1] in ids)})
 
     def vanished(self) -> Iterator[Found]:
         existing = {each.id for each in self.clusters}
-        for each in self.registered:
-            own = self._rancher_id(each)
-            if own is not None and own not in existing:
+        for known in self.registered:
+            rancher_id = self._rancher_id(known)
+            if rancher_id is not None and rancher_id not in existing:
                 yield Found(
                     state="vanished",
-                    name=each.spec.id,
-                    rancher_id=own,
-                    cluster_id=each.spec.id,
+                    name=known.spec.id,
+                    rancher_id=rancher_id,
+                    cluster_id=known.spec.id,
                     why="Rancher no longer lists it: it was removed, or this token cannot see it",
-                    spec=each.spec,
+                    spec=known.spec,
                 )
 
-    def _id_of(self, cluster: ManagedCluster, server: str) -> str:
+    def _derive_id(self, cluster: ManagedCluster, server: str) -> str:
         """Derive an id from the name, with a suffix if it would collide.
 
-        Raises RefusedError `cluster_exists` if the id belongs to a registered cluster that may be this same one: its
-        spec is unreadable, or it is not known to be reached through Rancher. Also raises that if every suffix is taken.
+        Raises RefusedError `cluster_exists` if every suffix is taken, or if the id belongs to a registered cluster that
+        could be this cluster. That is possible if the registered spec is unreadable, or is not known to connect through
+        Rancher.
         """
         preferred = _preferred_id(cluster)
         holder = next((each for each in (*self.known, *self.registered) if each.spec.id == preferred), None)
         if preferred in self.unreadable or (holder is not None and not holder.server):
-            detail = holder.why if holder else "by a newer Holdfast"
+            detail = holder.detail if holder else "by a newer Holdfast"
             text = (
                 f"cluster {preferred} is already registered ({detail}); if this is a different one, create a cluster "
                 "file for it"
@@ -248,8 +249,8 @@ class _Discovery:
         overrides = self.settings.get("transport")
         transport = {"kind": "kubernetes", "credentials": secret_of(cluster_id), "via": "pod"}
         fields = {"id": cluster_id, "driver": cluster.driver, **self.settings}
-        schedule, own = fields.get("schedule"), cluster.own_snapshots
-        if own is not None and not own.schedule and isinstance(schedule, dict):
+        schedule, own_snapshots = fields.get("schedule"), cluster.own_snapshots
+        if own_snapshots is not None and not own_snapshots.schedule and isinstance(schedule, dict):
             fields["schedule"] = schedule | {"adopt": False}  # there are no snapshots to adopt
         return ClusterSpec.model_validate(
             fields | {"transport": transport | (overrides if isinstance(overrides, dict) else {})}
@@ -285,20 +286,20 @@ def register(
     being stored in the registry.
     """
 
-    def register_one(each: Found) -> Found:
-        spec = each.spec
-        if spec is None or not isinstance(spec.transport, KubernetesTransport) or each.state not in _WRITABLE_STATES:
-            return each
-        key = each.key
+    def register_one(cluster: Found) -> Found:
+        spec = cluster.spec
+        if spec is None or not isinstance(spec.transport, KubernetesTransport) or cluster.state not in _WRITABLE_STATES:
+            return cluster
+        key = cluster.key
         try:
             if key == "missing" or (renew and key == "other"):
-                secret = kubeconfig_of(spec.id, rancher.access(each.rancher_id))
+                secret = kubeconfig_of(spec.id, rancher.access(cluster.rancher_id))
                 writer.put(spec.transport.credentials, secret, replace=True)
                 key = "same"
-            if each.state == "new":
+            if cluster.state == "new":
                 keep(spec) if keep else apply_cluster(services, spec)
         except HoldfastError as error:
-            return each.model_copy(update={"state": "failed", "why": error.message, "key": key})
-        return each.model_copy(update={"key": key} | ({"state": "created"} if each.state == "new" else {}))
+            return cluster.model_copy(update={"state": "failed", "why": error.message, "key": key})
+        return cluster.model_copy(update={"key": key} | ({"state": "created"} if cluster.state == "new" else {}))
 
-    return _in_order(map(register_one, found))
+    return _in_display_order(map(register_one, found))

@@ -44,7 +44,7 @@ _RESULT_LINE = re.compile(r'^\{"(?:source|code)":.*\}$', re.MULTILINE)
 class StoredClient(Model):
     """A stored certificate.
 
-    `source` is `issued` for a new certificate, and `given` for one that the user supplied. For an existing certificate
+    `source` is "issued" for a new certificate, and "given" for one that the user supplied. For an existing certificate
     that was copied from the node, `source` is the certificate's name.
     """
 

@@ -59,36 +59,36 @@ def find_managed(
     def id_of(name: str) -> str:
         return slug(f"{admin.id}-{name}") if slug(name) in taken else slug(name)
 
-    def describe(found: Managed) -> ManagedCluster:
-        existing = next((each for each in registered if _is_same_cluster(each, found, admin)), None)
+    def describe(managed: Managed) -> ManagedCluster:
+        existing = next((each for each in registered if _is_same_cluster(each, managed, admin)), None)
         if existing is not None:
-            return ManagedCluster(state="registered", name=found.name, cluster_id=existing.id, spec=existing)
-        cluster_id = id_of(found.name)
-        if found.spec is None:
-            draft = dict(found.draft) | ({"description": managed_by(admin)} if found.draft else {})
+            return ManagedCluster(state="registered", name=managed.name, cluster_id=existing.id, spec=existing)
+        cluster_id = id_of(managed.name)
+        if managed.spec is None:
+            draft = dict(managed.draft) | ({"description": managed_by(admin)} if managed.draft else {})
             return ManagedCluster(
-                state="incomplete", name=found.name, cluster_id=cluster_id, spec=None, why=found.lacks, draft=draft
+                state="incomplete", name=managed.name, cluster_id=cluster_id, spec=None, why=managed.lacks, draft=draft
             )
         changes = {"description": managed_by(admin), "schedule": None if leads(admin) else schedule}
         return ManagedCluster(
-            state="new", name=found.name, cluster_id=cluster_id, spec=found.spec.model_copy(update=changes)
+            state="new", name=managed.name, cluster_id=cluster_id, spec=managed.spec.model_copy(update=changes)
         )
 
     reported = _query_admin(services, admin, look_id, wait, id_of)
-    return tuple(describe(found) for found in sorted(reported, key=lambda each: each.name))
+    return tuple(describe(managed) for managed in sorted(reported, key=lambda each: each.name))
 
 
 def managed_by(admin: ClusterSpec) -> str:
     return f"Managed by {admin.id}"
 
 
-def _is_same_cluster(registered: ClusterSpec, found: Managed, admin: ClusterSpec) -> bool:
-    """Return whether the two are the same cluster. If `found` has no spec, match by id and description."""
-    if found.spec is None:
-        candidate_ids = {slug(f"{admin.id}-{found.name}")}
-        candidate_ids |= {slug(found.name)} if registered.description == managed_by(admin) else set()
+def _is_same_cluster(registered: ClusterSpec, managed: Managed, admin: ClusterSpec) -> bool:
+    """Return whether the two are the same cluster. If `managed` has no spec, match by id and description."""
+    if managed.spec is None:
+        candidate_ids = {slug(f"{admin.id}-{managed.name}")}
+        candidate_ids |= {slug(managed.name)} if registered.description == managed_by(admin) else set()
         return registered.id in candidate_ids
-    return _identity(registered) == _identity(found.spec)
+    return _identity(registered) == _identity(managed.spec)
 
 
 def _identity(spec: ClusterSpec) -> tuple[object, ...]:
@@ -138,17 +138,19 @@ def register_managed(
     If `keep` is given, the clusters, including incomplete ones, are passed to it instead of being registered.
     """
 
-    def register_one(each: ManagedCluster) -> ManagedCluster:
-        wanted = each.state == "new" or (keep is not None and each.state == "incomplete" and bool(each.draft))
-        if not wanted:
-            return each
+    def register_one(cluster: ManagedCluster) -> ManagedCluster:
+        should_register = cluster.state == "new" or (
+            keep is not None and cluster.state == "incomplete" and bool(cluster.draft)
+        )
+        if not should_register:
+            return cluster
         try:
             if keep is not None:
-                keep(each)
-            elif each.spec is not None:
-                apply_cluster(services, each.spec)
+                keep(cluster)
+            elif cluster.spec is not None:
+                apply_cluster(services, cluster.spec)
         except HoldfastError as error:
-            return each.model_copy(update={"state": "failed", "why": error.message})
-        return each.model_copy(update={"state": "created"}) if each.state == "new" else each
+            return cluster.model_copy(update={"state": "failed", "why": error.message})
+        return cluster.model_copy(update={"state": "created"}) if cluster.state == "new" else cluster
 
     return tuple(map(register_one, found))

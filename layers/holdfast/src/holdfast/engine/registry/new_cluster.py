@@ -27,7 +27,7 @@ type Run = Callable[[str], bytes]
 
 @dataclass(frozen=True)
 class Host:
-    """A host. `where` is the name that the operator typed; `host_keys` are pinned in the cluster's file."""
+    """A host. `where` is its SSH target as the operator typed it; `host_keys` are pinned in the cluster's file."""
 
     where: str
     hostname: str
@@ -51,27 +51,27 @@ def read_host(where: str, run: Run) -> Host:
     """Identify a host. Raises PermanentError `node_sudo_refused` or `node_output_unreadable`."""
     marks = "\n".join(f"{name} {path}" for name, path in MARKS)
     text = _script_output(where, run(_program(Command(node.script("ssh_host"), {"marks": marks}))))
-    found: dict[str, list[str]] = {}
+    fields: dict[str, list[str]] = {}
     for line in text.splitlines():
         name, _, value = line.partition("=")
-        found.setdefault(name, []).append(value)
-    if "hostname" not in found:
+        fields.setdefault(name, []).append(value)
+    if "hostname" not in fields:
         raise _unreadable(where)
     return Host(
         where=where,
-        hostname=found["hostname"][0],
-        drivers=tuple(dict.fromkeys(found.get("driver", ()))),
-        host_keys=tuple(found.get("host-key", ()))[:8],
+        hostname=fields["hostname"][0],
+        drivers=tuple(dict.fromkeys(fields.get("driver", ()))),
+        host_keys=tuple(fields.get("host-key", ()))[:8],
     )
 
 
 def driver_for(hosts: Iterable[Host]) -> str:
     """Return the distribution that all hosts run. Raises InvalidInputError `distribution_unknown`."""
     drivers_by_host = {host.where: host.drivers for host in hosts}
-    common = [name for name, _ in MARKS if all(name in found for found in drivers_by_host.values())]
+    common = [name for name, _ in MARKS if all(name in drivers for drivers in drivers_by_host.values())]
     if common:
         return common[0]
-    summary = "; ".join(f"{where}: {', '.join(found) or 'none'}" for where, found in drivers_by_host.items())
+    summary = "; ".join(f"{target}: {', '.join(drivers) or 'none'}" for target, drivers in drivers_by_host.items())
     raise InvalidInputError(
         "distribution_unknown",
         f"these hosts do not all run the same recognized control plane ({summary})",
@@ -127,7 +127,7 @@ def _program(command: Command) -> str:
     return f"echo {_BEGIN_MARKER.strip()}\n{assignments(command.values)}{command.script}"
 
 
-def _script_output(where: str, output: bytes) -> str:
+def _script_output(ssh_target: str, output: bytes) -> str:
     text = output.decode("utf-8", "replace")
     _, marker, printed = text.partition(_BEGIN_MARKER)
     if marker:
@@ -135,12 +135,12 @@ def _script_output(where: str, output: bytes) -> str:
     # The wrapper reported an error instead of running the script.
     if refused := re.search(r'^\{"code":"([a-z_]+)","message":"([^"]*)"\}$', text, re.MULTILINE):
         raise script_error(refused[1], refused[2])
-    raise _unreadable(where)
+    raise _unreadable(ssh_target)
 
 
-def _unreadable(where: str) -> HoldfastError:
+def _unreadable(ssh_target: str) -> HoldfastError:
     return PermanentError(
         "node_output_unreadable",
-        f"{where}: the host did not run the script",
-        hint=f"Check that the login shell is a POSIX shell, and that this works: ssh {where} true",
+        f"{ssh_target}: the host did not run the script",
+        hint=f"Check that the login shell is a POSIX shell, and that this works: ssh {ssh_target} true",
     )

@@ -69,10 +69,10 @@ class Unfinished:
 
 def refuse_unfinished(services: Services, cluster_id: str, *, abandon: str = "") -> None:
     """Raise RefusedError `cluster_at_work` for the newest unfinished run, if any."""
-    found = find_unfinished(services, services.runs.list(cluster_id, _RECENT_RUNS), abandon=abandon)
-    if found:
-        text = f"the run {found.record.run_id} of {cluster_id} {found.what}"
-        raise RefusedError("cluster_at_work", text, hint=found.hint)
+    unfinished = find_unfinished(services, services.runs.list(cluster_id, _RECENT_RUNS), abandon=abandon)
+    if unfinished:
+        text = f"the run {unfinished.record.run_id} of {cluster_id} {unfinished.what}"
+        raise RefusedError("cluster_at_work", text, hint=unfinished.hint)
 
 
 def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon: str = "") -> Unfinished | None:
@@ -81,21 +81,21 @@ def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon
     A failed run is ignored if `abandon` names that run or a later one, or if a later restore or member replacement
     succeeded.
     """
-    settled = False
+    ignore_failures = False
     for record in records:
         if record.job == "backup":
             continue
-        changed = record.status == "succeeded" and record.job not in ("approve-csrs", "restore-objects")
-        settled = settled or changed or record.run_id == abandon
-        if status := _running(services, record):
+        supersedes_earlier = record.status == "succeeded" and record.job not in ("approve-csrs", "restore-objects")
+        ignore_failures = ignore_failures or supersedes_earlier or record.run_id == abandon
+        if status := _running_status(services, record):
             return Unfinished(record, True, *status)
         # A failed object restore leaves a working cluster, and a new run can replace it.
-        if not settled and record.job != "restore-objects" and (status := _ended_halfway(services, record)):
+        if not ignore_failures and record.job != "restore-objects" and (status := _halfway_status(services, record)):
             return Unfinished(record, False, *status)
     return None
 
 
-def _running(services: Services, record: RunRecord) -> tuple[str, str] | None:
+def _running_status(services: Services, record: RunRecord) -> tuple[str, str] | None:
     """Return the status and a hint for a running change, or None if its execution has ended."""
     # The restore engine is imported only for clusters that have had a restore: `holdfast status` must start quickly.
     from holdfast.engine.restore.run_state import name_of
@@ -117,7 +117,7 @@ def _running(services: Services, record: RunRecord) -> tuple[str, str] | None:
     )
 
 
-def _ended_halfway(services: Services, record: RunRecord) -> tuple[str, str] | None:
+def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | None:
     """Return the status and a hint for a run that ended halfway, otherwise None."""
     from holdfast.engine.restore.journal import Journal
     from holdfast.engine.restore.rollback import is_rolled_back

@@ -93,7 +93,7 @@ def approve(
     from `break_glass_reason`. Also raises PermanentError `nothing_to_approve` or `question_closed`.
     """
     record = services.runs.get(cluster_id, run_id)
-    question = _question(record)
+    question = _pending_request(record)
     if typed != cluster_id:
         raise RefusedError(
             "approval_mismatch",
@@ -122,7 +122,7 @@ def approve(
 
 def decline(services: Services, cluster_id: str, run_id: str, *, declined_by: str) -> None:
     """End a run that awaits approval. Raises PermanentError `nothing_to_approve` or `question_closed`."""
-    question = _question(services.runs.get(cluster_id, run_id))
+    question = _pending_request(services.runs.get(cluster_id, run_id))
     services.changes.decline(question.token, "Holdfast.Declined", f"{declined_by} aborted it")
 
 
@@ -159,7 +159,7 @@ def accept(
         services.runs.ask(run.cluster_id, run.run_id, None)
 
 
-def _question(record: RunRecord) -> ApprovalRequest:
+def _pending_request(record: RunRecord) -> ApprovalRequest:
     if record.question is None:
         raise _nothing_to_approve(record)
     return record.question

@@ -36,11 +36,20 @@ def approve_for(
     """Approve a run. Raises RefusedError `access_denied`, and the same errors as `approve`."""
     person = permit(services, caller, "approve").person
 
-    def note() -> None:
+    def record_approval() -> None:
         _record_decision(services, caller, person, cluster_id, run_id, "approve", digest, alone)
 
-    by = text_of(caller)
-    return approve(services, cluster_id, run_id, approved_by=by, typed=typed, digest=digest, alone=alone, before=note)
+    approver = text_of(caller)
+    return approve(
+        services,
+        cluster_id,
+        run_id,
+        approved_by=approver,
+        typed=typed,
+        digest=digest,
+        alone=alone,
+        before=record_approval,
+    )
 
 
 def abort_for(
@@ -86,12 +95,12 @@ def _record_decision(
     person: str,
     cluster_id: str,
     run_id: str,
-    what: Literal["start", "approve", "abort", "resume"],
+    action: Literal["start", "approve", "abort", "resume"],
     digest: str | None,
     reason: str = "",
 ) -> None:
     by = text_of(caller)
     decision = RunDecision(
-        what=what, at=services.clock(), by=by, person=person, via=via(by), digest=digest, reason=reason
+        what=action, at=services.clock(), by=by, person=person, via=via(by), digest=digest, reason=reason
     )
     services.runs.note(cluster_id, run_id, decision)

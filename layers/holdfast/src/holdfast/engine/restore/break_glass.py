@@ -1,7 +1,7 @@
 """The four-eyes rule and its only exception.
 
 Users listed under `break_glass` in the access file may approve their own request, after everyone has been notified and
-has had time to abort it.
+has had time to abort the run.
 """
 
 from datetime import datetime, timedelta
@@ -109,7 +109,10 @@ def _rule(access: AccessSpec | None, plan: RestorePlan, approved_by: str, reason
     return None
 
 
-def _announcement_time(services: Services, run: ChangeRun, plan: RestorePlan, by: str) -> datetime | None:
+def _announcement_time(services: Services, run: ChangeRun, plan: RestorePlan, approved_by: str) -> datetime | None:
     """Return when this user's self-approval of this plan was announced."""
-    found = services.runs.decisions(run.cluster_id, run.run_id)
-    return next((each.at for each in found if (each.what, each.by, each.digest) == ("announce", by, plan.digest)), None)
+    decisions = services.runs.decisions(run.cluster_id, run.run_id)
+    return next(
+        (each.at for each in decisions if (each.what, each.by, each.digest) == ("announce", approved_by, plan.digest)),
+        None,
+    )

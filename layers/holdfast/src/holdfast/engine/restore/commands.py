@@ -34,16 +34,16 @@ from holdfast.planning.naming import backup_id, keyed_run_id, run_id
 
 # When an execution is stopped, an event triggers a function that records its outcome. If the outcome has not arrived
 # after this many polls, the event was lost or the function failed.
-_POLLS, _POLL_S = 60, 1.0
-_APPEARS_WITHIN_POLLS = 20
+_MAX_OUTCOME_POLLS, _POLL_S = 60, 1.0
+_MAX_RECORD_POLLS = 20
 # The maximum length of an execution name. A run started in the console may have a name this long.
 _MAX_NAME_LENGTH = 80
 
 
-def request_of(**words: Any) -> ChangeRequest:
+def request_of(**fields: Any) -> ChangeRequest:
     """Build a request. Raises InvalidInputError `input_invalid`, for example if an id is malformed."""
     try:
-        return ChangeRequest(**words)
+        return ChangeRequest(**fields)
     except ValidationError as error:
         first = error.errors(include_input=False, include_url=False)[0]
         name = ".".join(map(str, first["loc"])) or "input"
@@ -118,16 +118,16 @@ def _refuse_rolled_back(services: Services, record: RunRecord) -> None:
 
 def wait_for_record(services: Services, cluster_id: str, run: str, *, sleep: Callable[[float], None]) -> None:
     """Wait briefly until a new run has a record, so that `latest` refers to it. A timeout is not an error."""
-    for _ in range(_APPEARS_WITHIN_POLLS):
+    for _ in range(_MAX_RECORD_POLLS):
         if if_known(lambda: services.runs.get(cluster_id, run)):
             return
         sleep(_POLL_S)
 
 
-def _try_decline(services: Services, record: RunRecord, by: str) -> bool:
+def _try_decline(services: Services, record: RunRecord, declined_by: str) -> bool:
     """Decline the run. Return False if it has just been approved."""
     try:
-        decline(services, record.cluster_id, record.run_id, declined_by=by)
+        decline(services, record.cluster_id, record.run_id, declined_by=declined_by)
     except PermanentError as error:
         if error.code != "question_closed":
             raise
@@ -160,7 +160,7 @@ def _is_running(view: ExecutionView | None) -> bool:
 
 def _wait_for_outcome(services: Services, record: RunRecord, sleep: Callable[[float], None]) -> None:
     """Wait for the outcome of a stopped execution, and record it here if it does not arrive."""
-    for _ in range(_POLLS):
+    for _ in range(_MAX_OUTCOME_POLLS):
         if services.runs.get(record.cluster_id, record.run_id).outcome is not None:
             return
         sleep(_POLL_S)

@@ -102,7 +102,7 @@ def load(services: Services, run: ChangeRun) -> Emergency:
 
 
 def take(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan, state: BackupState) -> BackupState:
-    """Poll the backup once. It is sealed when the returned state has nothing pending."""
+    """Poll the backup once. If the returned state has nothing pending, the backup is sealed."""
     existing = find_backup(services.reader, run.cluster_id, state.run.backup_id)
     if existing and existing.state != "unsealed":
         return state.model_copy(update={"pending": None})

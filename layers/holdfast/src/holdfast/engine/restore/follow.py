@@ -21,7 +21,7 @@ POLL_S = 1.0
 
 # How long an approver waits for the plan, including the emergency backup.
 PLAN_TIMEOUT = timedelta(minutes=15)
-_APPEARS_WITHIN = timedelta(seconds=10)
+_RECORD_TIMEOUT = timedelta(seconds=10)
 
 
 @dataclass(frozen=True)
@@ -124,18 +124,18 @@ def wait_for_plan(
     """
     last_phase, waited = "", 0.0
     while True:
-        found = if_known(lambda: change_status(services, cluster_id, run_id))
-        if found is None and waited >= _APPEARS_WITHIN.total_seconds():
+        status = if_known(lambda: change_status(services, cluster_id, run_id))
+        if status is None and waited >= _RECORD_TIMEOUT.total_seconds():
             return change_status(services, cluster_id, run_id)
-        if found is not None and not _is_planning(services, found):
-            return found
+        if status is not None and not _is_planning(services, status):
+            return status
         if waited >= PLAN_TIMEOUT.total_seconds():
             raise TransientError(
                 "plan_unfinished",
                 f"the run {run_id} is still planning after {PLAN_TIMEOUT.total_seconds() / 60:.0f} minutes",
                 hint=f"To follow it: holdfast run watch {run_id}",
             )
-        phase = found.record.progress.phase if found else BEFORE_APPROVAL[0]
+        phase = status.record.progress.phase if status else BEFORE_APPROVAL[0]
         if phase != last_phase:
             planning(phase)
             last_phase = phase
@@ -143,9 +143,9 @@ def wait_for_plan(
         waited += POLL_S
 
 
-def _is_planning(services: Services, found: ChangeStatus) -> bool:
-    record = found.record
-    if record.outcome or record.question or found.approval or record.progress.phase not in BEFORE_APPROVAL:
+def _is_planning(services: Services, status: ChangeStatus) -> bool:
+    record = status.record
+    if record.outcome or record.question or status.approval or record.progress.phase not in BEFORE_APPROVAL:
         return False
     execution = if_known(lambda: services.changes.view(name_of(record)))
     return execution is not None and execution.status == "RUNNING"
