@@ -40,17 +40,17 @@ def leaf_first(name: str, fields: Mapping[str, object], form: Format) -> dict[st
         return dict(fields)
     try:
         public_key = serialization.load_pem_private_key(key.encode(), password=None).public_key()
-        found = _load_certificates(cert)
+        certificates = _load_certificates(cert)
     except (TypeError, ValueError, UnsupportedAlgorithm):
         return dict(fields)
-    leaf = next((each for each in found if each.public_key() == public_key), None)
+    leaf = next((each for each in certificates if each.public_key() == public_key), None)
     if leaf is None:
         ca = fields.get("ca")
         detail = "; it matches the certificate in ca" if isinstance(ca, str) and _matches_ca(public_key, ca) else ""
         raise secret_malformed(name, f"key does not belong to the certificate in cert{detail}", form)
     chain = [leaf]
     for link in chain:  # the list grows during the loop; an issuer that was renewed with a new key appears twice
-        chain += [each for each in found if each.subject == link.issuer and each not in chain]
+        chain += [each for each in certificates if each.subject == link.issuer and each not in chain]
     return dict(fields) | {"cert": "".join(each.public_bytes(serialization.Encoding.PEM).decode() for each in chain)}
 
 

@@ -23,20 +23,24 @@ _BOMS = ("\ufeff", "\u00ef\u00bb\u00bf")
 
 def object_of(name: str, text: str, form: Format) -> dict[str, object]:
     """Decode the secret. Raises `secret_malformed` if it is not an object."""
-    found = find_object(text)
-    if found is None:
+    fields = find_object(text)
+    if fields is None:
         raise secret_malformed(name, _diagnose(text), form)
-    return found
+    return fields
 
 
 def find_object(text: str, layers: int = _MAX_LAYERS) -> dict[str, object] | None:
     if not layers:
         return None
     text = strip_boms(text)
-    value = _parsed(text)
+    value = _parse(text)
     if isinstance(value, dict):
-        printed = value.get("SecretString")  # output of `aws secretsmanager get-secret-value`
-        return find_object(printed, layers - 1) if isinstance(printed, str) else _unpacked_secret(value)
+        secret_string = value.get("SecretString")  # output of `aws secretsmanager get-secret-value`
+        return (
+            find_object(secret_string, layers - 1)
+            if isinstance(secret_string, str)
+            else _unpack_kubernetes_secret(value)
+        )
     inner = value if value is not None and value != text else _from_base64(text)
     return find_object(inner, layers - 1) if inner else None
 
@@ -50,7 +54,7 @@ def strip_boms(text: str) -> str:
 
 
 def text_of(data: bytes) -> str | None:
-    """Decode a file according to its byte-order mark, or as UTF-8.
+    """Decode bytes according to their byte-order mark, or as UTF-8.
 
     Returns None for any other encoding, because guessing a code page could corrupt a passphrase.
     """
@@ -61,8 +65,11 @@ def text_of(data: bytes) -> str | None:
         return None
 
 
-def _parsed(text: str) -> dict[str, object] | str | None:
-    """Try JSON first, since JSON with tabs is invalid YAML. Non-strict mode accepts pasted multi-line PEM."""
+def _parse(text: str) -> dict[str, object] | str | None:
+    """Parse the text as JSON, or else as YAML.
+
+    JSON comes first because JSON with tabs is invalid YAML. It is parsed non-strictly, to accept pasted multi-line PEM.
+    """
     for load in (_json, _yaml):
         try:
             value = load(text)
@@ -90,7 +97,7 @@ def _from_base64(text: str) -> str | None:
         return None
 
 
-def _unpacked_secret(value: dict[str, object]) -> dict[str, object]:
+def _unpack_kubernetes_secret(value: dict[str, object]) -> dict[str, object]:
     """Decode the values in `kubectl get secret -o json` output; return any other object unchanged."""
     items = value.get("items")
     if value.get("kind") == "List" and isinstance(items, list) and len(items) == 1 and isinstance(items[0], dict):
@@ -116,10 +123,10 @@ def _diagnose(text: str) -> str:
         return (
             "the JSON has no quotes, probably because the shell stripped them; save it to a file and pass file://FILE"
         )
-    form, (line, column) = (
+    syntax, (line, column) = (
         ("JSON", _json_error_position(text)) if "{" in before_pem else ("YAML", _yaml_error_position(text))
     )
-    return f"invalid {form} at line {line}, column {column}" if line else "it is not a JSON or YAML object"
+    return f"invalid {syntax} at line {line}, column {column}" if line else "it is not a JSON or YAML object"
 
 
 def _json_error_position(text: str) -> tuple[int, int]:

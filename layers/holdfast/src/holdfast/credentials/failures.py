@@ -7,7 +7,7 @@ from holdfast.errors import PermanentError
 
 
 class Format(NamedTuple):
-    """How hints describe a secret's format: an example file name and the expected content."""
+    """A secret's format, as shown in hints: an example file name and the expected content."""
 
     file: str
     content: str

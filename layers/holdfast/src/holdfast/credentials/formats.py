@@ -37,24 +37,24 @@ type Read = Callable[[str], str]
 
 MIN_KEY_LENGTH = 16
 # Keys of a kubernetes.io/tls Secret, and file names used by kubeadm and K3s.
-_ETCD_NAMES = {
+_ETCD_ALIASES = {
     "ca": ("ca.crt", "server-ca.crt", "etcd-ca.crt", "ca.pem"),
     "cert": ("tls.crt", "client.crt", "healthcheck-client.crt", "apiserver-etcd-client.crt"),
     "key": ("tls.key", "client.key", "healthcheck-client.key", "apiserver-etcd-client.key"),
 }
 # The key of a kubernetes.io/ssh-auth Secret, and ssh-keygen's file names.
-_SSH_NAMES = {"private_key": ("ssh-privatekey", "id_ed25519", "id_ecdsa", "id_rsa", "identity")}
+_SSH_ALIASES = {"private_key": ("ssh-privatekey", "id_ed25519", "id_ecdsa", "id_rsa", "identity")}
 # The key in a ServiceAccount's Secret.
-_KUBERNETES_NAMES = {"ca": ("ca.crt",)}
+_KUBERNETES_ALIASES = {"ca": ("ca.crt",)}
 # Names used in the AWS CLI's output and configuration, and by MinIO's console.
-_STORE_NAMES = {
+_STORE_ALIASES = {
     "access_key": ("AccessKeyId", "aws_access_key_id", "AWS_ACCESS_KEY_ID", "accessKey"),
     "secret_key": ("SecretAccessKey", "aws_secret_access_key", "AWS_SECRET_ACCESS_KEY", "secretKey"),
     "session_token": ("SessionToken", "aws_session_token", "AWS_SESSION_TOKEN", "sessionToken"),
 }
 # Names used in Rancher's UI and in an HTTP header.
-_RANCHER_NAMES = {"token": ("Bearer Token", "bearer_token", "Authorization"), "ca": ("ca.crt", "cacerts")}
-_PEMS = {"ca": certificates, "cert": certificates, "key": plain_key}
+_RANCHER_ALIASES = {"token": ("Bearer Token", "bearer_token", "Authorization"), "ca": ("ca.crt", "cacerts")}
+_PEM_NORMALIZERS = {"ca": certificates, "cert": certificates, "key": plain_key}
 # A JWT starts with eyJ, which is ZXlK in base64. A token that starts with ZXlK was copied from a Secret without being
 # decoded.
 _ENCODED_JWT = re.compile(r"ZXlK[A-Za-z0-9+/\s]+={0,2}\s*")
@@ -65,7 +65,7 @@ def parse_etcd_tls(name: str, text: str) -> EtcdTls:
 
     The PEM values are normalized.
     """
-    fields = read_with(name, renamed(object_of(name, text, ETCD_TLS), _ETCD_NAMES), ETCD_TLS, _PEMS)
+    fields = read_with(name, renamed(object_of(name, text, ETCD_TLS), _ETCD_ALIASES), ETCD_TLS, _PEM_NORMALIZERS)
     fields = trimmed(fields, "server_token")
     return validated(name, EtcdTls, leaf_first(name, fields, ETCD_TLS), ETCD_TLS)
 
@@ -75,7 +75,7 @@ def parse_ssh_key(name: str, text: str) -> SshKey:
     fields = find_object(text)
     if fields is None or any(str(each).startswith("PuTTY") for each in fields):
         fields = {"private_key": text}
-    fields = strip_line_endings(renamed(fields, _SSH_NAMES), "passphrase")
+    fields = strip_line_endings(renamed(fields, _SSH_ALIASES), "passphrase")
     return validated(name, SshKey, read_with(name, fields, SSH_KEY, {"private_key": private_key}), SSH_KEY)
 
 
@@ -91,11 +91,11 @@ def parse_kubernetes_access(name: str, text: str) -> KubernetesAccess:
     if "clusters" in value or value.get("kind") == "Config":
         fields = access_fields(name, value)
     else:
-        fields = read_with(name, renamed(value, _KUBERNETES_NAMES), KUBERNETES, _PEMS)
+        fields = read_with(name, renamed(value, _KUBERNETES_ALIASES), KUBERNETES, _PEM_NORMALIZERS)
     fields = leaf_first(name, trimmed(fields, "server", "token"), KUBERNETES)
     access = validated(name, KubernetesAccess, fields | {"token": _decode_jwt(fields.get("token"))}, KUBERNETES)
-    if access.cert is not None and (end := not_after(access.cert.get_secret_value())) < datetime.now(UTC):
-        raise client_certificate_expired(name, end)
+    if access.cert is not None and (expires_at := not_after(access.cert.get_secret_value())) < datetime.now(UTC):
+        raise client_certificate_expired(name, expires_at)
     return access
 
 
@@ -110,8 +110,8 @@ def _decode_jwt(token: object) -> object:
 
 def parse_store_keys(name: str, text: str) -> StoreKeys:
     """Parse S3 keys: JSON {"access_key", "secret_key", "session_token": optional}."""
-    fields = renamed(_unwrap(object_of(name, text, STORE_KEYS)), _STORE_NAMES)
-    return validated(name, StoreKeys, trimmed(fields, *_STORE_NAMES), STORE_KEYS)
+    fields = renamed(_unwrap(object_of(name, text, STORE_KEYS)), _STORE_ALIASES)
+    return validated(name, StoreKeys, trimmed(fields, *_STORE_ALIASES), STORE_KEYS)
 
 
 def _unwrap(fields: Mapping[str, object]) -> Mapping[str, object]:
@@ -134,17 +134,17 @@ def parse_webhook(name: str, text: str) -> Webhook:
 def parse_slack_token(name: str, text: str) -> SecretStr:
     """Parse the bot token. The signing secret is required too: without it, the endpoint rejects every request."""
     token = bot_token(text)
-    found = {"signing_secret": signing_secrets(text), "bot_token": token}
-    if missing := [field for field, value in found.items() if not value]:
+    fields = {"signing_secret": signing_secrets(text), "bot_token": token}
+    if missing := [field for field, value in fields.items() if not value]:
         raise secret_malformed(name, f"it has no {' and no '.join(missing)}", SLACK_APP)
     return SecretStr(token)
 
 
 def parse_signing_secrets(name: str, text: str) -> tuple[SecretStr, ...]:
-    found = signing_secrets(text)
-    if not found:
+    secrets = signing_secrets(text)
+    if not secrets:
         raise secret_malformed(name, "it has no signing_secret", SLACK_APP)
-    return tuple(map(SecretStr, found))
+    return tuple(map(SecretStr, secrets))
 
 
 def _check_key_length(key: str) -> str:
@@ -155,39 +155,39 @@ def _check_key_length(key: str) -> str:
 
 def parse_rancher_key(name: str, text: str) -> RancherKey:
     """Parse JSON {"token", "ca": optional PEM} or a bare token."""
-    fields = renamed(find_object(text) or {"token": text}, _RANCHER_NAMES)
-    fields = read_with(name, fields, RANCHER, {"token": _without_header, "ca": certificates})
+    fields = renamed(find_object(text) or {"token": text}, _RANCHER_ALIASES)
+    fields = read_with(name, fields, RANCHER, {"token": _strip_bearer_prefix, "ca": certificates})
     return validated(name, RancherKey, fields, RANCHER)
 
 
-def _without_header(token: str) -> str:
+def _strip_bearer_prefix(token: str) -> str:
     return re.sub(r"(?:Authorization:\s*)?Bearer\s+", "", strip_boms(token).strip("\"'"), count=1, flags=re.IGNORECASE)
 
 
 def renamed(fields: Mapping[str, object], names: Mapping[str, tuple[str, ...]]) -> dict[str, object]:
     """Map other tools' field names to ours. Our own names take precedence."""
-    found = dict(fields)
-    for ours, theirs in names.items():
-        alias = next((name for name in theirs if name in fields), None)
-        if ours not in found and alias is not None:
-            found[ours] = fields[alias]
-    return found
+    result = dict(fields)
+    for canonical, aliases in names.items():
+        alias = next((name for name in aliases if name in fields), None)
+        if canonical not in result and alias is not None:
+            result[canonical] = fields[alias]
+    return result
 
 
 def read_with(name: str, fields: Mapping[str, object], form: Format, readers: Mapping[str, Read]) -> dict[str, object]:
     """Normalize each string field with its reader. Raises `secret_malformed` with the readers' errors."""
-    found = dict(fields)
+    normalized = dict(fields)
     problems: list[str] = []
     for field, read in readers.items():
         value = fields.get(field)
         if isinstance(value, str):
             try:
-                found[field] = read(value)
+                normalized[field] = read(value)
             except ValueError as error:
                 problems.append(f'"{field}" {error}')
     if problems:
         raise secret_malformed(name, "; ".join(problems), form)
-    return found
+    return normalized
 
 
 def trimmed(fields: Mapping[str, object], *names: str) -> dict[str, object]:
@@ -203,10 +203,10 @@ def strip_line_endings(fields: Mapping[str, object], name: str) -> dict[str, obj
 
 def validated[M: BaseModel](name: str, model: type[M], fields: Mapping[str, object], form: Format) -> M:
     """Build `model` from the fields that it declares. Raises `secret_malformed` naming the invalid fields."""
-    wanted = {field: fields[field] for field in model.model_fields if field in fields}
+    declared = {field: fields[field] for field in model.model_fields if field in fields}
     problems: list[str] = []
     try:
-        return model.model_validate(wanted)
+        return model.model_validate(declared)
     except ValidationError as error:
         for each in error.errors(include_input=False, include_context=False, include_url=False):
             field = ".".join(map(str, each["loc"]))

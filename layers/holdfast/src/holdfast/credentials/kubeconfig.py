@@ -20,8 +20,8 @@ from holdfast.models.pem import certificates
 type Section = Mapping[str, object]
 
 _REDACTED = ("REDACTED", "DATA+OMITTED", "<REDACTED>")
-_FLATTEN = "embed the files with kubectl config view --flatten --minify --raw"
-_SERVICE_ACCOUNT = (
+_FLATTEN_HINT = "embed the files with kubectl config view --flatten --minify --raw"
+_SERVICE_ACCOUNT_HINT = (
     "use a token or a client certificate; for EKS and other clusters with an auth plugin, use a ServiceAccount token"
 )
 
@@ -35,13 +35,13 @@ def access_fields(name: str, config: Section) -> dict[str, object]:
     current = config.get("current-context")
     if not isinstance(current, str) or not current:
         raise secret_malformed(name, "the kubeconfig has no current-context", KUBERNETES)
-    context = _named(name, config, "context", current)
-    cluster = _named(name, config, "cluster", context.get("cluster"))
-    user = _named(name, config, "user", context.get("user"))
+    context = _find_entry(name, config, "context", current)
+    cluster = _find_entry(name, config, "cluster", context.get("cluster"))
+    user = _find_entry(name, config, "user", context.get("user"))
     _refuse_redacted(name, cluster)
     _refuse_redacted(name, user)
-    _refuse_cluster(name, cluster)
-    _refuse_user(name, user)
+    _check_cluster(name, cluster)
+    _check_user(name, user)
     return {
         "server": cluster.get("server"),
         "server_name": cluster.get("tls-server-name") or None,
@@ -74,19 +74,24 @@ def _base64_field(field: str, pem: SecretStr | None) -> dict[str, str]:
     return {} if pem is None else {field: b64encode(pem.get_secret_value().encode()).decode()}
 
 
-def _named(name: str, config: Section, kind: str, wanted: object) -> Section:
-    """Return the named entry of the list `<kind>s`.
+def _find_entry(name: str, config: Section, kind: str, entry_name: object) -> Section:
+    """Return the entry called `entry_name` from the list `<kind>s`.
 
-    The error omits the name, because a broken file could have a secret in its place.
+    The error omits `entry_name`, because a broken file could have a secret in its place.
     """
     entries = config.get(f"{kind}s")
     for entry in entries if isinstance(entries, list) else []:
-        if isinstance(entry, dict) and wanted and entry.get("name") == wanted and isinstance(entry.get(kind), dict):
+        if (
+            isinstance(entry, dict)
+            and entry_name
+            and entry.get("name") == entry_name
+            and isinstance(entry.get(kind), dict)
+        ):
             return dict(entry[kind])
     raise secret_malformed(name, f"the kubeconfig's current context refers to a missing {kind}", KUBERNETES)
 
 
-def _refuse_cluster(name: str, cluster: Section) -> None:
+def _check_cluster(name: str, cluster: Section) -> None:
     if cluster.get("insecure-skip-tls-verify"):
         raise RefusedError(
             "kubeconfig_insecure",
@@ -104,16 +109,16 @@ def _refuse_cluster(name: str, cluster: Section) -> None:
     _refuse_unsupported(name, cluster, "proxy-url", hint="give the functions a direct route to the server")
 
 
-def _refuse_user(name: str, user: Section) -> None:
+def _check_user(name: str, user: Section) -> None:
     for field in ("exec", "auth-provider"):
         if user.get(field):
             raise RefusedError(
                 "kubeconfig_runs_programs",
                 f'the kubeconfig in {name} authenticates with "{field}", which runs a program',
-                hint=_SERVICE_ACCOUNT,
+                hint=_SERVICE_ACCOUNT_HINT,
             )
     _refuse_files(name, user, "tokenFile", "client-certificate", "client-key")
-    _refuse_unsupported(name, user, "username", "password", hint=_SERVICE_ACCOUNT)
+    _refuse_unsupported(name, user, "username", "password", hint=_SERVICE_ACCOUNT_HINT)
     _refuse_unsupported(
         name,
         user,
@@ -130,7 +135,7 @@ def _refuse_files(name: str, section: Section, *fields: str) -> None:
         # As in client-go, embedded data takes precedence over a path.
         if section.get(field) and not section.get(f"{field}-data"):
             raise RefusedError(
-                "kubeconfig_names_files", f'the kubeconfig in {name} references a file in "{field}"', hint=_FLATTEN
+                "kubeconfig_names_files", f'the kubeconfig in {name} references a file in "{field}"', hint=_FLATTEN_HINT
             )
 
 

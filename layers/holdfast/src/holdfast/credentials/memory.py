@@ -69,9 +69,9 @@ class MemoryCredentials(FailsOnDemand):
         self._raise_injected("rancher")
         return parse_rancher_key(name, self._text(name, RANCHER))
 
-    def _text(self, name: str, form: Format) -> str:
+    def _text(self, name: str, secret_format: Format) -> str:
         if name not in self._secrets:
-            raise secret_not_found(name, form)
+            raise secret_not_found(name, secret_format)
         return self._secrets[name]
 
 

@@ -71,16 +71,16 @@ class SecretsManagerCredentials:
     def rancher(self, name: str) -> RancherKey:
         return parse_rancher_key(name, self._text(name, RANCHER))
 
-    def _text(self, name: str, form: Format) -> str:
+    def _text(self, name: str, secret_format: Format) -> str:
         exceptions = self._client.exceptions
         with _ERRORS.translate(f"read the secret {name}"):
             try:
                 response = self._client.get_secret_value(SecretId=name)
             except exceptions.ResourceNotFoundException:
-                raise secret_not_found(name, form) from None
+                raise secret_not_found(name, secret_format) from None
             except exceptions.InvalidRequestException as error:
                 # Secrets Manager returns this for a secret that is scheduled for deletion.
-                raise secret_not_found(name, form, str(error.response["Error"]["Message"])) from None
+                raise secret_not_found(name, secret_format, str(error.response["Error"]["Message"])) from None
             except exceptions.DecryptionFailure:
                 raise PermanentError(
                     "secret_access_denied",
@@ -92,5 +92,5 @@ class SecretsManagerCredentials:
         # `--secret-binary fileb://FILE` stores the file's bytes, in whichever encoding the editor used.
         text = text_of(response["SecretBinary"])
         if text is None:
-            raise secret_malformed(name, "it is stored as binary and is not UTF-8 text", form)
+            raise secret_malformed(name, "it is stored as binary and is not UTF-8 text", secret_format)
         return text

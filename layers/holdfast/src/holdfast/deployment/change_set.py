@@ -23,7 +23,7 @@ _DONE = ("CREATE_COMPLETE", "UPDATE_COMPLETE")
 
 @dataclass(frozen=True)
 class Change:
-    """One resource change. `action` is Add, Modify, Remove, …; `replaced` means that it is or may be recreated."""
+    """One resource change. `action` is Add, Modify, Remove, …; `replaced` is true if it will or may be recreated."""
 
     action: str
     resource: str
@@ -55,11 +55,11 @@ class ChangeSet:
         back.
         """
         client = self.target.client("cloudformation")
-        before = _newest_event(client, self.stack_id)
+        last_event_id = _newest_event_id(client, self.stack_id)
         with ERRORS.translate(f"change the stack {self.target.stack}"):
             client.execute_change_set(ChangeSetName=self.name, StackName=self.stack_id)
         self.carried_out = True
-        events = self._follow(client, before, progress)
+        events = self._follow(client, last_event_id, progress)
         with ERRORS.translate(f"describe the stack {self.target.stack}"):
             stack = client.describe_stacks(StackName=self.stack_id)["Stacks"][0]
         if stack["StackStatus"] not in _DONE:
@@ -72,12 +72,12 @@ class ChangeSet:
             )
         return outputs_of(stack)
 
-    def _follow(self, client: Any, before: str, progress: Callable[[str], None]) -> list[Mapping[str, Any]]:
-        """Wait until the stack reaches a final state. Return its events since event id `before`, newest first."""
+    def _follow(self, client: Any, last_event_id: str, progress: Callable[[str], None]) -> list[Mapping[str, Any]]:
+        """Wait until the stack reaches a final state. Return its events after `last_event_id`, newest first."""
         reported: set[str] = set()
         while True:
             with ERRORS.translate(f"read the events of the stack {self.target.stack}"):
-                events = list(_events_since(client, self.stack_id, before))
+                events = list(_events_since(client, self.stack_id, last_event_id))
             states = {each["LogicalResourceId"]: each["ResourceStatus"] for each in reversed(events)}
             stack_status = next(
                 (each["ResourceStatus"] for each in events if each.get("PhysicalResourceId") == self.stack_id), ""
@@ -125,34 +125,34 @@ def change_set(
             Capabilities=CAPABILITIES,
             **({"RoleARN": role} if role else {}),
         )
-    planned = ChangeSet(target, kind, created["Id"], created["StackId"], sleep=sleep)
+    pending = ChangeSet(target, kind, created["Id"], created["StackId"], sleep=sleep)
     try:
-        _load_changes(client, planned)
-        yield planned
+        _load_changes(client, pending)
+        yield pending
     finally:
-        if not planned.carried_out:
-            planned.discard(new=new)
+        if not pending.carried_out:
+            pending.discard(new=new)
 
 
-def _load_changes(client: Any, planned: ChangeSet) -> None:
-    """Wait for the change set and record its changes in `planned`."""
-    change_set_id = {"ChangeSetName": planned.name, "StackName": planned.stack_id}
+def _load_changes(client: Any, pending: ChangeSet) -> None:
+    """Wait for the change set and record its changes in `pending`."""
+    change_set_id = {"ChangeSetName": pending.name, "StackName": pending.stack_id}
     with ERRORS.translate("read the change set"):
-        while (found := client.describe_change_set(**change_set_id))["Status"] in (
+        while (response := client.describe_change_set(**change_set_id))["Status"] in (
             "CREATE_PENDING",
             "CREATE_IN_PROGRESS",
         ):
-            planned.sleep(POLL_S)
-        if found["Status"] != "CREATE_COMPLETE":
-            reason = str(found.get("StatusReason", found["Status"]))
+            pending.sleep(POLL_S)
+        if response["Status"] != "CREATE_COMPLETE":
+            reason = str(response.get("StatusReason", response["Status"]))
             if any(marker in reason for marker in _NO_CHANGES):
-                planned.differs = False
+                pending.differs = False
                 return
             raise PermanentError("deploy_refused", f"CloudFormation rejected the change: {reason}")
-        pages = [found]
+        pages = [response]
         while "NextToken" in pages[-1]:
             pages.append(client.describe_change_set(**change_set_id, NextToken=pages[-1]["NextToken"]))
-    planned.changes = tuple(_change(each["ResourceChange"]) for page in pages for each in page["Changes"])
+    pending.changes = tuple(_change(each["ResourceChange"]) for page in pages for each in page["Changes"])
 
 
 def _change(change: Mapping[str, Any]) -> Change:
@@ -160,7 +160,7 @@ def _change(change: Mapping[str, Any]) -> Change:
     return Change(change["Action"], change["LogicalResourceId"], change["ResourceType"], replaced)
 
 
-def _newest_event(client: Any, stack_id: str) -> str:
+def _newest_event_id(client: Any, stack_id: str) -> str:
     with ERRORS.translate("read the stack's events"):
         events = client.describe_stack_events(StackName=stack_id)["StackEvents"]
     return str(events[0]["EventId"]) if events else ""
@@ -177,17 +177,17 @@ def _events_since(client: Any, stack_id: str, event_id: str) -> Iterator[Mapping
 def delete_stack(target: Target, progress: Callable[[str], None]) -> None:
     """Delete a failed stack. Raises PermanentError `deploy_failed` if a resource cannot be deleted."""
     client = target.client("cloudformation")
-    found = target.find_stack()
-    if found is None:
+    stack = target.find_stack()
+    if stack is None:
         return
-    progress(f"deleting the stack {target.stack}, which is {found['StackStatus']}")
+    progress(f"deleting the stack {target.stack}, which is {stack['StackStatus']}")
     with ERRORS.translate(f"delete the stack {target.stack}"):
-        client.delete_stack(StackName=found["StackId"])
+        client.delete_stack(StackName=stack["StackId"])
         try:
             # Detaching functions from a VPC takes up to half an hour.
             waiter_config = {"Delay": 5, "MaxAttempts": 720}
-            client.get_waiter("stack_delete_complete").wait(StackName=found["StackId"], WaiterConfig=waiter_config)
+            client.get_waiter("stack_delete_complete").wait(StackName=stack["StackId"], WaiterConfig=waiter_config)
         except WaiterError as error:
-            events = client.describe_stack_events(StackName=found["StackId"])["StackEvents"]
-            reasons = failure_reasons(found, events)
+            events = client.describe_stack_events(StackName=stack["StackId"])["StackEvents"]
+            reasons = failure_reasons(stack, events)
             raise PermanentError("deploy_failed", f"the stack {target.stack} cannot be deleted:\n{reasons}") from error

@@ -75,10 +75,10 @@ def read_parameters(texts: Iterable[str], declared: Mapping[str, Mapping[str, An
     CloudFormation would reject invalid ones only after the build and upload.
     Raises InvalidInputError `parameter_invalid` or `parameter_unknown`.
     """
-    given: dict[str, str] = {}
+    parameters: dict[str, str] = {}
     for text in texts:
         name, equals, value = text.partition("=")
-        if not equals or name in given:
+        if not equals or name in parameters:
             problem = "is given twice" if equals else "must have the form NAME=VALUE"
             raise InvalidInputError("parameter_invalid", f"{name} {problem}")
         if name not in declared:
@@ -88,8 +88,8 @@ def read_parameters(texts: Iterable[str], declared: Mapping[str, Mapping[str, An
         if violation := _violation(value, declared[name]):
             hint = str(declared[name].get("Description", ""))
             raise InvalidInputError("parameter_invalid", f"{name} {violation}", hint=hint)
-        given[name] = value
-    return given
+        parameters[name] = value
+    return parameters
 
 
 def _violation(value: str, rules: Mapping[str, Any]) -> str:
@@ -106,8 +106,8 @@ def parameters_for(
     given: Mapping[str, str], declared: Iterable[str], found: Mapping[str, Any] | None
 ) -> list[dict[str, Any]]:
     """Build CloudFormation's parameter list. Omitted parameters keep their value; new ones get their default."""
-    before = {each["ParameterKey"] for each in (found or {}).get("Parameters", ())}
-    kept = [name for name in declared if name in before and name not in given]
+    existing = {each["ParameterKey"] for each in (found or {}).get("Parameters", ())}
+    kept = [name for name in declared if name in existing and name not in given]
     return [
         *({"ParameterKey": name, "ParameterValue": value} for name, value in given.items()),
         *({"ParameterKey": name, "UsePreviousValue": True} for name in kept),

@@ -18,7 +18,7 @@ def former_log_groups(target: Target, resources: Container[str]) -> dict[str, di
     with ERRORS.translate(f"list the resources of the stack {target.stack}"):
         deployed = [each for page in pages.paginate(StackName=target.stack) for each in page["StackResourceSummaries"]]
     return {
-        each["LogicalResourceId"]: _retained(each["PhysicalResourceId"])
+        each["LogicalResourceId"]: _retained_log_group(each["PhysicalResourceId"])
         for each in deployed
         if each["ResourceType"] == _TYPE
         and each["LogicalResourceId"] not in resources
@@ -26,7 +26,7 @@ def former_log_groups(target: Target, resources: Container[str]) -> dict[str, di
     }
 
 
-def _retained(name: str) -> dict[str, Any]:
+def _retained_log_group(name: str) -> dict[str, Any]:
     """Declare the log group as it is currently deployed, so that CloudFormation changes only its policies."""
     return {
         "Type": _TYPE,

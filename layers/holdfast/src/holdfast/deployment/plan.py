@@ -48,16 +48,16 @@ def planned(target: Target, home: Home, wish: DeployRequest, progress: Callable[
     check_name(target.stack)
     project.provide(home.root)
     declared = template.read(home.template)["Parameters"]
-    given = read_parameters(wish.parameters, declared)
-    found = target.find_stack()
-    if wish.delete_failed and found and found["StackStatus"] in FAILED:
-        require_holdfast_stack(target.stack, found)
+    overrides = read_parameters(wish.parameters, declared)
+    stack = target.find_stack()
+    if wish.delete_failed and stack and stack["StackStatus"] in FAILED:
+        require_holdfast_stack(target.stack, stack)
         # Reuse the failed stack's parameters, so the user need not repeat them.
-        before = {each["ParameterKey"]: each["ParameterValue"] for each in found.get("Parameters", ())}
-        given = {name: value for name, value in before.items() if name in declared} | given
+        previous = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters", ())}
+        overrides = {name: value for name, value in previous.items() if name in declared} | overrides
         delete_stack(target, progress)
-        found = None
-    kind = kind_of_change(target.stack, found)
+        stack = None
+    kind = kind_of_change(target.stack, stack)
     content, files = deploy.build(home.template, home.builds, progress)
     if kind == "UPDATE":
         content["Resources"] |= former_log_groups(target, content["Resources"])
@@ -68,8 +68,8 @@ def planned(target: Target, home: Home, wish: DeployRequest, progress: Callable[
     try:
         url = uploads.send_template(body)
         progress("creating the CloudFormation change set")
-        parameters = parameters_for(given, declared, found)
-        with change_set(target, kind, url, parameters, role=given.get(ROLE, "")) as changes:
+        parameters = parameters_for(overrides, declared, stack)
+        with change_set(target, kind, url, parameters, role=overrides.get(ROLE, "")) as changes:
             yield changes
     finally:
         if wish.dry_run:

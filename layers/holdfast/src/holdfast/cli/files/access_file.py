@@ -11,8 +11,8 @@ from holdfast.cli.files.yaml_document import Document
 from holdfast.models.access import AccessSpec
 from holdfast.planning.access import validation_errors
 
-_NAME = "up to 64 lower-case letters, digits and ._@-"
-_SLACK = "TEAM/USER, for example T024BE7LD/U024BE7LH"
+_NAME_FORMAT = "up to 64 lower-case letters, digits and ._@-"
+_SLACK_ID_FORMAT = "TEAM/USER, for example T024BE7LD/U024BE7LH"
 ACCESS = FileKind(
     model=AccessSpec,
     invalid="access_file_invalid",
@@ -21,8 +21,12 @@ ACCESS = FileKind(
     start="start from docs/examples/access.yaml",
     top="an access file has the top-level fields people, groups and break_glass",
     reference="see docs/reference/access.md for all fields and docs/examples/access.yaml for an example",
-    hints={"name": _NAME, "roles": "a list of viewer, operator, restorer, approver, admin", "iam": "a list of ARNs"},
-    forms={"name": _NAME, "people": "the name of a person in this file", "slack": _SLACK},
+    hints={
+        "name": _NAME_FORMAT,
+        "roles": "a list of viewer, operator, restorer, approver, admin",
+        "iam": "a list of ARNs",
+    },
+    forms={"name": _NAME_FORMAT, "people": "the name of a person in this file", "slack": _SLACK_ID_FORMAT},
 )
 
 
@@ -34,8 +38,8 @@ def load_access_spec(path: Path) -> AccessSpec:
 
 def parse_access_spec(text: str, name: str) -> AccessSpec:
     """Parse an access file. Raises InvalidInputError `access_file_invalid` with one line per error."""
-    return parse_file(text, name, ACCESS, after=_inconsistent)
+    return parse_file(text, name, ACCESS, after=_consistency_errors)
 
 
-def _inconsistent(document: Document, spec: AccessSpec) -> Iterator[Mistake]:
-    return (Mistake(document.place(path), what) for path, what in validation_errors(spec))
+def _consistency_errors(document: Document, spec: AccessSpec) -> Iterator[Mistake]:
+    return (Mistake(document.place(path), message) for path, message in validation_errors(spec))

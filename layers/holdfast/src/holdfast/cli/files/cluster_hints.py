@@ -3,13 +3,13 @@
 from holdfast.cli.files.file_kind import FileKind
 from holdfast.models.cluster import ClusterSpec
 
-_KINDS = "etcd, ssh, ssm or kubernetes"
+_TRANSPORT_KINDS = "etcd, ssh, ssm or kubernetes"
 _ID_RULE = "up to 48 lower-case letters, digits and hyphens, not starting or ending with a hyphen"
 _HINTS = {
     "id": _ID_RULE,
     "driver": "for example kubeadm",
     "transport": "how Holdfast reaches the control plane",
-    "kind": _KINDS,
+    "kind": _TRANSPORT_KINDS,
     "endpoints": "a list of https://HOST:2379, one per member",
     "credentials": "the name of a secret in Secrets Manager (holdfast/…), never the value itself",
     "nodes": "a list of all hosts that run etcd or a control plane",
@@ -18,7 +18,7 @@ _HINTS = {
     "instance": "i-… for an EC2 instance, mi-… for any other machine",
     "user": "root, or a user with passwordless sudo",
 }
-_FORMS = {
+_FORMATS = {
     "id": _ID_RULE,
     "name": "lower-case letters, digits, dots and hyphens",
     "namespace": "lower-case letters, digits and hyphens",
@@ -49,5 +49,5 @@ CLUSTER = FileKind(
     top="a cluster file has the top-level fields id, driver and transport",
     reference="see docs/reference/cluster.md for all fields and docs/examples/cluster.yaml for an example",
     hints=_HINTS,
-    forms=_FORMS,
+    forms=_FORMATS,
 )

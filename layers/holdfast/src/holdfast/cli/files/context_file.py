@@ -26,7 +26,7 @@ _CURRENT = "current"
 
 @dataclass(frozen=True)
 class NamedContext:
-    """A context's settings. None means the usual default."""
+    """A context's settings. A setting that is None falls back to its default."""
 
     stack: str | None = None
     profile: str | None = None
@@ -59,17 +59,17 @@ def read(text: str, where: str = "contexts") -> Contexts:
     Raises InvalidInputError `contexts_invalid` with the line number. Unknown settings are errors, because ignoring one
     could select the wrong region.
     """
-    named: dict[str, dict[str, str]] = {}
+    sections: dict[str, dict[str, str]] = {}
     current, section = "", ""
     for number, line in enumerate(_lines(text), start=1):
         if not line.strip() or line.lstrip().startswith(("#", ";")):
             continue
         if header := _HEADER.fullmatch(line):
             section = header[1]
-            if section in named:
+            if section in sections:
                 raise _invalid(f"{where}:{number}", f"[{section}] is defined twice")
             _check_name(section)
-            named[section] = {}
+            sections[section] = {}
             continue
         pair = _PAIR.fullmatch(line)
         key = pair[1].lower().replace("-", "_") if pair else ""
@@ -77,13 +77,13 @@ def read(text: str, where: str = "contexts") -> Contexts:
         if not section and key == _CURRENT:
             current = value
         elif section and key in FIELDS and value:
-            named[section][key] = value
+            sections[section][key] = value
         else:
             raise _invalid(
                 f"{where}:{number}",
                 f"unknown setting {pair[1]}" if pair else "expected [NAME] or SETTING = VALUE",
             )
-    return Contexts({name: NamedContext(**values) for name, values in named.items()}, current)
+    return Contexts({name: NamedContext(**values) for name, values in sections.items()}, current)
 
 
 def add_context(text: str, name: str, context: NamedContext, *, replace: bool = False) -> str:
@@ -121,7 +121,7 @@ def use_context(text: str, name: str) -> str:
     if name:
         read(text).get(name)
     lines = _lines(text)
-    first_header = next((at for at, line in enumerate(lines) if _HEADER.fullmatch(line)), len(lines))
+    first_header = next((index for index, line in enumerate(lines) if _HEADER.fullmatch(line)), len(lines))
     rest = [line for line in lines[:first_header] if not re.match(rf"\s*{_CURRENT}\s*[=:]", line, re.IGNORECASE)]
     current = [f"{_CURRENT} = {name}"] if name else []
     if current and not any(line.strip() for line in rest):
@@ -132,9 +132,9 @@ def use_context(text: str, name: str) -> str:
 def _without_section(text: str, name: str) -> str:
     """Remove a section, keeping the comments directly above the next one."""
     lines = _lines(text)
-    headers = [(at, found[1]) for at, line in enumerate(lines) if (found := _HEADER.fullmatch(line))]
-    begin = next(at for at, found in headers if found == name)
-    end = next((at for at, _ in headers if at > begin), len(lines))
+    headers = [(index, found[1]) for index, line in enumerate(lines) if (found := _HEADER.fullmatch(line))]
+    begin = next(index for index, found in headers if found == name)
+    end = next((index for index, _ in headers if index > begin), len(lines))
     while end < len(lines) and end - 1 > begin and lines[end - 1].lstrip().startswith(("#", ";")):
         end -= 1
     return "\n".join((*lines[:begin], *lines[end:]))
@@ -150,5 +150,5 @@ def _check_name(name: str) -> None:
         raise InvalidInputError("context_name_invalid", f"{name!r} is not a valid context name", hint=hint)
 
 
-def _invalid(place: str, what: str) -> InvalidInputError:
-    return InvalidInputError("contexts_invalid", f"{place}: {what}", hint=f"valid settings: {', '.join(FIELDS)}")
+def _invalid(location: str, message: str) -> InvalidInputError:
+    return InvalidInputError("contexts_invalid", f"{location}: {message}", hint=f"valid settings: {', '.join(FIELDS)}")

@@ -72,10 +72,10 @@ def parse_file[M: BaseModel](
     raise InvalidInputError(code or kind.invalid, "\n".join(lines), hint=kind.reference)
 
 
-def _reject_kubernetes_resource(document: Document, top: str) -> None:
+def _reject_kubernetes_resource(document: Document, hint: str) -> None:
     if isinstance(document.value, dict) and "apiVersion" in document.value:
-        place = document.place(("apiVersion",), of_key=True)
-        raise YamlError(place, f"this looks like a Kubernetes resource; {top}")
+        position = document.place(("apiVersion",), of_key=True)
+        raise YamlError(position, f"this looks like a Kubernetes resource; {hint}")
 
 
 def _schedule_errors(document: Document) -> Iterator[Mistake]:
@@ -86,5 +86,5 @@ def _schedule_errors(document: Document) -> Iterator[Mistake]:
             try:
                 check(expression)
             except InvalidInputError as error:
-                place = document.place((section, field))
-                yield Mistake(place, f"{section}.{field}: {error.message}", error.hint, error.code)
+                position = document.place((section, field))
+                yield Mistake(position, f"{section}.{field}: {error.message}", error.hint, error.code)

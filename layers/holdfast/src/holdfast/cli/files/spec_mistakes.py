@@ -33,61 +33,65 @@ def mistakes_of(document: Document, error: ValidationError, kind: FileKind[Any])
 
 def _relevant(errors: list[ErrorDetails]) -> list[ErrorDetails]:
     """Drop "too short" errors for lists that are only short because their entries are invalid."""
-    places = [error["loc"] for error in errors]
+    paths = [error["loc"] for error in errors]
     return [
         error
         for error in errors
         if error["type"] != "too_short"
-        or not any(len(place) > len(error["loc"]) and place[: len(error["loc"])] == error["loc"] for place in places)
+        or not any(len(path) > len(error["loc"]) and path[: len(error["loc"])] == error["loc"] for path in paths)
     ]
 
 
 def _describe(document: Document, error: ErrorDetails, file_kind: FileKind[Any]) -> Mistake:
     """Describe an error without quoting the value, which may be a secret pasted into the wrong field."""
-    path, model = _resolved(error["loc"], file_kind.model)
-    kind = error["type"]
-    if kind in ("union_tag_invalid", "union_tag_not_found"):
+    path, model = _resolve_path(error["loc"], file_kind.model)
+    error_type = error["type"]
+    if error_type in ("union_tag_invalid", "union_tag_not_found"):
         return _describe_kind(document, (*path, "kind"), error, file_kind)
     field = ".".join(map(str, path)) or "the file"
-    place = document.place(path, of_key=kind == "extra_forbidden")
-    if kind == "extra_forbidden":
-        return Mistake(place, f"{field}: there is no such field", _closest(str(path[-1]), list(model.model_fields)))
-    named = next((str(part) for part in reversed(path) if isinstance(part, str)), "")
-    if kind == "missing":
-        return Mistake(place, f"{field}: is missing", file_kind.hints.get(named, ""))
+    position = document.place(path, of_key=error_type == "extra_forbidden")
+    if error_type == "extra_forbidden":
+        return Mistake(
+            position, f"{field}: there is no such field", _unknown_field_hint(str(path[-1]), list(model.model_fields))
+        )
+    field_name = next((str(part) for part in reversed(path) if isinstance(part, str)), "")
+    if error_type == "missing":
+        return Mistake(position, f"{field}: is missing", file_kind.hints.get(field_name, ""))
     if error["input"] is None:
-        return Mistake(place, f"{field}: is empty", file_kind.hints.get(named, ""))
-    if kind == "string_pattern_mismatch" and (form := file_kind.forms.get(field) or file_kind.forms.get(named)):
-        return Mistake(place, f"{field}: must be {form}")
-    if kind == "literal_error":
-        known = re.findall("'([^']+)'", error["ctx"]["expected"])
-        return Mistake(place, f"{field}: must be {_one_of(known)}", _suggest(error["input"], known))
-    if kind == "string_type":
-        return Mistake(place, f"{field}: must be a string", _string_hint(named, error["input"]))
-    return Mistake(place, f"{field}: {_message(error)}")
+        return Mistake(position, f"{field}: is empty", file_kind.hints.get(field_name, ""))
+    if error_type == "string_pattern_mismatch" and (
+        expected := file_kind.forms.get(field) or file_kind.forms.get(field_name)
+    ):
+        return Mistake(position, f"{field}: must be {expected}")
+    if error_type == "literal_error":
+        choices = re.findall("'([^']+)'", error["ctx"]["expected"])
+        return Mistake(position, f"{field}: must be {_one_of(choices)}", _suggest(error["input"], choices))
+    if error_type == "string_type":
+        return Mistake(position, f"{field}: must be a string", _string_hint(field_name, error["input"]))
+    return Mistake(position, f"{field}: {_message(error)}")
 
 
 def _describe_kind(
     document: Document, path: tuple[int | str, ...], error: ErrorDetails, file_kind: FileKind[Any]
 ) -> Mistake:
     """Describe a missing or invalid transport `kind`, which prevents validation of the transport's other fields."""
-    given = error["input"].get("kind", "") if isinstance(error["input"], dict) else ""
-    field, place = ".".join(map(str, path)), document.place(path)
-    if given in ("", None):
-        return Mistake(place, f"{field}: is {'missing' if given == '' else 'empty'}", file_kind.hints["kind"])
-    known = [*_variants(file_kind.model.model_fields[str(path[0])])]
-    return Mistake(place, f"{field}: must be {file_kind.hints['kind']}", _suggest(given, known))
+    value = error["input"].get("kind", "") if isinstance(error["input"], dict) else ""
+    field, position = ".".join(map(str, path)), document.place(path)
+    if value in ("", None):
+        return Mistake(position, f"{field}: is {'missing' if value == '' else 'empty'}", file_kind.hints["kind"])
+    choices = [*_variants(file_kind.model.model_fields[str(path[0])])]
+    return Mistake(position, f"{field}: must be {file_kind.hints['kind']}", _suggest(value, choices))
 
 
 def _one_of(words: list[str]) -> str:
     return f"{', '.join(words[:-1])} or {words[-1]}" if len(words) > 1 else words[0]
 
 
-def _suggest(given: object, known: list[str]) -> str:
+def _suggest(value: object, choices: list[str]) -> str:
     """Suggest a close match. Ignores case, and treats full-width characters from East Asian keyboards as ASCII."""
-    word = unicodedata.normalize("NFKC", str(given)).lower()
-    near = get_close_matches(word, known, n=1, cutoff=0.6)
-    return f"did you mean {near[0]}?" if near else ""
+    word = unicodedata.normalize("NFKC", str(value)).lower()
+    matches = get_close_matches(word, choices, n=1, cutoff=0.6)
+    return f"did you mean {matches[0]}?" if matches else ""
 
 
 def _message(error: ErrorDetails) -> str:
@@ -98,50 +102,52 @@ def _message(error: ErrorDetails) -> str:
         return "must be a list (lines that start with -)"
     if error["type"] in ("too_short", "too_long"):
         bounds = error["ctx"]
-        return f"needs at least {bounds['min_length']} entry" if "min_length" in bounds else _too_many(bounds)
+        return f"needs at least {bounds['min_length']} entry" if "min_length" in bounds else _too_long_message(bounds)
     return message[:1].lower() + message[1:]
 
 
-def _too_many(bounds: dict[str, Any]) -> str:
+def _too_long_message(bounds: dict[str, Any]) -> str:
     return f"has {bounds['actual_length']} entries, at most {bounds['max_length']} are allowed"
 
 
-def _string_hint(named: str, given: object) -> str:
+def _string_hint(field_name: str, value: object) -> str:
     """Return a hint for a string field that YAML parsed as a number or boolean."""
-    if isinstance(given, list | dict):
+    if isinstance(value, list | dict):
         return ""
-    return _SCHEDULE_EXAMPLES.get(named, "put it in quotes")
+    return _SCHEDULE_EXAMPLES.get(field_name, "put it in quotes")
 
 
 _SCHEDULE_EXAMPLES = {"rate": "for example 6 hours", "every": "for example 1 hour", "cron": 'for example "0 3 * * *"'}
 
 
-def _closest(word: str, known: list[str]) -> str:
-    if word.isdecimal():  # {keep_last: 1,000}
+def _unknown_field_hint(field_name: str, choices: list[str]) -> str:
+    if field_name.isdecimal():  # {keep_last: 1,000}
         return "a comma ends the value here; write the number without separators"
-    return _suggest(word, known) or "valid fields: " + ", ".join(known)
+    return _suggest(field_name, choices) or "valid fields: " + ", ".join(choices)
 
 
-def _resolved(path: tuple[int | str, ...], top: type[BaseModel]) -> tuple[tuple[int | str, ...], type[BaseModel]]:
+def _resolve_path(
+    path: tuple[int | str, ...], root_model: type[BaseModel]
+) -> tuple[tuple[int | str, ...], type[BaseModel]]:
     """Return the path as it appears in the file, and the model that owns its last part.
 
     After a union field, pydantic inserts the variant's `kind`, which is not part of the file's path.
     """
-    model = top
-    holder = model
+    model = root_model
+    owner = model
     variants: dict[str, type[BaseModel]] = {}
-    shown: list[int | str] = []
+    parts: list[int | str] = []
     for part in path:
         if part in variants:
             model, variants = variants[str(part)], {}
             continue
-        shown.append(part)
-        holder, variants = model, {}
+        parts.append(part)
+        owner, variants = model, {}
         field = model.model_fields.get(str(part))
         if field is not None:
             variants = _variants(field)
             model = next(_models(field.annotation), model)
-    return tuple(shown), holder
+    return tuple(parts), owner
 
 
 def _variants(field: FieldInfo) -> dict[str, type[BaseModel]]:

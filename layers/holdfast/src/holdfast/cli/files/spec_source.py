@@ -17,7 +17,7 @@ def read_source(path: Path, kind: FileKind[Any]) -> tuple[str, str]:
     """Return the source's display name and text. Raises InvalidInputError with the code `kind.unreadable`."""
     name = "standard input" if path == STANDARD_INPUT else str(path)
     try:
-        data = _bytes(path)
+        data = _read_bytes(path)
     except OSError as error:
         raise _unreadable(kind, f"{name}: {error.strerror}", _path_hint(path, kind)) from error
     if len(data) > LARGEST:
@@ -28,11 +28,11 @@ def read_source(path: Path, kind: FileKind[Any]) -> tuple[str, str]:
         return name, data.decode(encoding)
     except UnicodeDecodeError as error:
         before = data[: error.start].decode(encoding, errors="ignore")
-        place = f"{before.count('\n') + 1}:{len(before) - before.rfind('\n')}"
-    raise _unreadable(kind, f"{name}:{place}: invalid UTF-8", "save the file as UTF-8")
+        position = f"{before.count('\n') + 1}:{len(before) - before.rfind('\n')}"
+    raise _unreadable(kind, f"{name}:{position}: invalid UTF-8", "save the file as UTF-8")
 
 
-def _bytes(path: Path) -> bytes:
+def _read_bytes(path: Path) -> bytes:
     if path == STANDARD_INPUT:
         return sys.stdin.buffer.read(LARGEST + 1)
     with path.open("rb") as file:
@@ -44,9 +44,13 @@ def _path_hint(path: Path, kind: FileKind[Any]) -> str:
     if path.is_dir():
         return f"pass a single file: {kind.one}"
     siblings = [each.name for each in path.parent.glob("*.y*ml")] if path.parent.is_dir() else []
-    near = get_close_matches(path.name, siblings, n=1)
-    return f"did you mean {path.parent / near[0]}?" if near else f"{kind.start}; the option -f - reads standard input"
+    matches = get_close_matches(path.name, siblings, n=1)
+    return (
+        f"did you mean {path.parent / matches[0]}?"
+        if matches
+        else f"{kind.start}; the option -f - reads standard input"
+    )
 
 
-def _unreadable(kind: FileKind[Any], what: str, hint: str) -> InvalidInputError:
-    return InvalidInputError(kind.unreadable, what, hint=hint)
+def _unreadable(kind: FileKind[Any], message: str, hint: str) -> InvalidInputError:
+    return InvalidInputError(kind.unreadable, message, hint=hint)

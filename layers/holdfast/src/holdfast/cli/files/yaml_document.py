@@ -14,8 +14,8 @@ import yaml
 from holdfast.cli.files.yaml_text import plain_text
 
 _MAX_DEPTH = 20
-_QUOTE_STAR = 'put values with * in quotes: "*/15 * * * *"'
-_TYPOGRAPHIC = tuple("\u2018\u2019\u201a\u201b\u201c\u201d\u201e\u201f\u00ab\u00bb")
+_ASTERISK_HINT = 'put values with * in quotes: "*/15 * * * *"'
+_TYPOGRAPHIC_QUOTES = tuple("\u2018\u2019\u201a\u201b\u201c\u201d\u201e\u201f\u00ab\u00bb")
 # Tag, pattern and possible first characters ("" for the empty string).
 _TYPES = (
     ("tag:yaml.org,2002:bool", r"^(?:true|True|TRUE|false|False|FALSE)$", list("tTfF")),
@@ -55,14 +55,14 @@ class Document:
         Parts that match no key (pydantic's union branch names) are skipped. With `of_key`, return the position of the
         last key instead of its value.
         """
-        node, place = self._root, _start(self._root)
+        node, position = self._root, _node_position(self._root)
         for part in path:
             entry = _entry(node, part)
             if entry is None:
                 continue
             key, node = entry
-            place = _start(key if of_key else node)
-        return place
+            position = _node_position(key if of_key else node)
+        return position
 
 
 class _Loader(yaml.SafeLoader):
@@ -74,12 +74,12 @@ for _tag, _pattern, _starts in _TYPES:
     _Loader.add_implicit_resolver(_tag, re.compile(_pattern), _starts)
 
 
-def _trimmed(loader: _Loader, node: yaml.ScalarNode) -> str:
+def _construct_stripped_str(loader: _Loader, node: yaml.ScalarNode) -> str:
     """Strip leading and trailing whitespace from a quoted string. Such whitespace is always accidental."""
     return str(loader.construct_scalar(node)).strip()
 
 
-_Loader.add_constructor("tag:yaml.org,2002:str", _trimmed)
+_Loader.add_constructor("tag:yaml.org,2002:str", _construct_stripped_str)
 
 
 def read_document(text: str, one: str = "one file describes one cluster") -> Document:
@@ -96,26 +96,26 @@ def read_document(text: str, one: str = "one file describes one cluster") -> Doc
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         raise YamlError(
-            _place(mark), f"is not valid YAML: {error.problem or error.context}", _syntax_hint(error)
+            _mark_position(mark), f"is not valid YAML: {error.problem or error.context}", _syntax_hint(error)
         ) from None
     except yaml.reader.ReaderError as error:
         before = text[: error.position]
-        place = Place(before.count("\n") + 1, len(before) - before.rfind("\n"))
-        raise YamlError(place, "contains a character that YAML does not allow") from None
+        position = Place(before.count("\n") + 1, len(before) - before.rfind("\n"))
+        raise YamlError(position, "contains a character that YAML does not allow") from None
 
 
 def _syntax_hint(error: yaml.MarkedYAMLError) -> str:
     """Return a hint for the most common syntax errors."""
     if error.context == "while scanning an alias":
-        return _QUOTE_STAR
-    refused = re.search(r"found character '(.|\\t)' that cannot start any token", error.problem or "")
-    if refused is None:
+        return _ASTERISK_HINT
+    match = re.search(r"found character '(.|\\t)' that cannot start any token", error.problem or "")
+    if match is None:
         return ""
-    if refused[1] == "\\t":
+    if match[1] == "\\t":
         return "indent with spaces, not tabs"
-    if refused[1] == "`":
+    if match[1] == "`":
         return "remove the Markdown fence around the code block"
-    return f'put values that start with {refused[1]} in quotes, as in "@daily"'
+    return f'put values that start with {match[1]} in quotes, as in "@daily"'
 
 
 def _first_non_empty(loader: _Loader) -> yaml.Node | None:
@@ -127,31 +127,31 @@ def _first_non_empty(loader: _Loader) -> yaml.Node | None:
     return None
 
 
-def _check_shape(text: str, one: str) -> None:
+def _check_shape(text: str, multi_document_hint: str) -> None:
     """Check depth, anchors, tags and document count on the event stream, before any node is built."""
     depth = 0
     first = current = Place(0, 0)
     for event in yaml.parse(text, Loader=_Loader):
-        place = _place(event.start_mark)
+        position = _mark_position(event.start_mark)
         if isinstance(event, yaml.DocumentStartEvent):
-            current = place
+            current = position
         elif isinstance(event, yaml.CollectionStartEvent) or (isinstance(event, yaml.ScalarEvent) and event.value):
             first = first if first.line else current
             if current != first:
-                raise YamlError(current, "contains a second document", one)
+                raise YamlError(current, "contains a second document", multi_document_hint)
         if isinstance(event, yaml.CollectionStartEvent):
             depth += 1
             if depth > _MAX_DEPTH:
-                raise YamlError(place, f"is nested more than {_MAX_DEPTH} levels deep")
+                raise YamlError(position, f"is nested more than {_MAX_DEPTH} levels deep")
         elif isinstance(event, yaml.CollectionEndEvent):
             depth -= 1
         if isinstance(event, yaml.NodeEvent) and event.anchor is not None:
-            raise YamlError(place, "anchors and aliases (& and *) are not supported", _QUOTE_STAR)
+            raise YamlError(position, "anchors and aliases (& and *) are not supported", _ASTERISK_HINT)
         if isinstance(event, yaml.ScalarEvent | yaml.CollectionStartEvent) and event.tag is not None:
-            raise YamlError(place, "tags (!) are not supported", "put values that start with ! in quotes")
-        if isinstance(event, yaml.ScalarEvent) and not event.style and event.value.startswith(_TYPOGRAPHIC):
+            raise YamlError(position, "tags (!) are not supported", "put values that start with ! in quotes")
+        if isinstance(event, yaml.ScalarEvent) and not event.style and event.value.startswith(_TYPOGRAPHIC_QUOTES):
             raise YamlError(
-                place,
+                position,
                 "starts with a typographic quote, which YAML treats as part of the value",
                 'use straight quotes: "…"',
             )
@@ -165,14 +165,14 @@ def _check_keys(node: yaml.Node) -> None:
         return
     seen: dict[str, Place] = {}
     for key, value in node.value:
-        place = _start(key)
+        position = _node_position(key)
         if not isinstance(key, yaml.ScalarNode):
-            raise YamlError(place, "a field name must be a string")
+            raise YamlError(position, "a field name must be a string")
         if key.value == "<<":
-            raise YamlError(place, "merge keys (<<) are not supported")
+            raise YamlError(position, "merge keys (<<) are not supported")
         if key.value in seen:
-            raise YamlError(place, f"{key.value!r} is defined twice, first on line {seen[key.value].line}")
-        seen[key.value] = place
+            raise YamlError(position, f"{key.value!r} is defined twice, first on line {seen[key.value].line}")
+        seen[key.value] = position
         # Keys are strings, even if they look like numbers.
         key.tag = "tag:yaml.org,2002:str"
         _check_keys(value)
@@ -187,10 +187,10 @@ def _entry(node: yaml.Node, part: int | str) -> tuple[yaml.Node, yaml.Node] | No
     return None
 
 
-def _start(node: yaml.Node) -> Place:
-    return _place(node.start_mark)
+def _node_position(node: yaml.Node) -> Place:
+    return _mark_position(node.start_mark)
 
 
-def _place(mark: Any) -> Place:
+def _mark_position(mark: Any) -> Place:
     """Convert a zero-based PyYAML mark, defaulting to the start of the file."""
     return Place(mark.line + 1, mark.column + 1) if mark else Place(1, 1)

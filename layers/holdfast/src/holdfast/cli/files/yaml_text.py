@@ -20,4 +20,4 @@ def plain_text(text: str) -> str:
     )
     if text.lstrip().startswith("{"):
         return text.replace("\t", " ")  # JSON, where indentation is insignificant
-    return _BETWEEN_WORDS.sub(lambda found: " " * len(found[0]), text)
+    return _BETWEEN_WORDS.sub(lambda match: " " * len(match[0]), text)

@@ -79,48 +79,48 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
         return
     data = demo_run.folder.data
     snapshot = data.relative_to(Path.cwd()) if data.is_relative_to(Path.cwd()) else data
-    again = "" if demo_run.figures.distribution == DEFAULT else f" --distribution {demo_run.figures.distribution}"
+    option = "" if demo_run.figures.distribution == DEFAULT else f" --distribution {demo_run.figures.distribution}"
     suggestions = {
         f"holdfast snapshot inspect {shlex.quote(str(snapshot))}": "show the contents of a snapshot",
-        f"holdfast demo{again} --keep": "run the demo again, and keep the stack running",
+        f"holdfast demo{option} --keep": "run the demo again, and keep the stack running",
         "holdfast local up": "start a stack of your own",
     }
-    width = min(60, max(map(len, suggestions)))  # the path of an installed package is long
-    yield from (f"  {command:{width}}   {what}" for command, what in suggestions.items())
+    width = min(60, max(map(len, suggestions)))  # capped, because the snapshot path can be very long
+    yield from (f"  {command:{width}}   {description}" for command, description in suggestions.items())
 
 
-def _lines(found: "DemoFigures") -> "Iterable[tuple[str, str]]":
-    check = found.comparison
-    yield "backup", found.backup_id
-    yield "size", f"{human_bytes(found.raw_size)}, compressed {human_bytes(found.size)}"
-    speed = f"{human_seconds(found.snapshot_seconds)} ({found.mb_per_second:.0f} MB/s)"
-    yield "snapshot", speed if found.mb_per_second else "less than a second, by the node's clock"
+def _lines(figures: "DemoFigures") -> "Iterable[tuple[str, str]]":
+    check = figures.comparison
+    yield "backup", figures.backup_id
+    yield "size", f"{human_bytes(figures.raw_size)}, compressed {human_bytes(figures.size)}"
+    speed = f"{human_seconds(figures.snapshot_seconds)} ({figures.mb_per_second:.0f} MB/s)"
+    yield "snapshot", speed if figures.mb_per_second else "less than a second, by the node's clock"
     yield (
         "whole run",
-        f"{human_seconds(found.run_seconds)}, of which verification {human_seconds(found.verify_seconds)}",
+        f"{human_seconds(figures.run_seconds)}, of which verification {human_seconds(figures.verify_seconds)}",
     )
     yield "keys", f"{check.keys_source} in the source, {check.keys_restored} restored, {check.keys_verified} verified"
     yield (
         "HashKV",
         f"{check.hash_source.hash} source, {check.hash_restored.hash} restored, {check.hash_file.hash} from the file",
     )
-    yield "member", f"{found.member} (etcd {found.etcd_version}): {found.member_reason}"
-    yield "throw-away", f"{human_seconds(found.restore_seconds)} to a healthy member restored from the download"
-    yield from _recovery(found.restore) if found.restore else [("restore", "NOT SHOWN")]
-    if found.stand_in:
-        yield "stand-in", found.stand_in
-    if after := found.backup_after:
+    yield "member", f"{figures.member} (etcd {figures.etcd_version}): {figures.member_reason}"
+    yield "throw-away", f"{human_seconds(figures.restore_seconds)} to a healthy member restored from the download"
+    yield from _recovery_lines(figures.restore) if figures.restore else [("restore", "NOT SHOWN")]
+    if figures.stand_in:
+        yield "stand-in", figures.stand_in
+    if after := figures.backup_after:
         yield (
             "next backup",
             f"{after.backup_id}, verified: HashKV {after.hash_backup.hash} in the backup and on every member",
         )
-    yield "drill", f"{found.drill.result}: restored in {human_seconds(found.drill.restore_seconds or 0)}"
-    yield "demo", f"{human_seconds(found.total_seconds)} in total"
+    yield "drill", f"{figures.drill.result}: restored in {human_seconds(figures.drill.restore_seconds or 0)}"
+    yield "demo", f"{human_seconds(figures.total_seconds)} in total"
 
 
-def _recovery(found: "Recovery") -> "Iterable[tuple[str, str]]":
-    phases = ", ".join(f"{each.phase} {human_seconds(each.seconds)}" for each in found.phases)
-    yield "restore", f"{human_seconds(found.seconds)} from the approval to a healthy cluster: {phases}"
-    yield "", f"{found.steps} steps, {found.commands} commands on {len(found.hashes)} nodes"
-    yield "", f"HashKV {found.hash_backup.hash} and {found.keys_backup} keys in the backup and on every member"
-    yield "", f"{found.gone} is gone, {found.back} is back"
+def _recovery_lines(recovery: "Recovery") -> "Iterable[tuple[str, str]]":
+    phases = ", ".join(f"{each.phase} {human_seconds(each.seconds)}" for each in recovery.phases)
+    yield "restore", f"{human_seconds(recovery.seconds)} from the approval to a healthy cluster: {phases}"
+    yield "", f"{recovery.steps} steps, {recovery.commands} commands on {len(recovery.hashes)} nodes"
+    yield "", f"HashKV {recovery.hash_backup.hash} and {recovery.keys_backup} keys in the backup and on every member"
+    yield "", f"{recovery.gone} is gone, {recovery.back} is back"

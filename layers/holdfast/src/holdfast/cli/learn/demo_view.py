@@ -69,16 +69,17 @@ class ConsoleView:
         from holdfast.cli.backups.backup_catalog import backup_table
 
         self._stop_spinner()
-        found = report.database
+        database = report.database
         say(self._screen, backup_table(entries), indent=INDENT)
         self.note(
-            f"read back and checked in {human_seconds(report.seconds)}: revision {found.head.revision}, "
-            f"{found.live_keys} live keys, {found.records} records, {len(found.resources)} Kubernetes resources"
+            f"read back and checked in {human_seconds(report.seconds)}: revision {database.head.revision}, "
+            f"{database.live_keys} live keys, {database.records} records, "
+            f"{len(database.resources)} Kubernetes resources"
         )
 
     def plan(self, plan: "RestorePlan") -> None:
         self._stop_spinner()
-        for part in (facts(_head(plan)), "", table(("", "PHASE", "STEP", "NODES", "WHAT"), _steps(plan))):
+        for part in (facts(_header(plan)), "", table(("", "PHASE", "STEP", "NODES", "WHAT"), _steps(plan))):
             say(self._screen, part, indent=INDENT)
 
     def change(self, observations: "Iterable[ObservedChange]") -> "ObservedChange":
@@ -93,7 +94,7 @@ class ConsoleView:
             self._status = None
 
 
-def _head(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
+def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
     yield "plan", f"{plan.job} {plan.cluster_id} from {plan.backup_id}, mode {plan.mode}, over {plan.transport}"
     yield "backup", f"revision {plan.revision}, HashKV {plan.hash_kv}, {sum(plan.counts.values())} keys"
     yield "digest", f"{plan.digest}: approval applies only to this plan"

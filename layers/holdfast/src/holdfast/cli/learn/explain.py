@@ -26,7 +26,9 @@ def explain(
     codes = {row[0]: row[1:] for row in _ROW.findall(pages["errors"].read_text("utf-8"))}
     as_json = session_of(context).as_json
     if topic in codes:
-        value = dict(zip(("code", "family", "meaning", "next"), (topic, *map(_plain, codes[topic])), strict=True))
+        value = dict(
+            zip(("code", "family", "meaning", "next"), (topic, *map(_strip_markdown, codes[topic])), strict=True)
+        )
         result({"explained": value}, lambda: [facts(value.items())], as_json=as_json)
     elif topic in pages:
         text = pages[topic].read_text("utf-8")
@@ -43,7 +45,7 @@ def explain(
 
 def as_command(text: str) -> str:
     """Replace docs/ paths with the command that shows the page, for users without a clone."""
-    return _PAGE.sub(lambda found: f"`holdfast explain {found[1] or found[2]}`", text)
+    return _PAGE.sub(lambda match: f"`holdfast explain {match[1] or match[2]}`", text)
 
 
 def _pages() -> Mapping[str, Path]:
@@ -65,7 +67,7 @@ def _title(path: Path) -> str:
         return next(lines, "").strip("# \n") if path.suffix == ".md" else "an example file"
 
 
-def _plain(text: str) -> str:
+def _strip_markdown(text: str) -> str:
     """Strip Markdown, replacing each link with the command that shows its page."""
     text = re.sub(r"\[([^]]*)\]\((?:[a-z./-]*/)?([a-z0-9-]+)\.md[^)]*\)", r"\1 (holdfast explain \2)", text)
     return text.replace("`", "")
@@ -74,6 +76,6 @@ def _plain(text: str) -> str:
 def _unknown(topic: str, known: tuple[str, ...]) -> InvalidInputError:
     from difflib import get_close_matches
 
-    near = get_close_matches(topic.lower(), known, n=3, cutoff=0.6)
-    hint = f"Did you mean {' or '.join(near)}?" if near else "To list all pages: holdfast explain"
+    matches = get_close_matches(topic.lower(), known, n=3, cutoff=0.6)
+    hint = f"Did you mean {' or '.join(matches)}?" if matches else "To list all pages: holdfast explain"
     return InvalidInputError("topic_unknown", f"unknown error code or page {topic[:60]!r}", hint=hint)

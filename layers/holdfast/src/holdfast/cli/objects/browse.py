@@ -41,13 +41,13 @@ def list_objects(
     from holdfast.engine.objects import listing
     from holdfast.engine.objects.snapshot import Filter
 
-    wanted = Filter.parse(namespace, kind, selector)
+    object_filter = Filter.parse(namespace, kind, selector)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
     with opened_backup(session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config) as snapshot:
-        found = listing.list_objects(snapshot, wanted, count_only=count)
-    print_listing(found, as_json=session.as_json)
+        objects = listing.list_objects(snapshot, object_filter, count_only=count)
+    print_listing(objects, as_json=session.as_json)
 
 
 def get_object(
@@ -73,11 +73,11 @@ def get_object(
     decrypt = decrypt or reveal
     with opened_backup(session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config) as snapshot:
         stored = snapshot.get(kind, name, namespace)
-    found, unknown = stored.decoded()
+    obj, unknown_fields = stored.decoded()
     if reveal:
         record = record_reveal(session.services, cluster, backup, stored.key)
         say(console(stderr=True), f"note: this access is recorded in {record}")
-    print_object(found, unknown, reveal=reveal, managed_fields=show_managed_fields)
+    print_object(obj, unknown_fields, reveal=reveal, managed_fields=show_managed_fields)
 
 
 def diff(
@@ -96,19 +96,19 @@ def diff(
     from holdfast.engine.objects.diff import compare
     from holdfast.engine.objects.snapshot import Filter
 
-    wanted = Filter.parse(namespace, kind, selector)
+    object_filter = Filter.parse(namespace, kind, selector)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
-    opened = partial(opened_backup, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
+    open_backup = partial(opened_backup, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
         from holdfast.engine.live.connection import connect
         from holdfast.engine.objects.live_diff import compare_live
 
-        with connect(session.services, session.services.clusters.get(cluster)) as live, opened(backup) as old:
-            found = compare_live(old, live, wanted, everything=everything)
+        with connect(session.services, session.services.clusters.get(cluster)) as live, open_backup(backup) as old:
+            comparison = compare_live(old, live, object_filter, everything=everything)
     else:
         other = resolve_backup(session, cluster, other)
-        with opened(backup) as old, opened(other) as new:
-            found = compare(old, new, wanted, everything=everything)
-    print_comparison(found, as_json=session.as_json)
+        with open_backup(backup) as old, open_backup(other) as new:
+            comparison = compare(old, new, object_filter, everything=everything)
+    print_comparison(comparison, as_json=session.as_json)

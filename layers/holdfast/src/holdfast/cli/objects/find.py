@@ -37,59 +37,59 @@ def find(
         kind, name = split_object(name)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    found = find_objects(
+    search = find_objects(
         session.services, cluster, name.strip(), namespace=namespace, kind=kind, deleted=deleted, limit=limit
     )
-    result(dict(found), lambda: _report(cluster, found), as_json=session.as_json)
+    result(dict(search), lambda: _report(cluster, search), as_json=session.as_json)
 
 
-def _report(cluster: str, found: "ObjectSearch") -> "Iterator[RenderableType]":
-    if not found.objects:
-        yield f"no objects found (backups searched: {found.searched}; Events and Leases are not searched)"
-    elif len(found.objects) == 1:
-        yield from _versions(cluster, found.objects[0])
+def _report(cluster: str, search: "ObjectSearch") -> "Iterator[RenderableType]":
+    if not search.objects:
+        yield f"no objects found (backups searched: {search.searched}; Events and Leases are not searched)"
+    elif len(search.objects) == 1:
+        yield from _versions(cluster, search.objects[0])
     else:
         columns = ("NAMESPACE", "KIND", "NAME", "STATE", "LAST BACKUP", "VERSIONS")
-        yield table(columns, map(_row, found.objects), right=("VERSIONS",), drop=("VERSIONS",))
+        yield table(columns, map(_row, search.objects), right=("VERSIONS",), drop=("VERSIONS",))
         yield ""
-        yield f"To see the versions of one: holdfast object find {cluster} {_arguments(found.objects[0])}"
-    if found.truncated:
+        yield f"To see an object's versions: holdfast object find {cluster} {_arguments(search.objects[0])}"
+    if search.truncated:
         yield "note: more objects match; narrow the search or raise --limit"
-    if found.unindexed:
-        total = found.searched + len(found.unindexed)
-        yield f"warning: searched only {found.searched} of {total} backups. Run: holdfast backup index {cluster}"
+    if search.unindexed:
+        total = search.searched + len(search.unindexed)
+        yield f"warning: searched only {search.searched} of {total} backups. Run: holdfast backup index {cluster}"
 
 
-def _row(found: "FoundObject") -> tuple[str, ...]:
-    state = "deleted" if found.deleted else "present"
-    return found.namespace or "-", found.kind, found.name, state, found.last_backup, str(len(found.versions))
+def _row(obj: "FoundObject") -> tuple[str, ...]:
+    state = "deleted" if obj.deleted else "present"
+    return obj.namespace or "-", obj.kind, obj.name, state, obj.last_backup, str(len(obj.versions))
 
 
-def _versions(cluster: str, found: "FoundObject") -> "Iterator[RenderableType]":
-    subject = f"{found.kind} {found.name}" + (f" in {found.namespace}" if found.namespace else "")
-    if found.deleted:
-        yield f"{subject} was deleted between {found.last_backup} and {found.versions[-1].missing_from}"
+def _versions(cluster: str, obj: "FoundObject") -> "Iterator[RenderableType]":
+    subject = f"{obj.kind} {obj.name}" + (f" in {obj.namespace}" if obj.namespace else "")
+    if obj.deleted:
+        yield f"{subject} was deleted between {obj.last_backup} and {obj.versions[-1].missing_from}"
     else:
         yield f"{subject} is in the newest backup searched"
     yield ""
     rows = (
         (
-            each.first_backup,
-            each.last_backup,
-            str(each.backups),
-            str(each.revision),
-            "deleted" if each.missing_from else "-" if each is found.versions[-1] else "changed",
+            version.first_backup,
+            version.last_backup,
+            str(version.backups),
+            str(version.revision),
+            "deleted" if version.missing_from else "-" if version is obj.versions[-1] else "changed",
         )
-        for each in found.versions
+        for version in obj.versions
     )
     columns = ("FIRST BACKUP", "LAST BACKUP", "BACKUPS", "REVISION", "THEN")
     yield table(columns, rows, right=("BACKUPS", "REVISION"), drop=("REVISION",))
     yield ""
-    if found.kind == "Namespace":
-        yield f"To list its objects: holdfast object list {cluster} {found.last_backup} -n {shlex.quote(found.name)}"
+    if obj.kind == "Namespace":
+        yield f"To list its objects: holdfast object list {cluster} {obj.last_backup} -n {shlex.quote(obj.name)}"
     else:
-        yield f"To show it: holdfast object get {cluster} {found.last_backup} {_arguments(found)}"
+        yield f"To show it: holdfast object get {cluster} {obj.last_backup} {_arguments(obj)}"
 
 
-def _arguments(found: "FoundObject") -> str:
-    return shlex.join((f"{found.kind.lower()}/{found.name}", *(("-n", found.namespace) if found.namespace else ())))
+def _arguments(obj: "FoundObject") -> str:
+    return shlex.join((f"{obj.kind.lower()}/{obj.name}", *(("-n", obj.namespace) if obj.namespace else ())))

@@ -72,13 +72,13 @@ def opened_backup(
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.engine.objects.stored_backup import open_backup
 
-    given = load_keyring(encryption_config)
+    file_keyring = load_keyring(encryption_config)
 
     def keys(manifest: "Manifest") -> "Keyring":
         from holdfast.engine.objects.encryption_keys import keyring_from_bundles
 
         record_reveal(session.services, cluster, backup, "encrypted objects", action="decrypt")
-        return given or keyring_from_bundles(session.services.secrets_reader, manifest)
+        return file_keyring or keyring_from_bundles(session.services.secrets_reader, manifest)
 
     def announce(manifest: "Manifest") -> None:
         say(
@@ -88,5 +88,5 @@ def opened_backup(
         )
 
     return open_backup(
-        session.services, cluster, backup, keys=keys if decrypt or given else None, on_unindexed=announce
+        session.services, cluster, backup, keys=keys if decrypt or file_keyring else None, on_unindexed=announce
     )

@@ -94,14 +94,14 @@ def extract(
     warnings = list(selection_warnings(cluster, selected.candidates, selected.hidden))
     result(
         {"directory": str(folder), "objects": [each.entry for each in exported], "warnings": warnings},
-        lambda: _extracted(folder, exported, warnings),
+        lambda: _extract_summary(folder, exported, warnings),
         as_json=session.as_json,
     )
     if any(each.item.action == "blocked" for each in exported):
         raise typer.Exit(1)
 
 
-def _extracted(
+def _extract_summary(
     folder: Path, exported: "Sequence[Exported]", warnings: "Sequence[Finding]"
 ) -> "Iterator[RenderableType]":
     yield table(

@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from holdfast.objects.stored import Listed
 
 # A table measures all its cells before it prints a line, so a long list is split into several tables.
-_ROWS = 10_000
-_FIELDS = 3
-_PATH_WIDTH = 28
+_MAX_TABLE_ROWS = 10_000
+_MAX_SHOWN_FIELDS = 3
+_MAX_PATH_WIDTH = 28
 
 
 def print_object(found: dict[str, Any], unknown: list[str], *, reveal: bool, managed_fields: bool) -> None:
@@ -63,13 +63,13 @@ def print_listing(found: "Listing", *, as_json: bool) -> None:
     result(values, lambda: _listing(found), as_json=as_json)
 
 
-def _listing(found: "Listing") -> "Iterator[RenderableType]":
-    if not found.counts:
+def _listing(listing: "Listing") -> "Iterator[RenderableType]":
+    if not listing.counts:
         yield "no objects found"
-    elif not found.objects:
-        rows = ((kind, str(number)) for kind, number in sorted(found.counts.items()))
+    elif not listing.objects:
+        rows = ((kind, str(number)) for kind, number in sorted(listing.counts.items()))
         yield table(("KIND", "OBJECTS"), rows, right=("OBJECTS",))
-    for part in batched(found.objects, _ROWS, strict=False):
+    for part in batched(listing.objects, _MAX_TABLE_ROWS, strict=False):
         yield table(
             ("NAMESPACE", "KIND", "NAME", "CREATED", "SIZE", "LABELS"),
             map(_object_row, part),
@@ -77,39 +77,39 @@ def _listing(found: "Listing") -> "Iterator[RenderableType]":
             drop=("CREATED",),
             wide=("SIZE", "LABELS"),
         )
-    if deleting := [f"{each.kind}/{each.name}" for each in found.objects if each.deleted_at]:
+    if deleting := [f"{each.kind}/{each.name}" for each in listing.objects if each.deleted_at]:
         yield f"note: these objects were being deleted when the snapshot was taken: {summarize(deleting)}"
-    if keys := {each.encryption for each in found.objects if each.encryption}:
+    if keys := {each.encryption for each in listing.objects if each.encryption}:
         yield f"note: only names are shown for objects encrypted with {summarize(keys)}"
-    if found.hidden:
-        yield f"note: {found.hidden} encrypted objects are not listed: their labels cannot be read"
-    if found.other_keys:
-        yield f"note: {len(found.other_keys)} keys are not Kubernetes objects: {summarize(found.other_keys)}"
-    yield from _warnings(found.unreadable)
+    if listing.hidden:
+        yield f"note: {listing.hidden} encrypted objects are not listed: their labels cannot be read"
+    if listing.other_keys:
+        yield f"note: {len(listing.other_keys)} keys are not Kubernetes objects: {summarize(listing.other_keys)}"
+    yield from _warnings(listing.unreadable)
 
 
-def _object_row(found: "Listed") -> tuple[str, ...]:
-    labels = ",".join(f"{name}={value}" for name, value in found.labels.items())
-    created = "encrypted" if found.encryption else (found.created_at or "-").replace("T", " ")
-    return found.namespace or "-", found.kind, found.name, created, human_bytes(found.size), labels or "-"
+def _object_row(obj: "Listed") -> tuple[str, ...]:
+    labels = ",".join(f"{name}={value}" for name, value in obj.labels.items())
+    created = "encrypted" if obj.encryption else (obj.created_at or "-").replace("T", " ")
+    return obj.namespace or "-", obj.kind, obj.name, created, human_bytes(obj.size), labels or "-"
 
 
 def print_comparison(found: "Comparison", *, as_json: bool) -> None:
     result({"changes": found.changes, "unreadable": found.unreadable}, lambda: _comparison(found), as_json=as_json)
 
 
-def _comparison(found: "Comparison") -> "Iterator[RenderableType]":
-    if not found.changes:
-        yield "no differences found" + (" among the readable objects" if found.unreadable else "")
-    for part in batched(found.changes, _ROWS, strict=False):
+def _comparison(comparison: "Comparison") -> "Iterator[RenderableType]":
+    if not comparison.changes:
+        yield "no differences found" + (" among the readable objects" if comparison.unreadable else "")
+    for part in batched(comparison.changes, _MAX_TABLE_ROWS, strict=False):
         columns = ("CHANGE", "NAMESPACE", "KIND", "NAME", "DETAILS")
         yield table(columns, map(_change_row, part), drop=("DETAILS",))
-    yield from _warnings(found.unreadable)
+    yield from _warnings(comparison.unreadable)
 
 
 def _change_row(change: "Change") -> tuple[str, ...]:
     paths = ["(encrypted)"] if change.fields is None else [_shorten(each) for each in change.fields]
-    details = first_of(paths, _FIELDS)
+    details = first_of(paths, _MAX_SHOWN_FIELDS)
     if change.by:
         details += f" by {', '.join(dict.fromkeys(each.name for each in change.by))}"
     return change.change, change.namespace or "-", change.kind, change.name, details.strip() or "-"
@@ -117,9 +117,9 @@ def _change_row(change: "Change") -> tuple[str, ...]:
 
 def _shorten(path: str) -> str:
     """Keep the end of a long path, which would otherwise push its whole column off the terminal."""
-    if len(path) <= _PATH_WIDTH or OUTPUT.get() is OutputFormat.wide or not sys.stdout.isatty():
+    if len(path) <= _MAX_PATH_WIDTH or OUTPUT.get() is OutputFormat.wide or not sys.stdout.isatty():
         return path
-    return f"…{path[-_PATH_WIDTH:]}"
+    return f"…{path[-_MAX_PATH_WIDTH:]}"
 
 
 def _warnings(unreadable: "Iterable[Unreadable]") -> Iterator[str]:

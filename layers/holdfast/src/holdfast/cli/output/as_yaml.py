@@ -8,7 +8,7 @@ import yaml
 from holdfast.cli.output.text import json_text
 
 # PyYAML quotes strings that are ambiguous in YAML 1.1, but 1.2 has more number forms: 1e5, 0o17.
-_LIKE_A_NUMBER = re.compile(r"[-+.]?[0-9]")
+_NUMBER_PREFIX = re.compile(r"[-+.]?[0-9]")
 
 
 class _Dumper(yaml.SafeDumper):
@@ -16,12 +16,12 @@ class _Dumper(yaml.SafeDumper):
         return True
 
 
-def _text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
-    style = "|" if "\n" in value else "'" if _LIKE_A_NUMBER.match(value) else None
+def _represent_str(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
+    style = "|" if "\n" in value else "'" if _NUMBER_PREFIX.match(value) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", value, style=style)
 
 
-_Dumper.add_representer(str, _text)
+_Dumper.add_representer(str, _represent_str)
 
 
 def yaml_text(value: Any) -> str:

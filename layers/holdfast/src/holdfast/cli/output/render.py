@@ -54,12 +54,12 @@ def table(
     """
     from holdfast.cli.output.table import Column, FittedTable, as_cell
 
-    numbers = frozenset(right)
+    right_aligned = frozenset(right)
     is_wide = OUTPUT.get() is OutputFormat.wide
     hidden = frozenset(() if is_wide else wide)
     drop_order = {} if is_wide else {name: rank for rank, name in enumerate(drop, start=1)}
     return FittedTable(
-        tuple(Column(name, name in numbers, drop_order.get(name, 0)) for name in columns if name not in hidden),
+        tuple(Column(name, name in right_aligned, drop_order.get(name, 0)) for name in columns if name not in hidden),
         tuple(
             tuple(as_cell(cell) for name, cell in zip(columns, row, strict=True) if name not in hidden) for row in rows
         ),

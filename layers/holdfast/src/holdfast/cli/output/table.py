@@ -38,16 +38,16 @@ class FittedTable:
     rows: tuple[tuple[Text, ...], ...]
 
     @cached_property
-    def _ranges(self) -> tuple[tuple[int, int], ...]:
+    def _width_ranges(self) -> tuple[tuple[int, int], ...]:
         """The minimum width of each column, and the width at which nothing wraps.
 
         The minimum width fits every word, except in a list of names and values, where long words overflow.
         """
         cells = zip(*self.rows, strict=True) if self.rows else ((),) * len(self.columns)
-        return tuple(_range(column.name, each) for column, each in zip(self.columns, cells, strict=True))
+        return tuple(_width_range(column.name, each) for column, each in zip(self.columns, cells, strict=True))
 
     def __rich_measure__(self, console: Console, options: ConsoleOptions) -> Measurement:
-        max_width = sum(width for _, width in self._ranges) + GAP * (len(self.columns) - 1)
+        max_width = sum(width for _, width in self._width_ranges) + GAP * (len(self.columns) - 1)
         return Measurement(min(max_width, options.max_width), min(max_width, options.max_width))
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
@@ -55,17 +55,17 @@ class FittedTable:
 
     def lines(self, available: int) -> Iterator[Text]:
         names = tuple(Text(column.name, style="bold") for column in self.columns)
-        named = any(names)
+        has_header = any(names)
         visible = self._visible_columns(available)
-        if named and self._min_width(visible) > available:
+        if has_header and self._min_width(visible) > available:
             yield from self._blocks(available)
             return
         widths = self._widths(visible, available)
-        for row in (names, *self.rows) if named else self.rows:
+        for row in (names, *self.rows) if has_header else self.rows:
             yield from self._lines(row, widths)
 
     def _min_width(self, visible: Sequence[int]) -> int:
-        return sum(self._ranges[index][0] + GAP for index in visible) - GAP
+        return sum(self._width_ranges[index][0] + GAP for index in visible) - GAP
 
     def _visible_columns(self, available: int) -> list[int]:
         """Return the indexes of the columns to show."""
@@ -80,16 +80,16 @@ class FittedTable:
 
     def _widths(self, visible: Sequence[int], available: int) -> dict[int, int]:
         """Return the width of each shown column. Spare width goes to columns of prose."""
-        widths = {index: self._ranges[index][0] for index in visible}
+        widths = {index: self._width_ranges[index][0] for index in visible}
         spare = available - self._min_width(visible)
         for index in visible:
-            extra = max(0, min(spare, self._ranges[index][1] - widths[index]))
+            extra = max(0, min(spare, self._width_ranges[index][1] - widths[index]))
             widths[index] += extra
             spare -= extra
         return widths
 
     def _lines(self, row: tuple[Text, ...], widths: dict[int, int]) -> Iterator[Text]:
-        cells = [(_wrapped(row[index], width), width, self.columns[index].right) for index, width in widths.items()]
+        cells = [(_wrap_cell(row[index], width), width, self.columns[index].right) for index, width in widths.items()]
         for number in range(max(len(lines) for lines, _, _ in cells)):
             line = Text()
             for lines, width, right in cells:
@@ -99,7 +99,7 @@ class FittedTable:
                     " " * GAP
                 )
             line.rstrip()
-            yield _unwrapped(line)
+            yield _no_wrap(line)
 
     def _blocks(self, available: int) -> Iterator[Text]:
         """Yield each row as a block: a line with the first cell, then the other cells with their column names.
@@ -109,15 +109,15 @@ class FittedTable:
         for row in self.rows:
             line = row[0]
             for column, cell in list(zip(self.columns, row, strict=True))[1:]:
-                named = Text.assemble("  ", (f"{column.name} ", "bold"), cell)
+                labelled = Text.assemble("  ", (f"{column.name} ", "bold"), cell)
                 if not cell.plain.strip():
                     continue
-                if line is row[0] or line.cell_len + named.cell_len > available:
-                    yield _unwrapped(line)
-                    line = named
+                if line is row[0] or line.cell_len + labelled.cell_len > available:
+                    yield _no_wrap(line)
+                    line = labelled
                 else:
-                    line = line + named
-            yield _unwrapped(line)
+                    line = line + labelled
+            yield _no_wrap(line)
 
 
 @dataclass(frozen=True)
@@ -131,7 +131,7 @@ class Indented:
         part = self.part
         lines = part.split("\n") if isinstance(part, Text) else part.lines(options.max_width - self.by)
         for line in lines or (Text(),):
-            yield _unwrapped(Text(" " * self.by) + line)
+            yield _no_wrap(Text(" " * self.by) + line)
 
 
 def as_cell(value: str | Text) -> Text:
@@ -143,13 +143,13 @@ def as_cell(value: str | Text) -> Text:
     return cell
 
 
-def _unwrapped(line: Text) -> Text:
+def _no_wrap(line: Text) -> Text:
     """Keep the line from being wrapped or cut off."""
     line.no_wrap, line.overflow = True, "ignore"
     return line
 
 
-def _range(name: str, cells: Iterable[Text]) -> tuple[int, int]:
+def _width_range(name: str, cells: Iterable[Text]) -> tuple[int, int]:
     lines = [line for cell in cells for line in cell.plain.split("\n")]
     max_width = max(map(cell_len, (name, *lines)))
     if max_width <= PROSE_WIDTH:
@@ -158,7 +158,7 @@ def _range(name: str, cells: Iterable[Text]) -> tuple[int, int]:
     return max(PROSE_WIDTH, *map(cell_len, words), 0), max_width
 
 
-def _wrapped(cell: Text, width: int) -> Sequence[Text]:
+def _wrap_cell(cell: Text, width: int) -> Sequence[Text]:
     if "\n" not in cell.plain and cell.cell_len <= width:
         return (cell,)
     return [part for line in cell.split("\n", allow_blank=True) for part in _wrap_line(line, width)]

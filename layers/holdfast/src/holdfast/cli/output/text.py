@@ -37,5 +37,5 @@ codecs.register_error("holdfast.escapes", _escape_unencodable)
 
 def escape_unencodable_output(stream: TextIO | None) -> None:
     """Make the stream escape characters that its encoding lacks (as with LC_ALL=C) instead of raising an error."""
-    if isinstance(stream, TextIOWrapper):  # None if the caller closed it
+    if isinstance(stream, TextIOWrapper):  # the stream is None if the parent process closed it
         stream.reconfigure(errors="holdfast.escapes")

@@ -22,7 +22,7 @@ STYLES: "dict[FreshnessState, str]" = {
     "paused": "",
     "unscheduled": "",
 }
-_LEVELS = {"refuse": "", "warn": "warning: ", "info": "note: "}
+_LEVEL_PREFIXES = {"refuse": "", "warn": "warning: ", "info": "note: "}
 FAILED = 1
 NONE = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
 
@@ -39,8 +39,8 @@ def freshness(
     from holdfast.engine.overview.freshness import check_freshness
 
     session = session_of(context)
-    named = selected_clusters(context, session, cluster, group)
-    report = check_freshness(session.services, named, copies=True)
+    cluster_ids = selected_clusters(context, session, cluster, group)
+    report = check_freshness(session.services, cluster_ids, copies=True)
     result(
         {"checked_at": report.checked_at, "clusters": report.clusters}, lambda: _view(report), as_json=session.as_json
     )
@@ -86,6 +86,6 @@ def findings_of(cluster: "Freshness") -> Iterator[str]:
     """Yield each finding with its hint, after an empty line."""
     for finding in cluster.findings:
         yield ""
-        yield f"{cluster.cluster_id}: {_LEVELS[finding.level]}{finding.text} ({finding.code})"
+        yield f"{cluster.cluster_id}: {_LEVEL_PREFIXES[finding.level]}{finding.text} ({finding.code})"
         if finding.hint:
             yield f"hint: {finding.hint}"

@@ -31,9 +31,9 @@ def report(
     if clusters and group:
         context.fail("pass either cluster ids or --group")
     with working("checking every cluster"):
-        named = [resolve_cluster(session, each) for each in clusters or ()]
-        found = fleet_report(session.services, named or selected_clusters(context, session, None, group))
-        page = fleet_page(found)
+        cluster_ids = [resolve_cluster(session, each) for each in clusters or ()]
+        fleet = fleet_report(session.services, cluster_ids or selected_clusters(context, session, None, group))
+        page = fleet_page(fleet)
     if str(html) == "-":
         sys.stdout.write(page)
         return
@@ -42,15 +42,15 @@ def report(
     value = {
         "file": str(html),
         "size": size,
-        "clusters": len(found.clusters),
-        "restorable": found.restorable,
-        "tested": found.tested,
-        "database_only": found.database_only,
+        "clusters": len(fleet.clusters),
+        "restorable": fleet.restorable,
+        "tested": fleet.tested,
+        "database_only": fleet.database_only,
     }
-    proven = tested(found) if found.clusters else ""
+    tested_line = tested(fleet) if fleet.clusters else ""
     written = f"wrote {html} ({human_bytes(size)}): open it in a browser"
     result(
         {"page": value},
-        lambda: [line for line in (restorable(found), proven, database_only(found), written) if line],
+        lambda: [line for line in (restorable(fleet), tested_line, database_only(fleet), written) if line],
         as_json=session.as_json,
     )

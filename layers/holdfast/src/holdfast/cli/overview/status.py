@@ -29,26 +29,26 @@ def status(
     from holdfast.engine.overview.status import fleet_status
 
     session = session_of(context)
-    named = selected_clusters(context, session, cluster, group)
-    found = fleet_status(session.services, named)
-    result(found.model_dump(), lambda: _view(found), as_json=session.as_json)
-    if found.in_trouble:
+    cluster_ids = selected_clusters(context, session, cluster, group)
+    fleet = fleet_status(session.services, cluster_ids)
+    result(fleet.model_dump(), lambda: _view(fleet), as_json=session.as_json)
+    if fleet.in_trouble:
         raise typer.Exit(FAILED)
 
 
-def _view(found: "FleetStatus") -> "Iterator[RenderableType]":
-    if not found.clusters:
+def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
+    if not fleet.clusters:
         yield NONE
         return
     from holdfast.planning.text.status_text import COLUMNS, headline
 
-    yield headline(found.clusters)
+    yield headline(fleet.clusters)
     yield ""
     drop = ("EXPECTED", "DRIVER", "NEXT BACKUP")
-    more = ("BACKUP", "MISSED", "RESTORED BACKUP")
-    rows = ((*_row(each), each.backup_id or "-", str(each.missed), restored_id(each)) for each in found.clusters)
-    yield table((*COLUMNS, *more), rows, right=("LAST VERIFIED", "MISSED"), drop=drop, wide=more)
-    for each in found.clusters:
+    wide = ("BACKUP", "MISSED", "RESTORED BACKUP")
+    rows = ((*_row(each), each.backup_id or "-", str(each.missed), restored_id(each)) for each in fleet.clusters)
+    yield table((*COLUMNS, *wide), rows, right=("LAST VERIFIED", "MISSED"), drop=drop, wide=wide)
+    for each in fleet.clusters:
         yield from findings_of(each)
         for run in each.runs:
             if run.job != "backup":

@@ -25,10 +25,10 @@ def ask_and_approve(
 
     services = session.services
 
-    def planning(phase: str) -> None:
+    def report_planning(phase: str) -> None:
         say(console(stderr=True), f"run {run} is still planning (phase {phase}); waiting for its plan")
 
-    plan = plan_to_approve(wait_for_plan(services, cluster, run, sleep=session.sleep, planning=planning))
+    plan = plan_to_approve(wait_for_plan(services, cluster, run, sleep=session.sleep, planning=report_planning))
     caller = services.identity.caller()
     if not session.as_json:
         screen = console()
@@ -48,7 +48,7 @@ def may_approve(session: Session) -> bool:
 
 
 def offer_approval(session: Session, cluster: str, run: str) -> bool:
-    """Ask the waiting user to approve the run. Return False if they did not; the run keeps waiting."""
+    """Ask the waiting user to approve the run. Return False if it was not approved and keeps waiting."""
     from holdfast.errors import HoldfastError
 
     try:

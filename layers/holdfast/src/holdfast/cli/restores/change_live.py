@@ -83,10 +83,10 @@ def lines_of(observation: ObservedChange) -> Iterator[str]:
 
 def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -> Iterator[tuple[datetime | None, str]]:
     """Yield each line with its time, which is None if it was not recorded."""
-    view = observation.execution
+    execution = observation.execution
     for phase in PHASES:
-        if phase == observation.phase or (view and view.entered(phase)):
-            yield view.entered(phase) if view else None, phase
+        if phase == observation.phase or (execution and execution.entered(phase)):
+            yield execution.entered(phase) if execution else None, phase
     if observation.phase and observation.phase not in PHASES:
         yield None, observation.phase
     if observation.question is not None and observation.record is not None:
@@ -96,23 +96,24 @@ def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -
         )
     if observation.record and (reason := wait_reason(observation.record.progress)):
         yield None, f"{observation.phase}: {reason}"
-    for each in states_of(observation):
-        name = f"{each.step.phase} {each.step.name}"
-        step_records = [record for record in records if record.step == each.step.name]
-        if any(state != "open" for state in each.nodes.values()):
+    for state in states_of(observation):
+        name = f"{state.step.phase} {state.step.name}"
+        step_records = [record for record in records if record.step == state.step.name]
+        if any(node_state != "open" for node_state in state.nodes.values()):
             began = min((record.started_at for record in step_records), default=None)
-            yield began, f"{name}: {each.step.title} ({', '.join(each.nodes)})"
-        if each.state not in ("open", "at work", "going back"):
-            failed = each.of("failed", "not taken back")
+            yield began, f"{name}: {state.step.title} ({', '.join(state.nodes)})"
+        if state.state not in ("open", "at work", "going back"):
+            failed = state.of("failed", "not taken back")
             ended = max((record.at for record in step_records), default=None)
             yield (
                 ended,
-                f"{name}: {STATE_LABELS.get(each.state, each.state)}" + (f" on {', '.join(failed)}" if failed else ""),
+                f"{name}: {STATE_LABELS.get(state.state, state.state)}"
+                + (f" on {', '.join(failed)}" if failed else ""),
             )
         if observation.record is not None:
-            for node, message in node_messages(each, observation.record.progress).items():
+            for node, message in node_messages(state, observation.record.progress).items():
                 yield None, f"{name}: {node}: {message}"
-            for line in unreachable_lines(each, observation.record.progress):
+            for line in unreachable_lines(state, observation.record.progress):
                 yield None, f"{name}: {line}"
 
 
@@ -152,17 +153,17 @@ class _ChangeTable:
 
     def __init__(self) -> None:
         self._observation: ObservedChange | None = None
-        self._since: dict[str, float] = {}
-        self._took: dict[str, float] = {}
+        self._phase_starts: dict[str, float] = {}
+        self._phase_durations: dict[str, float] = {}
         self._spinner = Spinner("dots", style="cyan")
 
     def show(self, observation: ObservedChange) -> None:
         now = time.monotonic()
-        before = self._observation.phase if self._observation else ""
-        if observation.phase and observation.phase not in self._since:
-            self._since[observation.phase] = now
-        if before and before != observation.phase:
-            self._took[before] = now - self._since[before]
+        previous_phase = self._observation.phase if self._observation else ""
+        if observation.phase and observation.phase not in self._phase_starts:
+            self._phase_starts[observation.phase] = now
+        if previous_phase and previous_phase != observation.phase:
+            self._phase_durations[previous_phase] = now - self._phase_starts[previous_phase]
         self._observation = observation
 
     def __rich__(self) -> RenderableType:
@@ -173,7 +174,7 @@ class _ChangeTable:
             placeholder.add_row(self._spinner, "waiting")
             return placeholder
         rows = Table.grid(Column(width=1), Column(), Column(overflow="fold"), padding=(0, 1))
-        phases = (*PHASES, "Rollback") if self._rolls_back(observation) else PHASES
+        phases = (*PHASES, "Rollback") if self._has_rollback(observation) else PHASES
         for phase in phases:
             rows.add_row(*self._phase(phase, phases, observation))
             for state in states_of(observation):
@@ -186,7 +187,7 @@ class _ChangeTable:
                         rows.add_row("", "", Text(line, style="bold red"))
         return rows
 
-    def _rolls_back(self, observation: ObservedChange) -> bool:
+    def _has_rollback(self, observation: ObservedChange) -> bool:
         return observation.phase == "Rollback" or any(mark.undo for mark in observation.marks)
 
     def _is_shown(self, phase: str, state: StepState, observation: ObservedChange) -> bool:
@@ -204,10 +205,10 @@ class _ChangeTable:
             return Text("✗", style="red"), Text(phase, style="red"), outcome.error.shown if outcome.error else ""
         reached = phases.index(observation.phase) if observation.phase in phases else -1
         # A rollback can start in any phase, so the run may not have entered all the phases that are listed before it.
-        entered = phases.index(phase) <= reached if observation.phase != "Rollback" else phase in self._since
+        entered = phases.index(phase) <= reached if observation.phase != "Rollback" else phase in self._phase_starts
         if not entered:
             return Text("·", style="dim"), Text(phase, style="dim"), ""
-        took = human_seconds(self._took[phase]) if phase in self._took else ""
+        took = human_seconds(self._phase_durations[phase]) if phase in self._phase_durations else ""
         return Text("✓", style="green"), phase, Text(took, style="dim")
 
     def _note(self, phase: str, observation: ObservedChange) -> Text:
@@ -215,13 +216,13 @@ class _ChangeTable:
             return Text(deadline_text(observation.question), style="bold yellow")
         if observation.record and (reason := wait_reason(observation.record.progress)):
             return Text(reason, style="yellow")
-        return Text(human_seconds(max(1.0, time.monotonic() - self._since[phase])), style="dim")
+        return Text(human_seconds(max(1.0, time.monotonic() - self._phase_starts[phase])), style="dim")
 
     def _step(self, state: StepState, unreachable: Collection[str]) -> tuple[RenderableType, RenderableType]:
         mark, style = MARKS[state.state]
         nodes = Text()
-        for node, each in state.nodes.items():
+        for node, node_state in state.nodes.items():
             nodes.append(f"{node} ")
-            nodes.append(f"{MARKS[each][0]}  ", style=MARKS[each][1])
+            nodes.append(f"{MARKS[node_state][0]}  ", style=MARKS[node_state][1])
         nodes.append(running_text(state, unreachable), style="dim")
         return Text.assemble((f"{mark} ", style), state.step.name), nodes

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 def status_view(found: "ChangeStatus") -> "Iterator[RenderableType]":
     states = step_states(found.plan, found.records) if found.plan else ()
-    yield facts(_head(found, states))
+    yield facts(_header(found, states))
     if found.plan:
         yield ""
         yield table(("", "STEP", "PHASE", "NODES", "TOOK"), _rows(found, states), right=("TOOK",), drop=("PHASE",))
@@ -40,27 +40,31 @@ def status_view(found: "ChangeStatus") -> "Iterator[RenderableType]":
     yield from next_steps(found)
 
 
-def _head(found: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[tuple[str, str]]:
-    record = found.record
+def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[tuple[str, str]]:
+    record = status.record
     yield "run", record.run_id
     yield "job", f"{record.job} of {record.cluster_id}" + (f" from {record.backup_id}" if record.backup_id else "")
-    if found.plan and found.plan.mode:
-        yield "mode", found.plan.mode
-    if found.plan and found.plan.replaced:
-        yield "node", found.plan.replaced
+    if status.plan and status.plan.mode:
+        yield "mode", status.plan.mode
+    if status.plan and status.plan.replaced:
+        yield "node", status.plan.replaced
     yield "started", moment(record.started_at)
     outcome = record.outcome
     if outcome:
         took = lasted(outcome.started_at, outcome.finished_at)
         yield "status", f"{outcome.status} in {took}, phase {outcome.phase}"
     else:
-        yield "status", f"{record.status}, phase {record.progress.phase}{_progress_count(found)}"
-    if found.approval:
-        yield "approved", f"by {found.approval.approved_by} at {moment(found.approval.approved_at)}"
-    for each in found.decisions:
-        yield "decided", f"{each.what} by {each.by}, {each.via}, {moment(each.at)}" + _because(each.reason)
-    if found.plan and found.plan.emergency:
-        yield "emergency", f"backup {found.plan.emergency}"
+        yield "status", f"{record.status}, phase {record.progress.phase}{_progress_count(status)}"
+    if status.approval:
+        yield "approved", f"by {status.approval.approved_by} at {moment(status.approval.approved_at)}"
+    for decision in status.decisions:
+        yield (
+            "decided",
+            f"{decision.what} by {decision.by}, {decision.via}, {moment(decision.at)}"
+            + _reason_suffix(decision.reason),
+        )
+    if status.plan and status.plan.emergency:
+        yield "emergency", f"backup {status.plan.emergency}"
     if outcome is None:
         if reason := wait_reason(record.progress):
             yield "now", reason
@@ -77,27 +81,27 @@ def _head(found: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[tupl
         yield "warning", warning
 
 
-def _because(reason: str) -> str:
+def _reason_suffix(reason: str) -> str:
     return f", because: {reason}" if reason else ""
 
 
-def _progress_count(found: "ChangeStatus") -> str:
-    progress = found.record.progress
+def _progress_count(status: "ChangeStatus") -> str:
+    progress = status.record.progress
     return f" ({progress.done} of {progress.total} {progress.unit})" if progress.total else ""
 
 
-def _rows(found: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[tuple[str | Text, ...]]:
+def _rows(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[tuple[str | Text, ...]]:
     for state in states:
         mark, style = MARKS[state.state]
         nodes = Text()
-        for node, each in state.nodes.items():
+        for node, node_state in state.nodes.items():
             nodes.append(f"{node} ")
-            nodes.append(f"{STATE_LABELS.get(each, each)}  ", style=MARKS[each][1])
+            nodes.append(f"{STATE_LABELS.get(node_state, node_state)}  ", style=MARKS[node_state][1])
         name = Text(state.step.name) + Text(" ← point of no return" if state.step.no_return else "", style="red")
-        yield Text(mark, style=style), name, state.step.phase, nodes, _took(found.records, state.step.name)
+        yield Text(mark, style=style), name, state.step.phase, nodes, _step_duration(status.records, state.step.name)
 
 
-def _took(records: "tuple[StepRecord, ...]", step: str) -> str:
+def _step_duration(records: "tuple[StepRecord, ...]", step: str) -> str:
     """Return the time from the first start to the last end, over all nodes and attempts."""
     attempts = [record for record in records if record.step == step and not record.undo]
     ends = [record.at for record in attempts if record.status != "started"]

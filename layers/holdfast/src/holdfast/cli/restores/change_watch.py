@@ -42,28 +42,30 @@ def watch_change(
         session.services, cluster, run, execution=execution, sleep=session.sleep, just_started=just_started
     )
 
-    def recorded(observation: "ObservedChange") -> "tuple[StepRecord, ...]":
+    def read_records(observation: "ObservedChange") -> "tuple[StepRecord, ...]":
         return (
             Journal(session.services, run_of(observation.record)).records()
             if observation.record and observation.marks
             else ()
         )
 
-    screen, prompts = console(stderr=True), approves and may_approve(session)
+    screen, should_prompt = console(stderr=True), approves and may_approve(session)
     try:
         observation: ObservedChange = show_change(
-            screen, _until_approval(observations) if prompts else observations, recorded=recorded
+            screen, _until_approval(observations) if should_prompt else observations, recorded=read_records
         )
         if not observation.ended:
             offer_approval(session, cluster, run)
-            observation = show_change(screen, _without_question(observations, observation.question), recorded=recorded)
+            observation = show_change(
+                screen, _without_question(observations, observation.question), recorded=read_records
+            )
     except (KeyboardInterrupt, typer.Abort):
         typer.echo(f"the run continues; to follow it again: holdfast run watch {run}", err=True)
         raise
     record = observation.record
     if record is None or record.outcome is None:
         raise ValueError("the run ended without an outcome")
-    records = recorded(observation) if record.job == "restore-objects" else ()
+    records = read_records(observation) if record.job == "restore-objects" else ()
     objects = {"objects": list(results_of(records).values())} if records else {}
     result(
         {"run": public_record(record), **objects},

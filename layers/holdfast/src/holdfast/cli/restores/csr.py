@@ -34,10 +34,10 @@ def list_(context: typer.Context, cluster: ClusterArgument, node: NodeOption = N
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     spec = session.services.clusters.get(cluster)
-    named = frozenset(node or ())
+    new_nodes = frozenset(node or ())
     with waiting_line() as wait:
-        found = inspect_csrs(session.services, spec, f"csrs-{secrets.token_hex(6)}", named=named, wait=wait)
-    result({"csrs": found}, lambda: csr_view(cluster, found), as_json=session.as_json)
+        report = inspect_csrs(session.services, spec, f"csrs-{secrets.token_hex(6)}", named=new_nodes, wait=wait)
+    result({"csrs": report}, lambda: csr_view(cluster, report), as_json=session.as_json)
 
 
 @app.command(epilog=NOTE)

@@ -26,6 +26,12 @@ def csr_view(cluster: str, found: "CsrReport") -> "Iterator[RenderableType]":
         yield f"To approve them and any follow-up requests: holdfast csr approve {cluster}"
 
 
-def _row(each: "Verdict") -> tuple[str | Text, ...]:
-    style = "green" if each.action == "approve" else "bold red"
-    return Text(each.action, style=style), each.name, each.use or "-", each.node or "-", f"{each.code}: {each.why}"
+def _row(verdict: "Verdict") -> tuple[str | Text, ...]:
+    style = "green" if verdict.action == "approve" else "bold red"
+    return (
+        Text(verdict.action, style=style),
+        verdict.name,
+        verdict.use or "-",
+        verdict.node or "-",
+        f"{verdict.code}: {verdict.why}",
+    )

@@ -26,8 +26,8 @@ def status(context: typer.Context, cluster: ClusterArgument) -> None:
     cluster = resolve_cluster(session, cluster)
     spec = session.services.clusters.get(cluster)
     with waiting_line() as wait:
-        found = inspect_members(session.services, spec, f"members-{secrets.token_hex(6)}", wait=wait)
-    result({"members": found}, lambda: member_view(found), as_json=session.as_json)
+        report = inspect_members(session.services, spec, f"members-{secrets.token_hex(6)}", wait=wait)
+    result({"members": report}, lambda: member_view(report), as_json=session.as_json)
 
 
 @app.command(epilog=NOTE)

@@ -24,9 +24,9 @@ def member_view(found: "MemberReport") -> "Iterator[RenderableType]":
     yield quorum_line(found)
     for note in found.notes:
         yield f"note: {note}"
-    for each in found.replacements:
+    for replacement in found.replacements:
         yield ""
-        yield from _replacement(each)
+        yield from _replacement(replacement)
 
 
 def _row(row: "MemberRow") -> tuple[str | Text, ...]:
@@ -47,24 +47,28 @@ def _row(row: "MemberRow") -> tuple[str | Text, ...]:
 def quorum_line(found: "MemberReport") -> str:
     if not found.voters:
         return "quorum: unknown, no member responds"
-    counted = f"{found.healthy} of {found.voters} voters are healthy, {found.needed} are needed"
+    counts = f"{found.healthy} of {found.voters} voters are healthy, {found.needed} are needed"
     if found.may_fail < 0:
         missing = -found.may_fail
-        return f"quorum: lost: {counted}; bring back {missing} more, or restore the cluster from a backup"
+        return f"quorum: lost: {counts}; bring back {missing} more, or restore the cluster from a backup"
     if found.may_fail == 0:
-        return f"quorum: {counted}; one more failure would lose the quorum"
-    return f"quorum: {counted}; {found.may_fail} more may fail"
+        return f"quorum: {counts}; one more failure would lose the quorum"
+    return f"quorum: {counts}; {found.may_fail} more may fail"
 
 
-def _replacement(each: "Replacement") -> "Iterator[RenderableType]":
-    subject = f"the member {each.member} of {each.node}" if each.member else f"{each.node}, which has no member,"
-    if each.cause:
-        subject = f"{subject} ({each.cause}: {each.reason})"
-    if not each.refusals:
-        yield f"{subject} can be replaced: {each.command}"
+def _replacement(replacement: "Replacement") -> "Iterator[RenderableType]":
+    subject = (
+        f"the member {replacement.member} of {replacement.node}"
+        if replacement.member
+        else f"{replacement.node}, which has no member,"
+    )
+    if replacement.cause:
+        subject = f"{subject} ({replacement.cause}: {replacement.reason})"
+    if not replacement.refusals:
+        yield f"{subject} can be replaced: {replacement.command}"
         return
     yield f"{subject} cannot be replaced now:"
-    for finding in each.refusals:
+    for finding in replacement.refusals:
         yield f"  {finding.code}: {finding.text}"
         if finding.hint:
             yield f"    {finding.hint}"

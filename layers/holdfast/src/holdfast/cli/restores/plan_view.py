@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 NO_RETURN = "━━━ point of no return: from here on a failed run can be resumed, but not rolled back ━━━"
 # Secret variables: URLs that are presigned when the step starts.
-_GRANTS = {"snapshot": "snapshot_url", "bundle": "bundle_url"}
+_GRANT_VARIABLES = {"snapshot": "snapshot_url", "bundle": "bundle_url"}
 _URL_PLACEHOLDER = "<presigned when the step starts, passed as a secret>"
 
 
@@ -30,7 +30,7 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
 
     `commands` adds each script's source. `brief` omits script arguments and any findings that the summary shows.
     """
-    yield facts(_head(plan))
+    yield facts(_header(plan))
     findings = [each for each in plan.findings if not (brief and is_in_summary(each))]
     if findings:
         yield ""
@@ -39,7 +39,7 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
         yield from ("", planned_objects(plan.objects), "", f"digest {plan.digest}")
         return
     if commands:
-        yield from _shared(plan)
+        yield from _shared_functions(plan)
     numbers = {step.name: number for number, step in enumerate(plan.steps, start=1)}
     past_no_return = False
     for phase in CHANGE_PHASES:
@@ -60,7 +60,7 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
     yield f"digest {plan.digest}"
 
 
-def _head(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
+def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
     yield "plan", f"{describe_plan(plan)}, made {moment(plan.made_at)}"
     if plan.objects:
         yield "access", plan.objects.route
@@ -69,7 +69,7 @@ def _head(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
         if plan.backup_id:
             hashed = "" if plan.hash_kv is None else f", HashKV {plan.hash_kv}"
             yield "database", f"revision {plan.revision}{hashed}, {sum(plan.counts.values())} keys"
-        yield "first", _emergency(plan)
+        yield "first", _emergency_backup_text(plan)
     if plan.requested_by:
         yield "requested by", plan.requested_by
     if plan.allowed:
@@ -88,7 +88,7 @@ def describe_plan(plan: "RestorePlan") -> str:
     return f"restore {plan.cluster_id} from {plan.backup_id}, mode {plan.mode}"
 
 
-def _emergency(plan: "RestorePlan") -> str:
+def _emergency_backup_text(plan: "RestorePlan") -> str:
     if plan.job == "approve-csrs":
         return "no backup: etcd's data does not change"
     if plan.emergency is None:
@@ -137,19 +137,19 @@ def short_commands(step: "RestoreStep") -> Iterator[str]:
     shared = {
         name: value for name, value in first.values.items() if all(each.values.get(name) == value for each in others)
     }
-    grants = [f"{_GRANTS[step.grant]}={_URL_PLACEHOLDER}"] if step.grant else []
+    grants = [f"{_GRANT_VARIABLES[step.grant]}={_URL_PLACEHOLDER}"] if step.grant else []
     yield f"{', '.join(each.node for each in step.commands)}: {' '.join((step.script, *_assignments(shared), *grants))}"
     for each in step.commands:
-        own = _assignments({name: value for name, value in each.values.items() if name not in shared})
-        if own:
-            yield f"  {each.node}: {' '.join(own)}"
+        node_specific = _assignments({name: value for name, value in each.values.items() if name not in shared})
+        if node_specific:
+            yield f"  {each.node}: {' '.join(node_specific)}"
 
 
 def _assignments(values: "Mapping[str, str]") -> list[str]:
     return [f"{name}={shlex.quote(value)}".replace("\n", "\\n") for name, value in values.items()]
 
 
-def _shared(plan: "RestorePlan") -> "Iterator[RenderableType]":
+def _shared_functions(plan: "RestorePlan") -> "Iterator[RenderableType]":
     yield ""
     yield Text("Functions that the scripts share", style="bold")
     for name in (*SHARED, *node.functions_of(plan.driver)):
@@ -160,7 +160,7 @@ def _script(text: str) -> Text:
     return _indented(text.rstrip("\n").expandtabs(4), 7)
 
 
-# The libraries that node.change prepends to every script. Distributions add their own.
+# The libraries that node.restore_script prepends to every script. Distributions add their own.
 SHARED = ("common", "containers", "restore", "download")
 
 
@@ -170,10 +170,10 @@ def scripts_of(plan: "RestorePlan") -> dict[str, str]:
     return {name: node.restore_script(name) for name in sorted(names)}
 
 
-def _indented(part: str | Text, by: int) -> Text:
+def _indented(part: str | Text, width: int) -> Text:
     """Indent every line without wrapping it."""
     lines = (part if isinstance(part, Text) else Text(part)).split("\n")
-    return Text("\n").join(Text(" " * by) + line if line else line for line in lines)
+    return Text("\n").join(Text(" " * width) + line if line else line for line in lines)
 
 
 def preview_note(plan: "RestorePlan", *, refused: bool) -> Iterator[str]:

@@ -151,8 +151,8 @@ def _restore_request(
 
 def _mode(context: typer.Context, mode: RestoreMode, *, new_hosts: bool) -> RestoreMode:
     source = context.get_parameter_source("mode")
-    typed = source is not None and source.name != "DEFAULT"
-    if new_hosts and typed and mode != "new-hosts":
+    is_explicit = source is not None and source.name != "DEFAULT"
+    if new_hosts and is_explicit and mode != "new-hosts":
         context.fail(f"pass either --new-hosts or --mode {mode}")
     return "new-hosts" if new_hosts else mode
 
@@ -204,8 +204,8 @@ def status(context: typer.Context, run: RunArgument, cluster: ClusterOption = No
     from holdfast.engine.restore.run_state import change_status, public_status
 
     session = session_of(context)
-    found = change_status(session.services, *resolve_run(session, run, cluster, restores=True))
-    result({"status": public_status(found)}, lambda: status_view(found), as_json=session.as_json)
+    run_status = change_status(session.services, *resolve_run(session, run, cluster, restores=True))
+    result({"status": public_status(run_status)}, lambda: status_view(run_status), as_json=session.as_json)
 
 
 @app.command(epilog=NOTE)
@@ -231,10 +231,10 @@ def approve(
     if wait:
         watch_change(session, cluster, run)
         return
-    following = steps_after_approval(plan)
+    next_steps = steps_after_approval(plan)
     result(
-        {"approval": approval, "next": following},
-        lambda: (f"approved by {approval.approved_by}", *following),
+        {"approval": approval, "next": next_steps},
+        lambda: (f"approved by {approval.approved_by}", *next_steps),
         as_json=session.as_json,
     )
 
@@ -251,10 +251,10 @@ def abort(context: typer.Context, run: RunArgument, cluster: ClusterOption = Non
     with working(f"stopping {run}"):
         rollback = abort_change(services, cluster, run, aborted_by=caller, sleep=session.sleep)
     value = {"run_id": run, "aborted_by": caller, "execution": rollback.execution if rollback else None}
-    result({"aborted": value}, lambda: _aborted(run, rolling_back=rollback is not None), as_json=session.as_json)
+    result({"aborted": value}, lambda: _abort_lines(run, rolling_back=rollback is not None), as_json=session.as_json)
 
 
-def _aborted(run: str, *, rolling_back: bool) -> "Iterator[str]":
+def _abort_lines(run: str, *, rolling_back: bool) -> "Iterator[str]":
     if not rolling_back:
         yield f"run {run} was aborted: nothing was changed"
         return

@@ -23,8 +23,8 @@ def verdict(plan: "RestorePlan") -> "Iterator[RenderableType]":
         yield Text.assemble(("refused", "bold red"), f": {codes}")
     else:
         yield Text.assemble(("possible", "bold green"), ": no check blocks it")
-    why = (f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text for finding in refusals)
-    yield facts([*(("why", text) for text in why), *estimate_impact(plan)])
+    reasons = (f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text for finding in refusals)
+    yield facts([*(("why", text) for text in reasons), *estimate_impact(plan)])
 
 
 def is_in_summary(finding: "Finding") -> bool:

@@ -78,15 +78,17 @@ def _read(session: "Session", file: Path, work_dir: Path | None) -> "DatabaseSum
     return inspect_stream(standard_input(session), work_dir=work_dir)
 
 
-def _report(file: Path, verdict: str, found: "DatabaseSummary | None", *, show_all: bool) -> "Iterator[RenderableType]":
+def _report(
+    file: Path, verdict: str, database: "DatabaseSummary | None", *, show_all: bool
+) -> "Iterator[RenderableType]":
     from rich.text import Text
 
     yield Text.assemble((verdict.replace("_", " "), _STYLES[verdict]), f": {file}")
-    if found is None:
+    if database is None:
         return
-    yield facts(_lines(found))
+    yield facts(_lines(database))
     yield ""
-    ranked = sorted(found.resources.items(), key=lambda item: (-item[1].bytes, item[0]))
+    ranked = sorted(database.resources.items(), key=lambda item: (-item[1].bytes, item[0]))
     shown = ranked if show_all else ranked[:SHOWN_RESOURCES]
     rows = ((name, str(count.count), human_bytes(count.bytes)) for name, count in shown)
     yield table(("RESOURCE", "KEYS", "BYTES"), rows, right=("KEYS", "BYTES"))
@@ -94,24 +96,24 @@ def _report(file: Path, verdict: str, found: "DatabaseSummary | None", *, show_a
         yield f"and {len(ranked) - len(shown)} smaller ones (--all)"
 
 
-def _lines(found: "DatabaseSummary") -> "Iterator[tuple[str, str]]":
-    head = found.head
-    yield "sha256", found.sha256
-    yield "size", f"{human_bytes(found.size)} ({found.size} bytes)"
+def _lines(database: "DatabaseSummary") -> "Iterator[tuple[str, str]]":
+    head = database.head
+    yield "sha256", database.sha256
+    yield "size", f"{human_bytes(database.size)} ({database.size} bytes)"
     yield "pages", f"{head.high_water_pages} of {head.page_size} bytes, transaction {head.txid}"
     yield "revision", str(head.revision)
     yield "compacted at", str(head.compact_revision) if head.compact_revision >= 0 else "never"
-    yield "records", str(found.records)
+    yield "records", str(database.records)
     yield (
         "live keys",
-        f"{found.live_keys} ({found.other_keys} outside {', '.join(found.prefixes) or 'any known prefix'})",
+        f"{database.live_keys} ({database.other_keys} outside {', '.join(database.prefixes) or 'any known prefix'})",
     )
-    yield "leases", str(found.leases)
+    yield "leases", str(database.leases)
     yield "members", ", ".join(head.members) or "-"
     yield "cluster version", head.cluster_version or "-"
-    hashed = found.hash_kv
+    hash_kv = database.hash_kv
     yield (
         "hash_kv",
-        f"{hashed.hash} at revision {hashed.revision}" if hashed else "unknown: a compaction was in progress",
+        f"{hash_kv.hash} at revision {hash_kv.revision}" if hash_kv else "unknown: a compaction was in progress",
     )
-    yield "encryption keys", ", ".join(found.encryption_keys) or "none seen: no value is encrypted at rest"
+    yield "encryption keys", ", ".join(database.encryption_keys) or "none seen: no value is encrypted at rest"

@@ -41,11 +41,11 @@ def list_objects(
     from holdfast.engine.objects import listing
     from holdfast.engine.objects.snapshot import Filter
 
-    wanted = Filter.parse(namespace, kind, selector)
+    object_filter = Filter.parse(namespace, kind, selector)
     session = session_of(context)
     with _snapshot(session, file, load_keyring(encryption_config)) as snapshot:
-        found = listing.list_objects(snapshot, wanted, count_only=count)
-    print_listing(found, as_json=session.as_json)
+        objects = listing.list_objects(snapshot, object_filter, count_only=count)
+    print_listing(objects, as_json=session.as_json)
 
 
 def get_object(
@@ -60,8 +60,8 @@ def get_object(
     """Print an object from a snapshot file as YAML or JSON."""
     kind, name = split_object(name)
     with _snapshot(session_of(context), file, load_keyring(encryption_config)) as snapshot:
-        found, unknown = snapshot.get(kind, name, namespace).decoded()
-    print_object(found, unknown, reveal=reveal, managed_fields=show_managed_fields)
+        obj, unknown_fields = snapshot.get(kind, name, namespace).decoded()
+    print_object(obj, unknown_fields, reveal=reveal, managed_fields=show_managed_fields)
 
 
 def diff(
@@ -78,12 +78,12 @@ def diff(
     from holdfast.engine.objects.diff import compare
     from holdfast.engine.objects.snapshot import Filter
 
-    wanted = Filter.parse(namespace, kind, selector)
+    object_filter = Filter.parse(namespace, kind, selector)
     session = session_of(context)
     keyring = load_keyring(encryption_config)
     with _snapshot(session, old, keyring) as before, _snapshot(session, new, keyring) as after:
-        found = compare(before, after, wanted, everything=everything)
-    print_comparison(found, as_json=session.as_json)
+        comparison = compare(before, after, object_filter, everything=everything)
+    print_comparison(comparison, as_json=session.as_json)
 
 
 @contextmanager

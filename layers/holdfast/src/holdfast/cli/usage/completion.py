@@ -18,8 +18,8 @@ from holdfast.cli.usage.completion_cache import cached
 if TYPE_CHECKING:
     from holdfast.engine.services import Services
 
-_RUNS = 20
-_CLUSTERS = 10
+_MAX_RUNS = 20
+_MAX_CLUSTERS = 10
 # Offer only safe ids: zsh evaluates completions, and a run started from the AWS console can have any name.
 _SAFE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
@@ -38,9 +38,9 @@ type IdSource = Callable[[Session, typer.Context, str], Iterable[str]]
 def complete_ids(command: Any) -> None:
     """Attach id completion to the command's parameters."""
     for parameter in command.params:
-        ids = _IDS.get("CONTEXT" if parameter.name == "named" else parameter.metavar or "")
-        if ids:
-            parameter.shell_complete = partial(_complete, ids)
+        source = _ID_SOURCES.get("CONTEXT" if parameter.name == "named" else parameter.metavar or "")
+        if source:
+            parameter.shell_complete = partial(_complete, source)
 
 
 def silence() -> None:
@@ -52,16 +52,16 @@ def silence() -> None:
         os.dup2(devnull, stream)
 
 
-def _complete(ids: IdSource, context: typer.Context, typed: str) -> list[Completion]:
+def _complete(source: IdSource, context: typer.Context, typed: str) -> list[Completion]:
     session = _session(context)
-    if ids is _contexts:  # read from a local file
-        found = list(ids(session, context, typed))
+    if source is _contexts:  # contexts come from a local file, so they need no cache
+        candidates = list(source(session, context, typed))
     else:
         # The prefix determines which clusters' runs are listed, so it is part of the cache key.
-        prefix = typed if ids is _runs else ""
-        key = (ids.__name__, session.options, context.params.get("cluster"), prefix)
-        found = cached(key, lambda: list(ids(session, context, typed)), session.detach)
-    return [Completion(each) for each in found if each.startswith(typed) and _SAFE.fullmatch(each)]
+        prefix = typed if source is _runs else ""
+        key = (source.__name__, session.options, context.params.get("cluster"), prefix)
+        candidates = cached(key, lambda: list(source(session, context, typed)), session.detach)
+    return [Completion(each) for each in candidates if each.startswith(typed) and _SAFE.fullmatch(each)]
 
 
 def _session(context: typer.Context) -> Session:
@@ -72,10 +72,10 @@ def _session(context: typer.Context) -> Session:
 
 
 def _clusters(session: Session, _context: typer.Context, _typed: str) -> Iterable[str]:
-    return _registered(session.services)
+    return _registered_ids(session.services)
 
 
-def _registered(services: "Services") -> Sequence[str]:
+def _registered_ids(services: "Services") -> Sequence[str]:
     specs, unreadable = services.clusters.readable()
     return sorted((*(spec.id for spec in specs), *unreadable))
 
@@ -97,10 +97,10 @@ def _backups(session: Session, context: typer.Context, _typed: str) -> Iterator[
 def _runs(session: Session, context: typer.Context, typed: str) -> Iterator[str]:
     """Yield the runs of the first few clusters that match the prefix."""
     yield "latest"
-    named = context.params.get("cluster")
-    matching = (each for each in _registered(session.services) if each.startswith(typed) or typed.startswith(each))
-    for cluster in [named] if named else [*matching][:_CLUSTERS]:
-        for record in session.services.runs.list(cluster, _RUNS):
+    selected = context.params.get("cluster")
+    matching = (each for each in _registered_ids(session.services) if each.startswith(typed) or typed.startswith(each))
+    for cluster in [selected] if selected else [*matching][:_MAX_CLUSTERS]:
+        for record in session.services.runs.list(cluster, _MAX_RUNS):
             yield record.run_id
 
 
@@ -110,4 +110,10 @@ def _contexts(_session: Session, _context: typer.Context, _typed: str) -> Iterab
     return sorted(load_contexts().named)
 
 
-_IDS: dict[str, IdSource] = {"ID": _clusters, "GROUP": _groups, "BACKUP": _backups, "RUN": _runs, "CONTEXT": _contexts}
+_ID_SOURCES: dict[str, IdSource] = {
+    "ID": _clusters,
+    "GROUP": _groups,
+    "BACKUP": _backups,
+    "RUN": _runs,
+    "CONTEXT": _contexts,
+}
