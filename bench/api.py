@@ -77,12 +77,12 @@ def measure(rounds: int, times: int) -> dict[str, object]:
     """Alternate between the API and the bare handler, so that background load affects both equally."""
     services = services_with_clusters()
 
-    def by_api() -> dict[str, Any]:
+    def call_api() -> dict[str, Any]:
         return respond(EVENT, None, cast("Services", services))  # type: ignore[arg-type] # no route uses the context
 
-    if json.loads(by_api()["body"]) != json.loads(bare(services)["body"]):
+    if json.loads(call_api()["body"]) != json.loads(bare(services)["body"]):
         raise ValueError("the API and the bare handler returned different responses")
-    pairs = [(seconds(by_api, times), seconds(lambda: bare(services), times)) for _ in range(rounds)]
+    pairs = [(seconds(call_api, times), seconds(lambda: bare(services), times)) for _ in range(rounds)]
     return {
         "machine": machine(),
         "clusters": CLUSTERS,

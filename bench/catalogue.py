@@ -59,7 +59,7 @@ class Calls:
             self._counts[model.name] += 1
 
     def of[T](self, work: Callable[[], T]) -> tuple[T, float, dict[str, int]]:
-        """Return the result of `work`, its duration in seconds, and its calls."""
+        """Return the result of `work`, its duration in seconds, and its request counts by operation."""
         with self._lock:
             self._counts.clear()
         started = time.perf_counter()
@@ -111,8 +111,8 @@ def fill(target: Target, objects: Iterable[tuple[str, bytes]], note: Console, la
     client = target.client()
     started = time.perf_counter()
 
-    def put(each: tuple[str, bytes]) -> None:
-        client.put_object(Bucket=target.bucket, Key=each[0], Body=each[1])
+    def put(item: tuple[str, bytes]) -> None:
+        client.put_object(Bucket=target.bucket, Key=item[0], Body=item[1])
 
     with ThreadPoolExecutor(UPLOAD_THREADS) as pool:
         for done, _ in enumerate(pool.map(put, objects), start=1):
@@ -135,7 +135,7 @@ def one_cluster(target: Target, count: int, note: Console) -> dict[str, object]:
     bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), Calls(client)
     listed, list_s, list_calls = calls.of(lambda: list_backups(bucket, MANY))
     if len(listed) != count:
-        raise BenchError(f"{len(listed)} backups are listed, not {count}")
+        raise BenchError(f"expected {count} backups in the listing, got {len(listed)}")
     started = time.perf_counter()
     verdicts = decide(listed, RULE, now=datetime.now(UTC), findings=suspicions(listed))
     decide_s = time.perf_counter() - started
@@ -162,14 +162,14 @@ def many_clusters(target: Target, count: int, each: int, note: Console) -> dict[
     catalogues = [backups(name, each, newest) for name in names]
     note.print(f"filling {count} clusters with {each} backups each")
     fill(target, ((catalog_key(entry), b"") for entries in catalogues for entry in entries), note, "catalogues")
-    fill(target, (found for entries in catalogues for found in objects_of(entries[0])), note, "objects")
+    fill(target, (item for entries in catalogues for item in objects_of(entries[0])), note, "objects")
     client = target.client()
     bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), Calls(client)
     services = FreshServices(MemoryClusters(), bucket)
     for name in names:
         services.clusters.put(_spec(name), replace=True)
     report, seconds, call_counts = calls.of(lambda: check_freshness(cast("Services", services)))
-    not_fresh = [found.cluster_id for found in report.clusters if found.state != "fresh"]
+    not_fresh = [item.cluster_id for item in report.clusters if item.state != "fresh"]
     if not_fresh or len(report.clusters) != count:
         raise BenchError(
             f"{len(not_fresh)} of {len(report.clusters)} clusters are not fresh, for example {not_fresh[:3]}"
@@ -197,16 +197,16 @@ def main() -> int:
     parser.add_argument("--s3", default="localstack", help="localstack, ceph, or the URL of an S3 server")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
-    note = Console(stderr=True)
+    console = Console(stderr=True)
     try:
         with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name, store(arguments.s3, Path(name)) as target:
             figures: dict[str, object] = {"s3": target.name}
-            figures |= one_cluster(target, arguments.backups, note)
+            figures |= one_cluster(target, arguments.backups, console)
             # Use a separate bucket: unlike S3, LocalStack sorts all of a bucket's keys for every LIST.
-            figures |= many_clusters(with_bucket(target), arguments.clusters, arguments.each, note)
+            figures |= many_clusters(with_bucket(target), arguments.clusters, arguments.each, console)
             figures["machine"] = machine()
     except BenchError as error:
-        note.print(f"error: {error}", style="red", markup=False)
+        console.print(f"error: {error}", style="red", markup=False)
         return 1
     if arguments.output == "json":
         print(json.dumps(figures, indent=2))

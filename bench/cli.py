@@ -14,19 +14,21 @@ from statistics import median
 
 from bench.command import machine
 
-_TERMINAL = "import typer, rich.console, rich.table"
-_AWS = "from pydantic import BaseModel; import boto3; [boto3.client(s) for s in ('cloudformation', 'dynamodb', 's3')]"
+_LOAD_TERMINAL_LIBRARIES = "import typer, rich.console, rich.table"
+_LOAD_AWS_LIBRARIES = (
+    "from pydantic import BaseModel; import boto3; [boto3.client(s) for s in ('cloudformation', 'dynamodb', 's3')]"
+)
 
 
 def cpu_seconds(command: list[str]) -> float:
     environment = os.environ | {"AWS_EC2_METADATA_DISABLED": "true"}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    process = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     # `status` also exits with 1 after it has printed a cluster that needs attention.
-    if done.returncode and not done.stdout:
-        sys.exit(f"{' '.join(command)} failed: {done.stderr}")
+    if process.returncode and not process.stdout:
+        sys.exit(f"{' '.join(command)} failed: {process.stderr}")
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
@@ -37,19 +39,22 @@ def main() -> None:
     arguments = parser.parse_args()
     holdfast = str(Path(sys.executable).with_name("holdfast"))
     pairs = {
-        "help_to_libraries": ([holdfast, "--help"], [sys.executable, "-c", _TERMINAL]),
-        "status_to_libraries": ([holdfast, "status"], [sys.executable, "-c", f"{_TERMINAL}; {_AWS}"]),
+        "help_to_libraries": ([holdfast, "--help"], [sys.executable, "-c", _LOAD_TERMINAL_LIBRARIES]),
+        "status_to_libraries": (
+            [holdfast, "status"],
+            [sys.executable, "-c", f"{_LOAD_TERMINAL_LIBRARIES}; {_LOAD_AWS_LIBRARIES}"],
+        ),
     }
     if arguments.before:
         pairs["help_to_before"] = ([holdfast, "--help"], [arguments.before, "--help"])
         pairs["status_to_before"] = ([holdfast, "status"], [arguments.before, "status"])
     # Write any missing bytecode first, as an installation does. Compiling would dominate the measurement.
-    for ours, other in pairs.values():
+    for ours, baseline in pairs.values():
         cpu_seconds(ours)
-        cpu_seconds(other)
+        cpu_seconds(baseline)
     ratios = {
-        name: round(median(cpu_seconds(ours) / cpu_seconds(other) for _ in range(arguments.repeat)), 2)
-        for name, (ours, other) in pairs.items()
+        name: round(median(cpu_seconds(ours) / cpu_seconds(baseline) for _ in range(arguments.repeat)), 2)
+        for name, (ours, baseline) in pairs.items()
     }
     print(json.dumps({**ratios, "machine": machine()}, indent=2))
 

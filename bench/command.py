@@ -24,11 +24,11 @@ def command(description: str, measure: Measurement) -> int:
     parser.add_argument("--repeat", type=int, default=3, help="rounds; the figures are medians (default 3)")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
-    note = Console(stderr=True)
+    console = Console(stderr=True)
     try:
-        figures = measure(arguments.mb, arguments.endpoint_url or arguments.s3, arguments.repeat, note)
+        figures = measure(arguments.mb, arguments.endpoint_url or arguments.s3, arguments.repeat, console)
     except BenchError as error:
-        note.print(f"error: {error}", style="red", markup=False)
+        console.print(f"error: {error}", style="red", markup=False)
         return 1
     if arguments.output == "json":
         print(json.dumps(figures, indent=2))

@@ -37,7 +37,10 @@ type Row = dict[str, float]
 def run(sizes_mb: Sequence[int], rounds: int, clusters: int, note: Console) -> dict[str, Any]:
     _check_disk(max(sizes_mb) * MB)
     rows = [_measure_size(size, rounds, note) for size in sorted(set(sizes_mb))]
-    nights = [DrillNight(clusters, allowed, _drill_seconds(rows)).run() for allowed in (ORDINARY_ACCOUNT, NEW_ACCOUNT)]
+    nights = [
+        DrillNight(clusters, concurrency, _duration_estimator(rows)).run()
+        for concurrency in (ORDINARY_ACCOUNT, NEW_ACCOUNT)
+    ]
     return {
         "rows": rows,
         "fleet": [asdict(night) for night in nights],
@@ -54,17 +57,17 @@ def _check_disk(size: int) -> None:
         raise BenchError(f"{folder} has {human_bytes(free)} free, but {human_bytes(needed)} are needed; set TMPDIR")
 
 
-def _measure_size(size_mb: int, rounds: int, note: Console) -> Row:
+def _measure_size(size_mb: int, rounds: int, console: Console) -> Row:
     """Return the medians of the rounds, which alternate the order of drill and baseline."""
     samples: list[Row] = []
     with (
         tempfile.TemporaryDirectory(prefix="bench-drill-") as folder,
         ProcessPoolExecutor(1, max_tasks_per_child=1) as pool,
     ):
-        note.print(f"{size_mb} MB: generating and backing up the database")
+        console.print(f"{size_mb} MB: generating and backing up the database")
         backup = pool.submit(make_backup, Path(folder), size_mb * MB).result()
         for number in range(rounds):
-            note.print(f"{size_mb} MB: round {number + 1} of {rounds}")
+            console.print(f"{size_mb} MB: round {number + 1} of {rounds}")
             sample: Row = {}
             for measure in (measure_baseline, measure_drill) if number % 2 else (measure_drill, measure_baseline):
                 os.sync()
@@ -74,11 +77,11 @@ def _measure_size(size_mb: int, rounds: int, note: Console) -> Row:
             sample["cpu_s_per_gb"] = sample["drill_cpu_s"] / size_mb * 1000
             sample["load"] = os.getloadavg()[0]
             samples.append(sample)
-            note.print(f"{size_mb} MB: restored in {sample['restore_s']:.1f} s, {sample['ratio']:.2f}x the baseline")
+            console.print(f"{size_mb} MB: restored in {sample['restore_s']:.1f} s, {sample['ratio']:.2f}x the baseline")
     return {"db_mb": size_mb, **{name: round(median(each[name] for each in samples), 2) for name in samples[0]}}
 
 
-def _drill_seconds(rows: Sequence[Row]) -> Callable[[float], float]:
+def _duration_estimator(rows: Sequence[Row]) -> Callable[[float], float]:
     """Return a function that estimates a drill's duration by scaling the measurement of the most similar size."""
 
     def estimate(size_mb: float) -> float:
@@ -95,11 +98,11 @@ def main() -> int:
     parser.add_argument("--clusters", type=_positive, default=1000, help="size of the simulated fleet (default: 1000)")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
-    note = Console(stderr=True)
+    console = Console(stderr=True)
     try:
-        figures = run(arguments.mb, arguments.repeat, arguments.clusters, note)
+        figures = run(arguments.mb, arguments.repeat, arguments.clusters, console)
     except BenchError as error:
-        note.print(f"error: {error}", style="red", markup=False)
+        console.print(f"error: {error}", style="red", markup=False)
         return 1
     if arguments.output == "json":
         print(json.dumps(figures, indent=2))

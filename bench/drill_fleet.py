@@ -22,7 +22,7 @@ from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
 COMPRESSED_TO, DOWNLOAD_MB_S, TOOLS_S = 0.124, 75, 2.0
 DISK_GB, TRANSITIONS = 9.5, 5
 DRILL_REQUESTS = {"S3 PUT, LIST": 6, "S3 GET, HEAD": 15, "KMS": 20, "DynamoDB read": 1}
-# Requests per cluster: those of the scheduler's hourly check, and those that drills add to each freshness check.
+# Requests per cluster for the scheduler's hourly check, and the extra requests that drills add to each freshness check.
 CHECK_REQUESTS = {"S3 PUT, LIST": 3, "S3 GET, HEAD": 2, "KMS": 2, "DynamoDB read": 2}
 FRESHNESS_REQUESTS = {"S3 PUT, LIST": 1.2}
 # Two metrics are each written for 60 minutes. That period spans two clock hours, and CloudWatch bills both.
@@ -47,7 +47,7 @@ class DrillNight:
     """`drill_seconds` returns the measured duration of a drill for a database size in MB."""
 
     def __init__(self, clusters: int, functions_allowed: int, drill_seconds: Callable[[float], float]) -> None:
-        self._clusters, self._allowed, self._drill_seconds = clusters, functions_allowed, drill_seconds
+        self._clusters, self._concurrency, self._drill_seconds = clusters, functions_allowed, drill_seconds
         self._task = machines.one_task("drill", "Drill")
         self._retrier = next(each for each in self._task.retriers if THROTTLED in each.errors)
         self._clock, self._lambda = Clock(), Lambda(machines.functions(), functions_allowed)
@@ -63,7 +63,7 @@ class DrillNight:
         transitions = (TRANSITIONS * self._clusters + self._throttles) * limits.TRANSITION
         per_drill = (self._lambda.dollars + disk + transitions) / self._clusters + _price(DRILL_REQUESTS)
         return Figures(
-            functions_allowed=self._allowed,
+            functions_allowed=self._concurrency,
             clusters=self._clusters,
             functions_at_once=self._lambda.busiest,
             throttles=self._throttles,

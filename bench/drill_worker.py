@@ -30,9 +30,9 @@ from holdfast.storage.memory import StoredObject
 from holdfast.testbed.local import LocalTestbed
 
 CLUSTER = "prod-1"
-_RAW = "snapshot.db"
+_RAW_SNAPSHOT = "snapshot.db"
 _TIMEOUT_S = 3600
-_SAMPLE_S = 0.1
+_SAMPLE_INTERVAL_S = 0.1
 
 
 @dataclass(frozen=True)
@@ -69,10 +69,10 @@ class _FileEtcd(FakeEtcdCluster):
 
 def make_backup(folder: Path, size: int) -> Backup:
     """Generate a database, and let the product back it up and verify it."""
-    write_snapshot(folder / _RAW, size)
+    write_snapshot(folder / _RAW_SNAPSHOT, size)
     services, key = services_with(), MemorySigningKey()
     services.signing = Signing(key)
-    services.member = _FileEtcd(etcd_facts(status(1, version=etcd_version())), path=folder / _RAW)
+    services.member = _FileEtcd(etcd_facts(status(1, version=etcd_version())), path=folder / _RAW_SNAPSHOT)
     if error := BackupMachine(services).execute(CLUSTER, START).error:
         raise BenchError(f"the backup failed: {error.message}")
     objects = services.bucket.objects
@@ -82,7 +82,7 @@ def make_backup(folder: Path, size: int) -> Backup:
 
 
 def measure_drill(backup: Backup) -> dict[str, float]:
-    services = _services_of(backup)
+    services = _services_for(backup)
     runner = Runner("bench", backup.folder, (etcd_binary("etcd").parent,), _TIMEOUT_S)
     request, drill_id = DrillRequest(cluster=CLUSTER), new_drill_id(services.clock(), "bench")
     record, usage = _measure(lambda: run_drill(services, request, drill_id, runner))
@@ -102,14 +102,14 @@ def measure_baseline(backup: Backup) -> dict[str, float]:
     """Time `etcdutl snapshot restore` of the uncompressed local file, and the start of etcd."""
     with closing(LocalTestbed(backup.folder, _TIMEOUT_S)) as testbed:
         started = time.perf_counter()
-        testbed.restore(etcd_binary("etcdutl"), backup.folder / _RAW, token=CLUSTER, bump=0)
+        testbed.restore(etcd_binary("etcdutl"), backup.folder / _RAW_SNAPSHOT, token=CLUSTER, bump=0)
         testbed.start_etcd(etcd_binary("etcd"))
         seconds = time.perf_counter() - started
     times = os.times()
     return {"baseline_s": seconds, "baseline_cpu_s": times.children_user + times.children_system}
 
 
-def _services_of(backup: Backup) -> MemoryServices:
+def _services_for(backup: Backup) -> MemoryServices:
     services = services_with()
     services.clock = _WallClock()
     services.signing = Signing(MemorySigningKey(), (backup.public_key,))
@@ -139,17 +139,17 @@ def _measure[T](work: Callable[[], T]) -> tuple[T, Usage]:
 
 def _peak_memory(done: threading.Event) -> tuple[float, float]:
     """Sample the memory of this process and of its etcd child processes until `done` is set."""
-    own = children = 0.0
+    own_mb = children_mb = 0.0
     unrelated: set[str] = set()
-    while not done.wait(_SAMPLE_S):
-        own = max(own, _anonymous_mb(_status("self")))
+    while not done.wait(_SAMPLE_INTERVAL_S):
+        own_mb = max(own_mb, _anonymous_mb(_status("self")))
         for pid in {each.name for each in os.scandir("/proc") if each.name.isdecimal()} - unrelated:
             text = _status(pid)
             if f"\nPPid:\t{os.getpid()}\n" not in text:
                 unrelated.add(pid)
             elif text.startswith("Name:\tetcd"):
-                children = max(children, _anonymous_mb(text))
-    return own, children
+                children_mb = max(children_mb, _anonymous_mb(text))
+    return own_mb, children_mb
 
 
 def _status(pid: str) -> str:
@@ -160,5 +160,5 @@ def _status(pid: str) -> str:
 
 
 def _anonymous_mb(process_status: str) -> float:
-    found = re.search(r"RssAnon:\s+(\d+) kB", process_status)
-    return int(found[1]) * 1024 / 1e6 if found else 0.0
+    match = re.search(r"RssAnon:\s+(\d+) kB", process_status)
+    return int(match[1]) * 1024 / 1e6 if match else 0.0

@@ -41,13 +41,13 @@ _HEADINGS = {
 def run(clusters: Sequence[int], accounts: Sequence[int], seed: int, window: int | None = None) -> dict[str, object]:
     """Simulate one night for each combination of account limit and fleet size."""
     product = Product(window)
-    rows = [Night(product, number, allowed, seed).run() for allowed in accounts for number in clusters]
+    rows = [Night(product, size, concurrency, seed).run() for concurrency in accounts for size in clusters]
     return {
         "rows": [{**asdict(row), "missed": missed(row)} for row in rows],
         "read": {
             "window_minutes": product.window_minutes,
             "backup_timeout_s": product.backup.timeout_s,
-            "tries_when_throttled": {task.name: _tries(task) for task in product.backup.tasks},
+            "tries_when_throttled": {task.name: _throttle_retries(task) for task in product.backup.tasks},
             "memory_mb": {task.name: product.functions[task.function].memory_mb for task in product.backup.tasks},
             "calls_of_a_start": product.start_calls,
         },
@@ -74,16 +74,16 @@ def missed(row: Figures) -> list[str]:
     return [goal for goal, met in goals.items() if not met]
 
 
-def _tries(task: Task) -> int:
+def _throttle_retries(task: Task) -> int:
     return next((each.attempts for each in task.retriers if night.THROTTLED in each.errors), 0)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description="simulate a fleet whose schedules all fire at midnight")
-    parser.add_argument("--clusters", type=_number, nargs="+", default=[10, 1_000, 10_000], metavar="N")
+    parser.add_argument("--clusters", type=_count, nargs="+", default=[10, 1_000, 10_000], metavar="N")
     parser.add_argument(
         "--functions",
-        type=_number,
+        type=_count,
         nargs="+",
         default=[ORDINARY_ACCOUNT, NEW_ACCOUNT],
         metavar="N",
@@ -94,31 +94,31 @@ def main() -> int:
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
     try:
-        found = run(arguments.clusters, arguments.functions, arguments.seed, arguments.window)
+        results = run(arguments.clusters, arguments.functions, arguments.seed, arguments.window)
     except BenchError as error:
         Console(stderr=True).print(f"error: {error}", style="red", markup=False)
         return 1
     if arguments.output == "json":
-        print(json.dumps(found, indent=2))
+        print(json.dumps(results, indent=2))
     else:
-        Console().print(_table(found))
+        Console().print(_table(results))
     return 0
 
 
-def _number(text: str) -> int:
+def _count(text: str) -> int:
     number = int(text)
     if not 1 <= number <= MAX_CLUSTERS:
         raise argparse.ArgumentTypeError(f"{text} is not between 1 and {MAX_CLUSTERS}")
     return number
 
 
-def _table(found: dict[str, object]) -> Table:
+def _table(results: dict[str, object]) -> Table:
     table = Table(*_HEADINGS.values(), "missed", title="all schedules at midnight, simulated")
     table.caption = "allowed: the account's Lambda concurrency; restore: delay caused by throttling"
-    rows: list[dict[str, object]] = found["rows"]  # type: ignore[assignment]
+    rows: list[dict[str, object]] = results["rows"]  # type: ignore[assignment]
     for row in rows:
-        shown = ["-" if row[name] is None else str(row[name]) for name in _HEADINGS]
-        table.add_row(*shown, "\n".join(row["missed"]) or "none")  # type: ignore[arg-type]
+        cells = ["-" if row[name] is None else str(row[name]) for name in _HEADINGS]
+        table.add_row(*cells, "\n".join(row["missed"]) or "none")  # type: ignore[arg-type]
     return table
 
 

@@ -18,45 +18,45 @@ class Clock:
     def __init__(self) -> None:
         self.now = 0.0
         self._waiting: list[tuple[float, int, Process[None]]] = []
-        self._turn = count()
+        self._sequence = count()
 
     def start(self, process: Process[None]) -> None:
-        self._wake(self.now, process)
+        self._schedule(self.now, process)
 
     def run(self) -> None:
         while self._waiting:
             self.now, _, process = heapq.heappop(self._waiting)
-            slept = next(process, None)
-            if slept is not None:
-                self._wake(self.now + slept, process)
+            delay = next(process, None)
+            if delay is not None:
+                self._schedule(self.now + delay, process)
 
-    def _wake(self, at: float, process: Process[None]) -> None:
-        heapq.heappush(self._waiting, (at, next(self._turn), process))
+    def _schedule(self, at: float, process: Process[None]) -> None:
+        heapq.heappush(self._waiting, (at, next(self._sequence), process))
 
 
 class Bucket:
     def __init__(self, quota: Quota) -> None:
         self._quota = quota
         self._tokens = quota.burst
-        self._filled_at = 0.0
+        self._refilled_at = 0.0
 
     def take(self, now: float) -> bool:
-        """Take a token. Return False if there is none, which means that the call is rejected."""
-        self._fill(now)
+        """Take a token. Return False if the bucket is empty, which means that the call is rejected."""
+        self._refill(now)
         if self._tokens < 1:
             return False
         self._tokens -= 1
         return True
 
     def reserve(self, now: float) -> float:
-        """Return the seconds to wait, for quotas that delay excess calls instead of rejecting them."""
-        self._fill(now)
+        """Take a token and return the seconds to wait for it, for quotas that delay calls instead of rejecting them."""
+        self._refill(now)
         self._tokens -= 1
         return max(0.0, -self._tokens / self._quota.per_second)
 
-    def _fill(self, now: float) -> None:
-        self._tokens = min(self._quota.burst, self._tokens + (now - self._filled_at) * self._quota.per_second)
-        self._filled_at = now
+    def _refill(self, now: float) -> None:
+        self._tokens = min(self._quota.burst, self._tokens + (now - self._refilled_at) * self._quota.per_second)
+        self._refilled_at = now
 
 
 class Lambda:
@@ -64,30 +64,30 @@ class Lambda:
 
     def __init__(self, functions: Mapping[str, Function], concurrency: int) -> None:
         self._functions = functions
-        self._shared = concurrency - sum(function.reserved for function in functions.values())
+        self._unreserved_limit = concurrency - sum(function.reserved for function in functions.values())
         self._running: Counter[str] = Counter()
-        self._in_shared = 0
+        self._unreserved_running = 0
         self._idle: Counter[str] = Counter()
-        self._new = {name: Bucket(NEW_ENVIRONMENTS) for name in functions}
+        self._scaling = {name: Bucket(NEW_ENVIRONMENTS) for name in functions}
         self.dollars = 0.0
         self.busiest = 0
 
     def enter(self, name: str, now: float) -> bool | None:
         """Start an invocation. Return whether it needs a new environment, or None if it is throttled."""
         reserved = self._functions[name].reserved
-        if self._running[name] >= reserved if reserved else self._in_shared >= self._shared:
+        if self._running[name] >= reserved if reserved else self._unreserved_running >= self._unreserved_limit:
             return None
-        new = self._idle[name] == 0
-        if new and not self._new[name].take(now):
+        cold = self._idle[name] == 0
+        if cold and not self._scaling[name].take(now):
             return None
-        self._idle[name] -= not new
+        self._idle[name] -= not cold
         self._running[name] += 1
-        self._in_shared += not reserved
+        self._unreserved_running += not reserved
         self.busiest = max(self.busiest, self._running.total())
-        return new
+        return cold
 
     def leave(self, name: str, seconds: float) -> None:
         self._running[name] -= 1
-        self._in_shared -= not self._functions[name].reserved
+        self._unreserved_running -= not self._functions[name].reserved
         self._idle[name] += 1
         self.dollars += LAMBDA_REQUEST + seconds * self._functions[name].memory_mb / 1024 * LAMBDA_GB_SECOND

@@ -88,7 +88,7 @@ class Alarm:
 
 
 def backup_machine() -> Machine:
-    return Machine(tuple(_path("backup", DIRECT)), _definition("backup")["TimeoutSeconds"])
+    return Machine(tuple(_happy_path("backup", DIRECT)), _definition("backup")["TimeoutSeconds"])
 
 
 def one_task(machine: str, state: str) -> Task:
@@ -100,21 +100,21 @@ def functions() -> dict[str, Function]:
     stack = template.read(ROOT / "template.yaml")
     shared = stack["Globals"]["Function"]
     defaults = {name: each.get("Default") for name, each in stack["Parameters"].items()}
-    found = {}
+    by_id = {}
     for name, resource in stack["Resources"].items():
         if resource["Type"] == "AWS::Serverless::Function":
-            own = {**shared, **resource["Properties"]}
-            memory = own["MemorySize"]
+            properties = {**shared, **resource["Properties"]}
+            memory = properties["MemorySize"]
             memory_mb = int(memory if isinstance(memory, int) else defaults[memory["Ref"]])
             # Settings that depend on a parameter are off by default.
-            reserved = own.get("ReservedConcurrentExecutions", 0)
-            found[name] = Function(memory_mb, own["Timeout"], reserved if isinstance(reserved, int) else 0)
-    return found
+            reserved = properties.get("ReservedConcurrentExecutions", 0)
+            by_id[name] = Function(memory_mb, properties["Timeout"], reserved if isinstance(reserved, int) else 0)
+    return by_id
 
 
 def alarm(name: str) -> Alarm:
-    found = template.read(ROOT / "template.yaml")["Resources"][name]["Properties"]
-    return Alarm(found["Period"] * found["EvaluationPeriods"], found["Threshold"])
+    properties = template.read(ROOT / "template.yaml")["Resources"][name]["Properties"]
+    return Alarm(properties["Period"] * properties["EvaluationPeriods"], properties["Threshold"])
 
 
 def default_window_minutes() -> int:
@@ -172,7 +172,7 @@ def _definition(machine: str) -> dict[str, Any]:
     return content
 
 
-def _path(machine: str, data: Mapping[str, object]) -> Iterator[Task]:
+def _happy_path(machine: str, data: Mapping[str, object]) -> Iterator[Task]:
     """Yield the tasks that an execution with this data runs if nothing fails."""
     definition = _definition(machine)
     name, entered = definition["StartAt"], 0

@@ -67,16 +67,16 @@ class Product:
         default = machines.default_window_minutes()
         self.window_minutes = default if window_minutes is None else window_minutes
         phases = [each for _ in range(4) for each in _phase_polls()]
-        around = [(machines.one_task("restore", name), 0) for name in ("Started", "Approval", "Report")]
-        # Each call of a function, and the wait after it.
-        self.restore = (*around[:2], *phases, around[2])
+        other_tasks = [(machines.one_task("restore", name), 0) for name in ("Started", "Approval", "Report")]
+        # The restore's function calls, each with the wait that follows it.
+        self.restore = (*other_tasks[:2], *phases, other_tasks[2])
 
 
 def _phase_polls() -> Iterator[tuple[machines.Task, int]]:
-    work, passed = machines.one_task("phase", "Work"), 0
-    while passed < RESTORE_PHASE_S:
-        wait = next_wait(passed)
-        passed += wait
+    work, elapsed = machines.one_task("phase", "Work"), 0
+    while elapsed < RESTORE_PHASE_S:
+        wait = next_wait(elapsed)
+        elapsed += wait
         yield work, wait
 
 
@@ -122,13 +122,13 @@ class Night:
     def __init__(self, product: Product, clusters: int, functions_allowed: int, seed: int) -> None:
         self._product = product
         self._clusters = self._unfinished = clusters
-        self._allowed = functions_allowed
+        self._concurrency = functions_allowed
         self._random = Random(seed)  # noqa: S311 - a repeatable simulation
         self._clock = Clock()
         self._lambda = Lambda(product.functions, functions_allowed)
         self._transitions, self._scheduler = Bucket(limits.TRANSITIONS), Bucket(limits.SCHEDULER)
         self._apis = {name: Bucket(quota) for name, quota in limits.API_CALLS.items()}
-        self._restored = Execution()
+        self._restore_execution = Execution()
         self._tally = _Tally()
 
     def run(self) -> Figures:
@@ -138,7 +138,7 @@ class Night:
         self._clock.run()
         tally = self._tally
         return Figures(
-            functions_allowed=self._allowed,
+            functions_allowed=self._concurrency,
             clusters=self._clusters,
             functions_at_once=self._lambda.busiest,
             throttles=tally.throttles,
@@ -147,14 +147,14 @@ class Night:
             false_alarms=self._false_alarms(),
             minutes_until_all_sealed=None if tally.failed else round(max(tally.sealed.values()) / 60, 1),
             dollars_per_backup=round(self._dollars() / self._clusters, 5),
-            restore_held_up_s=round(self._restored.held_up_s),
-            restore_gave_up=self._restored.gave_up,
+            restore_held_up_s=round(self._restore_execution.held_up_s),
+            restore_gave_up=self._restore_execution.gave_up,
         )
 
     def _dollars(self) -> float:
         requests = sum(number * limits.REQUESTS[name] for name, number in REQUESTS.items())
-        each = limits.SCHEDULER_INVOCATION + requests
-        return self._lambda.dollars + self._tally.states * limits.TRANSITION + self._clusters * each
+        per_backup = limits.SCHEDULER_INVOCATION + requests
+        return self._lambda.dollars + self._tally.states * limits.TRANSITION + self._clusters * per_backup
 
     def _schedule(self, cluster: int) -> Process[None]:
         """Simulate a schedule: it invokes start_backup, which starts a backup execution."""
@@ -170,9 +170,9 @@ class Night:
         seconds = {"Snapshot": database.snapshot_s, "Verify": database.verify_s}
         execution = Execution(ends=self._clock.now + self._product.backup.timeout_s)
         for task in self._product.backup.tasks:
-            done = yield from self._state(execution, task, seconds.get(task.name))
+            done = yield from self._run_state(execution, task, seconds.get(task.name))
             if not done and task.name != "Compare":  # a failed Compare continues to Finished
-                yield from self._state(execution, self._product.failed)
+                yield from self._run_state(execution, self._product.failed)
                 return False
             if task.name == "Seal":
                 self._seal(cluster)
@@ -187,8 +187,8 @@ class Night:
 
     def _restore(self) -> Process[None]:
         for task, wait in self._product.restore:
-            if not (yield from self._state(self._restored, task)):
-                self._restored.gave_up = True
+            if not (yield from self._run_state(self._restore_execution, task)):
+                self._restore_execution.gave_up = True
                 return
             yield wait
 
@@ -202,7 +202,7 @@ class Night:
     def _invoke_async(self, function: str, seconds: float, apis: Sequence[str], cluster: int | None) -> Process[bool]:
         """Invoke asynchronously. Lambda keeps the event until it succeeds, expires or fails three times."""
         queued_at, throttled = self._clock.now, 0
-        after_an_error = iter(limits.ASYNC_WAITS_AFTER_AN_ERROR_S)
+        error_waits = iter(limits.ASYNC_WAITS_AFTER_AN_ERROR_S)
         while self._clock.now - queued_at < limits.ASYNC_AGE_S:
             error = yield from self._call(function, seconds, apis)
             if not error:
@@ -214,14 +214,14 @@ class Night:
             else:
                 if cluster is not None:
                     self._tally.start_errors.append((self._clock.now, cluster))
-                wait = next(after_an_error, 0)
+                wait = next(error_waits, 0)
                 if not wait:
                     return False
             self._tally.retries += 1
             yield wait
         return False
 
-    def _state(self, execution: Execution, task: machines.Task, seconds: float | None = None) -> Process[bool]:
+    def _run_state(self, execution: Execution, task: machines.Task, seconds: float | None = None) -> Process[bool]:
         """Run a state with its Retry list. Return False if retries are exhausted or the execution times out."""
         tries: Counter[machines.Retrier] = Counter()
         states = task.states
@@ -245,16 +245,16 @@ class Night:
     def _call(self, name: str, seconds: float | None, apis: Sequence[str]) -> Process[str]:
         """Invoke a function once and return the error name, or "" on success.
 
-        `seconds` is its duration on two CPUs, and defaults to that of a short call.
+        `seconds` is the duration on two CPUs. If it is None, the call takes CALL_S on one CPU.
         """
-        new = self._lambda.enter(name, self._clock.now)
-        if new is None:
+        cold = self._lambda.enter(name, self._clock.now)
+        if cold is None:
             self._tally.throttles += 1
             return THROTTLED
         started_at = self._clock.now
         processors = self._product.functions[name].processors
         work = CALL_S / min(1, processors) if seconds is None else seconds * 2 / min(2, processors)
-        yield work * self._random.uniform(*VARIATION) + (NEW_ENVIRONMENT_S / min(1, processors) if new else 0)
+        yield work * self._random.uniform(*VARIATION) + (NEW_ENVIRONMENT_S / min(1, processors) if cold else 0)
         succeeded = True
         for api in apis:
             succeeded = succeeded and (yield from self._call_api(api))
@@ -276,9 +276,9 @@ class Night:
         tally, alarm = self._tally, self._product.start_alarm
         errors = Counter(int(at // alarm.period_s) for at, cluster in tally.start_errors if cluster not in tally.failed)
         firing = {period for period, number in errors.items() if number >= alarm.threshold}
-        starts = sum(period - 1 not in firing for period in firing)
+        start_alarms = sum(period - 1 not in firing for period in firing)
         due = GRACE.total_seconds() + self._product.window_minutes * 60
         late = any(due <= checked_at < at for checked_at in tally.freshness_checks for at in tally.verified.values())
         checked_hours = {int(checked_at // 3600) for checked_at in tally.freshness_checks}
         unchecked_hours = sum(hour not in checked_hours for hour in range(int(self._clock.now // 3600)))
-        return starts + late + unchecked_hours
+        return start_alarms + late + unchecked_hours

@@ -60,7 +60,7 @@ class Handlers:
         return result
 
     def phase(self, name: str, work: Callable[[BackupState | None], BackupState]) -> BackupState:
-        """Call a phase with its previous result until nothing is pending. Between calls, sleep as long as it asks."""
+        """Call a phase with its previous result until nothing is pending. Sleep for `wait_s` between calls."""
         state: BackupState | None = None
         while True:
             result = self.time(name, partial(work, state))

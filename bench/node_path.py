@@ -54,13 +54,13 @@ class Rounds:
         if self.last is None:
             raise BenchError("no round was run")
         snapshot = self.last.snapshot
-        beyond = median((step - save) / save for step, save in zip(self.step, self.save, strict=True))
+        overhead = median((step - save) / save for step, save in zip(self.step, self.save, strict=True))
         verify = median(result.seconds for result in self.verify)
         return {
             "db_mb": round(snapshot.raw_size / MB, 1),
             "etcdctl_save_s": round(median(self.save), 3),
             "step_s": round(median(self.step), 3),
-            "beyond": round(beyond, 3),
+            "beyond": round(overhead, 3),
             "node_peak_mb": {name: round(peak / MB, 1) for name, peak in sorted(self.peaks.items())},
             "bundle_s": round(median(self.bundle), 3),
             "handlers_s": round(median(each.seconds for each in self.handlers), 3),
@@ -73,16 +73,16 @@ class Rounds:
             "compressed_ratio": round(snapshot.size / snapshot.raw_size, 4),
         }
 
-    def _by_phase(self, of: Callable[[list[float]], float], digits: int) -> dict[str, float]:
+    def _by_phase(self, aggregate: Callable[[list[float]], float], digits: int) -> dict[str, float]:
         phases = self.handlers[-1].calls
-        return {name: round(median(of(each.calls[name]) for each in self.handlers), digits) for name in phases}
+        return {name: round(median(aggregate(each.calls[name]) for each in self.handlers), digits) for name in phases}
 
 
 def measure(cluster: KubeadmCluster, target: Target, repeat: int, note: Console) -> Rounds:
     rounds, secrets = Rounds(), with_bucket(target)
     services = NodeServices(job_of(cluster, target), secrets, _transport(cluster), client_key())
     for node in cluster.nodes:
-        _save(node)  # warms the page cache
+        _time_save(node)  # warms the page cache
     for number in range(repeat):
         note.print(f"round {number + 1} of {repeat}")
         os.sync()  # flush the previous program's writes before timing the next
@@ -97,7 +97,7 @@ def measure(cluster: KubeadmCluster, target: Target, repeat: int, note: Console)
         rounds.step.append(step_seconds(step_of(node, "snapshot")))
         rounds.bundle.append(max(step_seconds(step_of(each, "bundle")) for each in cluster.nodes))
         os.sync()
-        rounds.save.append(_save(node))
+        rounds.save.append(_time_save(node))
         os.sync()
         rounds.verify.append(work(job_of(cluster, target, manifest.backup_id, services.signed_by)))
         empty(target)
@@ -113,7 +113,7 @@ def _transport(cluster: KubeadmCluster) -> SshTransport:
     return SshTransport(kind="ssh", user=USER, credentials="holdfast/bench/ssh", nodes=nodes)
 
 
-def _save(node: KubeadmNode) -> float:
+def _time_save(node: KubeadmNode) -> float:
     """Return the seconds that `etcdctl snapshot save` takes in the member's container, as an operator runs it."""
     container = node.run("crictl", "ps", "--name", "^etcd$", "-q").strip()
     file = f"{DATA}/bench.db"

@@ -13,9 +13,9 @@ EVERY_S = 0.05
 
 
 def step_of(node: Machine, name: str) -> Path:
-    """Return the directory of the newest step with this name (the third word of its key)."""
-    found = [each for each in node.path(STEPS).iterdir() if each.name.split(".")[2:3] == [name]]
-    return max(found, key=lambda each: each.stat().st_ctime)
+    """Return the directory of the newest step with this name (the third dot-separated part of its key)."""
+    steps = [each for each in node.path(STEPS).iterdir() if each.name.split(".")[2:3] == [name]]
+    return max(steps, key=lambda each: each.stat().st_ctime)
 
 
 def step_seconds(step: Path) -> float:
@@ -61,12 +61,12 @@ class Watch:
             if (step / "process").exists() and not (step / "code").exists():
                 session = (step / "process").read_text().split()[0]
                 name = step.name.split(".")[2]
-                self.peaks[name] = max(self.peaks.get(name, 0), _memory(processes, session))
+                self.peaks[name] = max(self.peaks.get(name, 0), _session_memory(processes, session))
 
 
-def _memory(processes: Path, session: str) -> int:
+def _session_memory(processes: Path, session: str) -> int:
     return sum(
-        _proportional(each) for each in processes.iterdir() if each.name.isdigit() and _is_in_session(each, session)
+        _pss_bytes(each) for each in processes.iterdir() if each.name.isdigit() and _is_in_session(each, session)
     )
 
 
@@ -77,7 +77,7 @@ def _is_in_session(process: Path, session: str) -> bool:
         return False
 
 
-def _proportional(process: Path) -> int:
+def _pss_bytes(process: Path) -> int:
     try:
         lines = (process / "smaps_rollup").read_text().splitlines()
     except OSError:

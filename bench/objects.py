@@ -60,10 +60,10 @@ def _services(target: Target, client: Any) -> MemoryServices:
 
 def _measure(target: Target, operation: Callable[[MemoryServices], None]) -> Figures:
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-        return pool.submit(_measure_here, target, operation).result()
+        return pool.submit(_measure_in_process, target, operation).result()
 
 
-def _measure_here(target: Target, operation: Callable[[MemoryServices], None]) -> Figures:
+def _measure_in_process(target: Target, operation: Callable[[MemoryServices], None]) -> Figures:
     sizes: list[int] = []
 
     def count(model: Any, http_response: Any, **_: Any) -> None:
@@ -89,8 +89,8 @@ def _measure_here(target: Target, operation: Callable[[MemoryServices], None]) -
 
 
 def _find(name: str, last_backup: str, services: MemoryServices) -> None:
-    found = find_objects(services, CLUSTER, name)
-    if found.unindexed or [each.last_backup for each in found.objects] != [last_backup]:
+    search = find_objects(services, CLUSTER, name)
+    if search.unindexed or [each.last_backup for each in search.objects] != [last_backup]:
         raise BenchError(f"the search for {name} did not return {last_backup}")
 
 
@@ -108,7 +108,7 @@ def _verify_and_index(backup: str, folder: Path, services: MemoryServices) -> No
 
 
 def many_backups(target: Target, count: int) -> Figures:
-    """Search for an object deleted halfway through the backups. The indexes are generated; the product merges them."""
+    """Search for an object deleted halfway through the backups. The indexes are synthetic; Holdfast merges them."""
     entries = backups(CLUSTER, count, datetime.now(UTC))
     ids = sorted(entry.backup_id for entry in entries)
     fill(target, ((catalog_key(entry), b"") for entry in entries), Console(stderr=True), "catalogue")
@@ -159,17 +159,17 @@ def main() -> int:
     parser.add_argument("--s3", default="localstack", help="localstack, ceph, or the URL of an S3 server")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
-    note = Console(stderr=True)
+    console = Console(stderr=True)
     try:
         with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name, store(arguments.s3, Path(name)) as target:
-            note.print(f"indexing {arguments.backups} backups")
+            console.print(f"indexing {arguments.backups} backups")
             figures = {"find": many_backups(target, arguments.backups)}
             for label, megabytes in (("small", max(arguments.mb // 10, 1)), ("large", arguments.mb)):
-                note.print(f"backing up {megabytes} MB")
+                console.print(f"backing up {megabytes} MB")
                 measured = one_backup(with_bucket(target), megabytes, Path(name))
                 figures |= {f"{label}_{operation}": values for operation, values in measured.items()}
     except BenchError as error:
-        note.print(f"error: {error}", style="red", markup=False)
+        console.print(f"error: {error}", style="red", markup=False)
         return 1
     find, get = figures["find"], figures["large_get"]
     met = {

@@ -29,13 +29,13 @@ def etcdctl_save(cluster: LocalEtcd, path: Path) -> float:
 
 def save_compress_copy(cluster: LocalEtcd, path: Path, target: Target, key: str) -> float:
     """Return the seconds to run all three programs in sequence with their defaults."""
-    packed = path.with_suffix(".db.zst")
-    packed.unlink(missing_ok=True)
+    compressed = path.with_suffix(".db.zst")
+    compressed.unlink(missing_ok=True)
     path.unlink(missing_ok=True)
     started = time.perf_counter()
     cluster.etcdctl("snapshot", "save", str(path))
-    subprocess.run(["zstd", "-q", str(path), "-o", str(packed)], check=True)
-    command = [str(_aws()), "s3", "cp", "--no-progress", str(packed), f"s3://{target.bucket}/{key}"]
+    subprocess.run(["zstd", "-q", str(path), "-o", str(compressed)], check=True)
+    command = [str(_aws()), "s3", "cp", "--no-progress", str(compressed), f"s3://{target.bucket}/{key}"]
     subprocess.run(command, check=True, env=os.environ | target.environment, stdout=subprocess.DEVNULL)
     return time.perf_counter() - started
 

@@ -44,8 +44,10 @@ def recorded(command: Sequence[str]) -> Iterator[tuple[float, str]]:
     started = time.monotonic()
     # Activate the environment, or the demo would print instructions containing a local path.
     path = f"{Path(command[0]).parent}{os.pathsep}{os.environ['PATH']}"
-    active = os.environ | {"PATH": path}
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=active) as process:
+    environment = os.environ | {"PATH": path}
+    with subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment
+    ) as process:
         for line in process.stdout or ():
             sys.stderr.write(line)
             yield time.monotonic() - started, line.rstrip().replace(str(CLONE), "/home/me/holdfast")
@@ -55,17 +57,17 @@ def recorded(command: Sequence[str]) -> Iterator[tuple[float, str]]:
 
 def picture(lines: Sequence[tuple[float, str]]) -> str:
     """Return the animated SVG. The newest line is always at the bottom of the screen."""
-    at, before, moments, shown = 0.0, 0.0, [], []
+    playback_s, previous_s, row_times, rows = 0.0, 0.0, [], []
     for second, line in lines:
-        at += min((second - before) / SPEEDUP, LONGEST_PAUSE_S)
-        before = second
+        playback_s += min((second - previous_s) / SPEEDUP, LONGEST_PAUSE_S)
+        previous_s = second
         for part in textwrap.wrap(line, COLUMNS, subsequent_indent="     ", drop_whitespace=False) or [""]:
-            moments.append(at)
-            shown.append(part)
-    total_s = at + LAST_PAUSE_S
+            row_times.append(playback_s)
+            rows.append(part)
+    total_s = playback_s + LAST_PAUSE_S
     steps = [
-        f"{100 * moment / total_s:.2f}% {{ transform: translateY({_shift(row)}px) }}"
-        for row, moment in enumerate(moments)
+        f"{100 * row_time / total_s:.2f}% {{ transform: translateY({_shift(row)}px) }}"
+        for row, row_time in enumerate(row_times)
     ]
     inner = round((COLUMNS + 3) * CHARACTER)  # some fonts are a little wider
     return SVG.format(
@@ -74,10 +76,10 @@ def picture(lines: Sequence[tuple[float, str]]) -> str:
         inner=inner,
         screen=ROWS * LINE,
         edge=EDGE,
-        end=_shift(len(shown) - 1),
+        end=_shift(len(rows) - 1),
         seconds=total_s,
         steps=" ".join(steps),
-        lines="\n".join(_line(row, text) for row, text in enumerate(shown)),
+        lines="\n".join(_line(row, text) for row, text in enumerate(rows)),
     )
 
 

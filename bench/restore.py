@@ -52,38 +52,38 @@ class Round:
 
 def measure_round(lab: Lab, number: int, note: Console) -> Round:
     """Restore one backup with Holdfast and with the script, alternating the order between rounds."""
-    kept = f"holdfast-kept-{uuid.uuid4().hex[:6]}"
+    backed_up = f"holdfast-kept-{uuid.uuid4().hex[:6]}"
     lab.probe.wait_until_up()
-    lab.restoring.make(kept)
+    lab.restoring.make(backed_up)
     backup = lab.back_up()
     methods: dict[str, Callable[[], Timed]] = {
         "Holdfast": lambda: by_holdfast(lab, backup),
         "script": lambda: by_hand(lab, backup, f"by-hand-{uuid.uuid4().hex[:6]}"),
     }
-    found: dict[str, Timed] = {}
+    timings: dict[str, Timed] = {}
     for method in sorted(methods, reverse=number % 2 == 1):
-        found[method] = _restored(lab, kept, methods[method])
-        note.print(f"round {number + 1}, {method}: {found[method].ready_s:.1f} s")
-    lab.restoring.remove(kept)
-    return Round(backup, found["Holdfast"], found["script"])
+        timings[method] = _restore_and_check(lab, backed_up, methods[method])
+        note.print(f"round {number + 1}, {method}: {timings[method].ready_s:.1f} s")
+    lab.restoring.remove(backed_up)
+    return Round(backup, timings["Holdfast"], timings["script"])
 
 
-def _restored(lab: Lab, kept: str, method: Callable[[], Timed]) -> Timed:
+def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timed]) -> Timed:
     """Check that the restore brings back objects deleted since the backup, and removes those created since."""
     restoring, created = lab.restoring, f"holdfast-made-{uuid.uuid4().hex[:6]}"
-    restoring.remove(kept)
+    restoring.remove(backed_up)
     restoring.make(created)
     time.sleep(_SETTLE_S)
     os.sync()  # flush the previous restore's writes before timing the next
-    timed = method()
+    timing = method()
     lab.probe.wait_until_up()
-    if not restoring.exists(kept) or restoring.exists(created):
+    if not restoring.exists(backed_up) or restoring.exists(created):
         raise BenchError("the cluster's objects do not match the backup after the restore")
     if restoring.ready_nodes() < len(restoring.cluster.nodes):
         raise BenchError("not every node is Ready")
     for node in restoring.cluster.nodes:  # remove the old data, which would fill the disk over several rounds
-        restoring.cluster.ssh(node, "".join(f"rm -rf -- '{folder}'\n" for folder in timed.kept))
-    return timed
+        restoring.cluster.ssh(node, "".join(f"rm -rf -- '{folder}'\n" for folder in timing.kept))
+    return timing
 
 
 def figures(rounds: list[Round]) -> dict[str, object]:
@@ -128,12 +128,12 @@ def run(rounds: int, note: Console) -> dict[str, object]:
         cluster = RealCluster.from_environment()
         nodes = len(cluster.nodes)
         with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name, lab_of(cluster, Path(name), note) as lab:
-            found = figures([measure_round(lab, number, note) for number in range(rounds)])
+            results = figures([measure_round(lab, number, note) for number in range(rounds)])
     except subprocess.CalledProcessError as error:
         raise BenchError(f"{error} {error.stderr}") from error
     except (AssertionError, HoldfastError, OSError, RuntimeError) as error:
         raise BenchError(str(error)) from error
-    return {"machine": machine(), "nodes": nodes, "rounds": rounds, **found}
+    return {"machine": machine(), "nodes": nodes, "rounds": rounds, **results}
 
 
 def main() -> int:
@@ -141,17 +141,17 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=2, help="rounds; the figures are medians (default 2)")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
-    note = Console(stderr=True)
+    console = Console(stderr=True)
     try:
-        found = run(arguments.rounds, note)
+        results = run(arguments.rounds, console)
     except BenchError as error:
-        note.print(f"error: {error}", style="red", markup=False)
+        console.print(f"error: {error}", style="red", markup=False)
         return 1
     if arguments.output == "json":
-        print(json.dumps(found, indent=2))
+        print(json.dumps(results, indent=2))
         return 0
     table = Table("figure", "value", title="restore")
-    for figure, value in found.items():
+    for figure, value in results.items():
         table.add_row(figure, str(value))
     Console().print(table)
     return 0

@@ -1,13 +1,18 @@
 #!/bin/sh
 # shellcheck disable=SC2153 # variables in capitals come from the environment
-# Restore the etcd of a kubeadm cluster over SSH: the steps and checks of Holdfast's restore (mode etcd), as an operator
-# would have them ready for one cluster with containerd and kubeadm's paths. bench/restore.py measures it.
+# Restore a kubeadm cluster's etcd over SSH, with the same steps and checks as Holdfast's "etcd" mode. This is what
+# an operator might write for one cluster: it assumes containerd and kubeadm's paths. bench/restore.py measures it.
 #
-#     restore_by_hand.sh NODE...    by the names that Kubernetes and the SSH configuration have for them
+#     restore_by_hand.sh NODE...    each NODE is both a Kubernetes node name and a host in the SSH configuration
 #
-# Environment: SSH_CONFIG; NAME of this restore; the snapshot's URL, COMPRESSION and SHA256; its database's REVISION,
-# HASH (HashKV at that revision) and KEYS (live key count). Prompts before changing anything, and prints each finished
-# step. Old data is kept in /var/lib/etcd.NAME, and stopped manifests in /etc/kubernetes/NAME.
+# Environment:
+#     SSH_CONFIG                  the SSH configuration file
+#     NAME                        a name for this restore
+#     URL, COMPRESSION, SHA256    the snapshot
+#     REVISION, HASH, KEYS        the database's revision, its HashKV at that revision, and its number of live keys
+#
+# Prompts before changing anything, and prints each finished step. Old data is kept in /var/lib/etcd.NAME, and the
+# manifests of stopped pods in /etc/kubernetes/NAME.
 #
 # This file is also sent to the nodes, with the variables prepended and a function to call as its arguments.
 set -eu
@@ -19,7 +24,7 @@ fail() {
 	exit 1
 }
 
-within() { # SECONDS COMMAND...: until it succeeds
+within() { # SECONDS COMMAND...: retry until the command succeeds
 	tries=$1
 	shift
 	until "$@"; do
@@ -33,7 +38,7 @@ flag() { # NAME MANIFEST
 	sed -n "s/^ *- --$1=//p" "$2"
 }
 
-running() { # FILTER: ids of containers and sandboxes that run
+running() { # FILTER: print the ids of running containers and sandboxes
 	tasks=$(ctr -n k8s.io tasks list) || return 1
 	all=$(ctr -n k8s.io containers list -q "$1") || return 1
 	printf '%s\n' "$tasks" | awk '$3 == "RUNNING" { print $1 }' | grep -xF -- "$all" || :
@@ -58,12 +63,12 @@ member() { # this node's part of --initial-cluster
 stop() { # PODS
 	[ -d "$aside" ] || mkdir -m 700 "$aside"
 	for pod in "$@"; do mv "$manifests/$pod.yaml" "$aside/"; done
-	within 300 gone "$@" || fail "of $* something still runs"
+	within 300 gone "$@" || fail "not all of these pods stopped: $*"
 }
 
 start() { # PODS
 	for pod in "$@"; do mv "$aside/$pod.yaml" "$manifests/"; done
-	within 300 runs "$@" || fail "of $* not all run"
+	within 300 runs "$@" || fail "not all of these pods started: $*"
 }
 
 fetch() {
@@ -74,7 +79,7 @@ fetch() {
 	rm "$keep/object"
 	body=$(head -c -32 "$keep/snapshot.db" | sha256sum | cut -d ' ' -f 1)
 	trailer=$(tail -c 32 "$keep/snapshot.db" | od -An -v -t x1 | tr -d ' \n')
-	[ "$body $trailer" = "$SHA256 $SHA256" ] || fail "the snapshot has another SHA-256"
+	[ "$body $trailer" = "$SHA256 $SHA256" ] || fail "the snapshot's SHA-256 does not match"
 }
 
 rebuild() { # prints the ids of the new members
@@ -94,7 +99,7 @@ rebuild() { # prints the ids of the new members
 }
 
 swap() {
-	flock -n $data/member/snap/db true || fail "etcd still runs"
+	flock -n $data/member/snap/db true || fail "etcd is still running"
 	mkdir -p "$keep/old"
 	mv $data/member "$keep/old/"
 	mv "$keep/new/member" $data/
@@ -125,7 +130,7 @@ count_keys() {
 	ask_etcd --command-timeout 120s get "" --prefix --keys-only --rev "$REVISION" | grep -c .
 }
 
-api() { # METHOD PATH [BODY]: as one line
+api() { # METHOD PATH [BODY]: print the response as one line
 	[ $# -eq 2 ] || set -- "$1" "$2" -H 'Content-Type: application/json' -d "$3"
 	method=$1 url=https://$(flag advertise-address $manifests/kube-apiserver.yaml):6443$2
 	shift 2
@@ -133,13 +138,13 @@ api() { # METHOD PATH [BODY]: as one line
 		--key $pki/apiserver-kubelet-client.key -X "$method" "$@" "$url" | tr -d ' \n'
 }
 
-is_ok() {
+is_api_ready() {
 	[ "$(api GET /readyz)" = ok ]
 }
 
 start_api() {
 	start kube-apiserver
-	within 300 is_ok || fail "the API server is not ready"
+	within 300 is_api_ready || fail "the API server is not ready"
 }
 
 stays_active() {
@@ -151,7 +156,7 @@ restart_kubelet() {
 	within 60 stays_active || fail "kubelet does not stay active"
 }
 
-is_renewed() { # and Ready
+is_lease_renewed() { # the lease was renewed since the first call, and the node is Ready
 	now=$(api GET "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/$NODE" |
 		sed -n 's/.*"renewTime":"\([^"]*\)".*/\1/p')
 	: "${first:=$now}"
@@ -160,7 +165,7 @@ is_renewed() { # and Ready
 }
 
 node_ready() {
-	within 600 is_renewed || fail "the node is not ready"
+	within 600 is_lease_renewed || fail "the node is not ready"
 }
 
 write_watch() {
@@ -168,7 +173,7 @@ write_watch() {
 	at=$(api GET "$all?limit=1" | sed 's/"items".*//' | sed -n 's/.*"resourceVersion":"\([0-9]*\)".*/\1/p')
 	api POST $all "{\"kind\":\"ConfigMap\",\"apiVersion\":\"v1\",\"metadata\":{\"name\":\"$NAME\"}}" >/dev/null
 	api GET "$all?watch=1&fieldSelector=metadata.name%3D$NAME&resourceVersion=$at&timeoutSeconds=2" |
-		grep -q '"ADDED"' || fail "a watch does not show what was written"
+		grep -q '"ADDED"' || fail "the watch did not report the new ConfigMap"
 	api DELETE "$all/$NAME" >/dev/null
 }
 
@@ -193,7 +198,7 @@ on() { # NODE FUNCTION ARGUMENTS
 		cat - "$0" | ssh -F "$SSH_CONFIG" -S "$sockets/$node" "$node" "sudo -n sh -s -- on-node $*"
 }
 
-everywhere() { # STEP FUNCTION ARGUMENTS: on all nodes at once; leaves what each printed in a file
+on_all_nodes() { # STEP FUNCTION ARGUMENTS: run in parallel, saving each node's output in a file
 	step=$1 jobs=""
 	shift
 	for each in $nodes; do
@@ -204,7 +209,7 @@ everywhere() { # STEP FUNCTION ARGUMENTS: on all nodes at once; leaves what each
 	echo "done $step"
 }
 
-agreed() { # WHAT: check that every node printed this
+common_output() { # NODE: check that every node's output matches this node's, and print it
 	for each in $nodes; do
 		[ "$(cat "$sockets/$each.said")" = "$(cat "$sockets/$1.said")" ] || fail "$each differs from $1"
 	done
@@ -226,22 +231,22 @@ echo "restore $cluster to revision $REVISION? (yes)"
 read -r answer
 [ "$answer" = yes ] || fail "nothing was changed"
 
-everywhere stop-api stop kube-apiserver kube-controller-manager kube-scheduler
-everywhere stop-etcd stop etcd
-everywhere fetch fetch
-everywhere rebuild rebuild
-agreed "$first_node" >/dev/null
-everywhere swap swap
-everywhere start-etcd start etcd
-everywhere etcd-ready etcd_ready
-case $(agreed "$first_node") in *" $HASH") ;; *) fail "HashKV is not $HASH" ;; esac
-[ "$(on "$first_node" count_keys)" -eq "$KEYS" ] || fail "there are not $KEYS keys"
+on_all_nodes stop-api stop kube-apiserver kube-controller-manager kube-scheduler
+on_all_nodes stop-etcd stop etcd
+on_all_nodes fetch fetch
+on_all_nodes rebuild rebuild
+common_output "$first_node" >/dev/null
+on_all_nodes swap swap
+on_all_nodes start-etcd start etcd
+on_all_nodes etcd-ready etcd_ready
+case $(common_output "$first_node") in *" $HASH") ;; *) fail "HashKV is not $HASH" ;; esac
+[ "$(on "$first_node" count_keys)" -eq "$KEYS" ] || fail "the key count is not $KEYS"
 echo "done count-keys"
 for each in $nodes; do on "$each" start_api; done
 echo "done start-api"
-everywhere start-controllers start kube-controller-manager kube-scheduler
-everywhere restart-kubelet restart_kubelet
-everywhere tidy tidy
-everywhere node-ready node_ready
+on_all_nodes start-controllers start kube-controller-manager kube-scheduler
+on_all_nodes restart-kubelet restart_kubelet
+on_all_nodes tidy tidy
+on_all_nodes node-ready node_ready
 on "$first_node" write_watch
 echo "done write-watch"

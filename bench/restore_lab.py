@@ -27,7 +27,7 @@ from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
 CLUSTER, KEY = "bench", "holdfast/bench/ssh"
-_URL_S = 3600
+_URL_EXPIRY_S = 3600
 
 
 @dataclass(frozen=True)
@@ -47,18 +47,18 @@ class Lab:
 
     def end_of(self, arn: str) -> dict[str, Any]:
         """Wait for the execution to end, polling once a second to limit load. Raises BenchError if it fails."""
-        while (described := self.describe(arn))["status"] == "RUNNING":
+        while (execution := self.describe(arn))["status"] == "RUNNING":
             time.sleep(1)
-        return described
+        return execution
 
     def describe(self, arn: str) -> dict[str, Any]:
-        described = dict(self.states.describe_execution(executionArn=arn))
-        if described["status"] not in ("RUNNING", "SUCCEEDED"):
-            raise BenchError(f"the run ended {described['status']}: {described.get('error')} {described.get('cause')}")
-        return described
+        execution = dict(self.states.describe_execution(executionArn=arn))
+        if execution["status"] not in ("RUNNING", "SUCCEEDED"):
+            raise BenchError(f"the run ended {execution['status']}: {execution.get('error')} {execution.get('cause')}")
+        return execution
 
     def back_up(self) -> Backup:
-        """Take a backup. Raises BenchError if it has no HashKV to compare with the members'."""
+        """Take a backup. Raises BenchError if the backup has no HashKV to check the restored members against."""
         arn = self.states.start_execution(
             stateMachineArn=self.restoring.info.outputs["StateMachineArn"],
             name=f"bench-{uuid.uuid4()}",
@@ -71,7 +71,7 @@ class Lab:
         if database.hash_kv is None:
             raise BenchError("the backup has no HashKV: a compaction was in progress; run the benchmark again")
         environment = {
-            "URL": services.grants.read_url(manifest.snapshot.key, expires_s=_URL_S).get_secret_value(),
+            "URL": services.grants.read_url(manifest.snapshot.key, expires_s=_URL_EXPIRY_S).get_secret_value(),
             "COMPRESSION": manifest.snapshot.compression,
             "SHA256": manifest.snapshot.sha256,
             "REVISION": str(database.head.revision),
@@ -85,20 +85,20 @@ class Lab:
 def lab_of(cluster: RealCluster, folder: Path, note: Console) -> Iterator[Lab]:
     """Deploy the stack into `folder` with IAM enforced, and register the cluster with the SSH transport."""
     home = embedded.home(folder, TEMPLATE)
-    started = stack.up(home, lambda line: note.print(line, markup=False), iam="enforce")
+    info = stack.up(home, lambda line: note.print(line, markup=False), iam="enforce")
     try:
-        session = session_of(started)
-        services = AwsServices(Settings.from_outputs(started.outputs), session, started.endpoint)
-        secrets = session.client("secretsmanager", endpoint_url=started.endpoint)
+        session = session_of(info)
+        services = AwsServices(Settings.from_outputs(info.outputs), session, info.endpoint)
+        secrets = session.client("secretsmanager", endpoint_url=info.endpoint)
         secrets.create_secret(Name=KEY, SecretString=cluster.ssh_secret())
         transport = cluster.ssh_transport(KEY)
         spec = ClusterSpec.model_validate({"id": CLUSTER, "driver": "kubeadm", "transport": transport})
         apply_cluster(services, spec)
-        states = session.client("stepfunctions", endpoint_url=started.endpoint)
+        states = session.client("stepfunctions", endpoint_url=info.endpoint)
         with (
-            cluster.reach_back(urlsplit(started.endpoint).port or 80),
+            cluster.reach_back(urlsplit(info.endpoint).port or 80),
             Probe(cluster.ssh_config, cluster.nodes) as probe,
         ):
-            yield Lab(Restoring(cluster, services, started, CLUSTER), probe, states)
+            yield Lab(Restoring(cluster, services, info, CLUSTER), probe, states)
     finally:
         stack.down(home)

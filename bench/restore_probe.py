@@ -24,7 +24,7 @@ _POLL_SCRIPT = """while :; do
     sleep 0.4
 done
 """
-_FIRST_S, _DEADLINE_S, _EVERY_S = 60, 900, 2
+_HEALTHY_TIMEOUT_S, _RECOVERY_TIMEOUT_S, _POLL_INTERVAL_S = 60, 900, 2
 
 
 @dataclass(frozen=True)
@@ -68,7 +68,7 @@ def recovery(samples: Iterable[Sample], nodes: Sequence[str], since: float) -> R
 
 
 def follow(stream: IO[str], on_line: Callable[[float, str], None]) -> threading.Thread:
-    """Forward each line with its arrival time until the stream ends."""
+    """Start a thread that calls `on_line` with each line's arrival time and text, until the stream ends."""
 
     def run() -> None:
         for line in stream:
@@ -106,26 +106,27 @@ class Probe:
 
     def wait_until_up(self) -> None:
         """Wait until every node is healthy. Raises BenchError on a timeout or a lost SSH connection."""
-        until = time.monotonic() + _FIRST_S
-        while time.monotonic() < until:
+        deadline = time.monotonic() + _HEALTHY_TIMEOUT_S
+        while time.monotonic() < deadline:
             self._require_connections()
             last = {sample.node: sample for sample in tuple(self._samples)}
             if len(last) == len(self._nodes) and all(sample.etcd and sample.api for sample in last.values()):
                 return
             time.sleep(0.5)
         raise BenchError(
-            f"etcd (port 2381, /health) or the API server (port 6443, /readyz) was not healthy within {_FIRST_S} s"
+            "etcd (port 2381, /health) or the API server (port 6443, /readyz) was not healthy "
+            f"within {_HEALTHY_TIMEOUT_S} s"
         )
 
     def wait_for_recovery(self, since: float, raise_if_failed: Callable[[], object]) -> Recovery:
         """Wait for recovery. `raise_if_failed` is called periodically and raises if the restore has failed."""
-        while time.monotonic() < since + _DEADLINE_S:
+        while time.monotonic() < since + _RECOVERY_TIMEOUT_S:
             self._require_connections()
-            if found := recovery(tuple(self._samples), self._nodes, since):
-                return found
+            if result := recovery(tuple(self._samples), self._nodes, since):
+                return result
             raise_if_failed()
-            time.sleep(_EVERY_S)
-        raise BenchError(f"the control plane did not go down and recover within {_DEADLINE_S} s")
+            time.sleep(_POLL_INTERVAL_S)
+        raise BenchError(f"the control plane did not go down and recover within {_RECOVERY_TIMEOUT_S} s")
 
     def _record(self, node: str, at: float, line: str) -> None:
         etcd, _, api = line.partition(" ")

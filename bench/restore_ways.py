@@ -61,8 +61,8 @@ def by_holdfast(lab: Lab, backup: Backup) -> Timed:
 
 
 def _wait_for_approval_request(lab: Lab, execution: Execution) -> None:
-    until = time.monotonic() + _DEADLINE_S
-    while time.monotonic() < until:
+    deadline = time.monotonic() + _DEADLINE_S
+    while time.monotonic() < deadline:
         lab.describe(execution.arn)
         record = lab.restoring.record(execution.name)
         if record and record.question:
@@ -77,20 +77,20 @@ def steps_of(records: Sequence[StepRecord], approved: datetime) -> dict[str, flo
     for record in records:
         if record.status == "done" and not record.undo:
             ends[record.step] = max(record.at.timestamp(), ends.get(record.step, 0.0))
-    return _differences(approved.timestamp(), ends)
+    return _durations(approved.timestamp(), ends)
 
 
-def _differences(start: float, ends: dict[str, float]) -> dict[str, float]:
+def _durations(start: float, ends: dict[str, float]) -> dict[str, float]:
     ordered = sorted(ends, key=ends.__getitem__)
-    before = [start, *(ends[name] for name in ordered)]
-    return {name: ends[name] - earlier for name, earlier in zip(ordered, before, strict=False)}
+    starts = [start, *(ends[name] for name in ordered)]
+    return {name: ends[name] - began for name, began in zip(ordered, starts, strict=False)}
 
 
 def phases_of(plan: RestorePlan, steps: dict[str, float]) -> dict[str, float]:
-    found: dict[str, float] = {}
+    totals: dict[str, float] = {}
     for step in plan.steps:
-        found[step.phase] = found.get(step.phase, 0.0) + steps.get(step.name, 0.0)
-    return found
+        totals[step.phase] = totals.get(step.phase, 0.0) + steps.get(step.name, 0.0)
+    return totals
 
 
 def by_hand(lab: Lab, backup: Backup, name: str) -> Timed:
@@ -101,12 +101,12 @@ def by_hand(lab: Lab, backup: Backup, name: str) -> Timed:
         command, env=os.environ | environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
         try:
-            return _timed(lab, process, name)
+            return _time_script(lab, process, name)
         finally:
             process.terminate()
 
 
-def _timed(lab: Lab, process: subprocess.Popen[str], name: str) -> Timed:
+def _time_script(lab: Lab, process: subprocess.Popen[str], name: str) -> Timed:
     if process.stdin is None or process.stdout is None:
         raise BenchError("the script's process has no pipes")
     if not process.stdout.readline().startswith("restore "):
@@ -126,7 +126,7 @@ def _timed(lab: Lab, process: subprocess.Popen[str], name: str) -> Timed:
         ready_s=recovery.ready - since,
         end_s=ended - since,
         load=load,
-        steps_s=_differences(since, ends),
+        steps_s=_durations(since, ends),
         kept=(f"/var/lib/etcd.{name}",),
     )
 

@@ -59,18 +59,18 @@ def layers(folder: Path, note: Console, *, bytecode: bool) -> Path:
     for each in template.local_paths(template.read(ROOT / "template.yaml"), ROOT):
         if each.build_method == "makefile":
             source = artifacts.Source(each.logical_id, each.path, f"build-{each.logical_id}")
-            with zipfile.ZipFile(artifacts.archive(source, ROOT / ".build", note.print).path) as packed:
-                for name in packed.namelist():
+            with zipfile.ZipFile(artifacts.archive(source, ROOT / ".build", note.print).path) as archive:
+                for name in archive.namelist():
                     if bytecode or not name.endswith(".pyc"):
-                        packed.extract(name, folder)
+                        archive.extract(name, folder)
     return folder / "python"
 
 
 def older(revision: str, folder: Path, dependencies: Path) -> Code:
     """Combine that commit's functions and package with the current dependencies."""
     command = ["git", "-C", str(ROOT), "archive", revision, "functions", "layers/holdfast/src"]
-    with tarfile.open(fileobj=io.BytesIO(subprocess.run(command, check=True, capture_output=True).stdout)) as packed:
-        packed.extractall(folder, filter="data")
+    with tarfile.open(fileobj=io.BytesIO(subprocess.run(command, check=True, capture_output=True).stdout)) as archive:
+        archive.extractall(folder, filter="data")
     return Code(folder / "functions", (folder / "layers/holdfast/src", dependencies))
 
 
@@ -96,19 +96,19 @@ def main() -> int:
     parser.add_argument("--repeat", type=int, default=3, help="rounds; the figures are medians (default 3)")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
-    note = Console(stderr=True)
+    console = Console(stderr=True)
     with tempfile.TemporaryDirectory() as scratch:
-        now = Code(ROOT / "functions", (layers(Path(scratch) / "opt", note, bytecode=True),))
-        sources = layers(Path(scratch) / "sources", note, bytecode=False)
-        before = Code(now.functions, (sources,))
+        current = Code(ROOT / "functions", (layers(Path(scratch) / "opt", console, bytecode=True),))
+        sources = layers(Path(scratch) / "sources", console, bytecode=False)
+        baseline = Code(current.functions, (sources,))
         if arguments.against:
-            before = older(arguments.against, Path(scratch) / "older", sources)
+            baseline = older(arguments.against, Path(scratch) / "older", sources)
         names = sorted(
             path.parent.name
-            for path in before.functions.glob("*/app.py")
-            if (now.functions / path.parent.name).exists()
+            for path in baseline.functions.glob("*/app.py")
+            if (current.functions / path.parent.name).exists()
         )
-        rows = [measure(now, before, name, arguments.repeat) for name in names]
+        rows = [measure(current, baseline, name, arguments.repeat) for name in names]
     if arguments.output == "json":
         print(json.dumps({"machine": machine(), "functions": rows}, indent=2))
         return 0

@@ -64,7 +64,7 @@ def store(name: str, folder: Path) -> Iterator[Target]:
             user = gateway.new_user("bench")
             yield with_bucket(Target(name, gateway.plain_url, "none", user.access_key, user.secret_key))
     elif name == "localstack":
-        with bare_localstack(folder / "localstack", _note) as url:
+        with bare_localstack(folder / "localstack", _log) as url:
             yield with_bucket(Target(name, url, "sha256"))
     else:
         yield with_bucket(Target("url", name, "sha256"))
@@ -87,6 +87,6 @@ def _ceph(folder: Path) -> Iterator[CephGateway]:
         raise BenchError(str(error)) from error
 
 
-def _note(line: str) -> None:
+def _log(line: str) -> None:
     """Print to standard error, because standard output is for the results."""
     print(line, file=sys.stderr)

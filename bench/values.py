@@ -30,13 +30,13 @@ MIX = {
     "leases": 2,
     "serviceaccounts": 2,
 }
-_TRAILER = 32
-_VARIES = re.compile(
+_TRAILER_BYTES = 32
+_VARIABLE_PART = re.compile(
     rb"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"  # a UID
-    rb"|[A-Za-z0-9+/_-]{60,}"  # a token, a key, a certificate's line
+    rb"|[A-Za-z0-9+/_-]{60,}"  # a token, a key, or a line of a certificate
     rb"|[0-9a-f]{16,}"  # an image or container id
     rb"|20\d\d-\d\d-\d\dT\d\d:\d\d:\d\dZ"
-    rb"|(?<=-)[bcdfghjklmnpqrstvwxz2456789]{5,10}\b"  # what controllers append to names
+    rb"|(?<=-)[bcdfghjklmnpqrstvwxz2456789]{5,10}\b"  # a suffix that controllers append to names
     rb"|\d{5,}"
 )
 _HEX, _SUFFIX, _DIGITS = b"0123456789abcdef", b"bcdfghjklmnpqrstvwxz2456789", b"0123456789"
@@ -48,13 +48,13 @@ def real_values() -> dict[str, list[Template]]:
     """Split the real values of each resource in MIX into fixed parts (even indexes) and variable parts (odd)."""
     with REAL.open("rb") as file:
         raw = zstandard.ZstdDecompressor().stream_reader(file).read()
-    found: dict[str, list[Template]] = {resource: [] for resource in MIX}
-    for _, record in BoltFile(BytesSource(raw[:-_TRAILER])).items(b"key"):
+    by_resource: dict[str, list[Template]] = {resource: [] for resource in MIX}
+    for _, record in BoltFile(BytesSource(raw[:-_TRAILER_BYTES])).items(b"key"):
         key, _, start, end = read_key_value(record, 0, len(record))
         resource = _resource(key)
-        if resource in found and end - start > 200:
-            found[resource].append(_template(record[start:end]))
-    return {resource: templates for resource, templates in found.items() if templates}
+        if resource in by_resource and end - start > 200:
+            by_resource[resource].append(_template(record[start:end]))
+    return {resource: templates for resource, templates in by_resource.items() if templates}
 
 
 def _resource(key: bytes) -> str:
@@ -65,11 +65,11 @@ def _resource(key: bytes) -> str:
 
 def _template(value: bytes) -> Template:
     pieces: list[bytes] = []
-    at = 0
-    for found in _VARIES.finditer(value):
-        pieces += [value[at : found.start()], found.group()]
-        at = found.end()
-    return (*pieces, value[at:])
+    offset = 0
+    for match in _VARIABLE_PART.finditer(value):
+        pieces += [value[offset : match.start()], match.group()]
+        offset = match.end()
+    return (*pieces, value[offset:])
 
 
 def objects(seed: int = 1) -> Iterator[tuple[bytes, bytes]]:

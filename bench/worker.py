@@ -156,7 +156,7 @@ class BenchServices:
 
     @property
     def chat(self) -> Chat:
-        raise BenchError("no benchmark uses a chat")
+        raise BenchError("no benchmark uses the chat integration")
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:

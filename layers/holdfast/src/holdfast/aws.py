@@ -98,12 +98,12 @@ def error_text(error: ClientError) -> str:
 def find_stack(cloudformation: Any, name: str) -> Mapping[str, Any] | None:
     """Return the stack's DescribeStacks entry, or None if it does not exist. Other errors are not translated."""
     try:
-        found: Mapping[str, Any] = cloudformation.describe_stacks(StackName=name)["Stacks"][0]
+        stack: Mapping[str, Any] = cloudformation.describe_stacks(StackName=name)["Stacks"][0]
     except ClientError as error:
         if "does not exist" in error_text(error):
             return None
         raise
-    return found
+    return stack
 
 
 def outputs_of(stack: Mapping[str, Any]) -> dict[str, str]:

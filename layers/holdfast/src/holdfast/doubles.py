@@ -18,6 +18,6 @@ class FailsOnDemand:
 
     def _raise_injected(self, method: str) -> None:
         """Raise the next injected error, if any. Every method of a double calls this first."""
-        errors_left = self._injected.get(method)
-        if errors_left:
-            raise errors_left.popleft()
+        pending = self._injected.get(method)
+        if pending:
+            raise pending.popleft()

@@ -34,7 +34,7 @@ def _out_of_time(error: OutOfTimeError) -> Response[str]:
     return _known_error(out_of_time(f"Use the CLI, which has no time limit: {error.command}"))
 
 
-def _invalid(error: RequestValidationError) -> Response[str]:
+def _invalid_request(error: RequestValidationError) -> Response[str]:
     return problem_of(invalid(error.errors()))
 
 
@@ -50,14 +50,14 @@ def _unexpected(_error: Exception) -> Response[str]:
     return problem_of(PermanentError("unclassified", "internal error", hint=hint))
 
 
-for kind, handled in (
+for error_type, error_handler in (
     (HoldfastError, _known_error),
     (OutOfTimeError, _out_of_time),
-    (RequestValidationError, _invalid),
+    (RequestValidationError, _invalid_request),
     (NotFoundError, _unknown_route),
     (Exception, _unexpected),
 ):
-    app.exception_handler(kind)(handled)
+    app.exception_handler(error_type)(error_handler)
 
 
 def respond(

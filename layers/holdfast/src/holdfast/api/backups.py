@@ -39,9 +39,9 @@ def list_backups(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Ba
     from holdfast.engine.catalogue.listing import backups_of
 
     current_request().require("view")
-    found = backups_of(current_request().services, cluster)
-    page, next_cursor = page_of(found.entries, lambda entry: entry.backup_id, cursor, limit, newest_first=True)
-    return Backups(backups=page, notes=tuple(found.notes), next=next_cursor)
+    listing = backups_of(current_request().services, cluster)
+    page, next_cursor = page_of(listing.entries, lambda entry: entry.backup_id, cursor, limit, newest_first=True)
+    return Backups(backups=page, notes=tuple(listing.notes), next=next_cursor)
 
 
 @router.post("/clusters/<cluster>/backups", summary="Start a backup", tags=_TAGS, status_code=202)

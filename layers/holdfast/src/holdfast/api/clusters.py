@@ -57,8 +57,8 @@ def show_status(cursor: Cursor = "", limit: Limit = 50) -> ClustersStatus:
 
     current_request().require("view")
     ids, next_cursor = ids_of_page(cursor, limit)
-    found = fleet_status(current_request().services, ids)
-    return ClustersStatus(checked_at=found.checked_at, clusters=found.clusters, next=next_cursor)
+    status = fleet_status(current_request().services, ids)
+    return ClustersStatus(checked_at=status.checked_at, clusters=status.clusters, next=next_cursor)
 
 
 def ids_of_page(cursor: str, limit: int) -> tuple[tuple[str, ...], str]:

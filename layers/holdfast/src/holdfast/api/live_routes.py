@@ -32,7 +32,7 @@ Nodes = Annotated[tuple[NodeName, ...], Query(max_length=100, description="New n
 class Retention(Model):
     plan: RetentionPlan
     digest: str
-    freed: int
+    freed: int  # bytes
 
 
 class HoldWish(RequestBody):
@@ -73,10 +73,8 @@ def show_members(cluster: Cluster) -> MemberReport:
 
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
-    check, probe = (
-        TimeLimitedCheck(current_request(), f"holdfast member status {cluster}"),
-        f"members-{secrets.token_hex(6)}",
-    )
+    check = TimeLimitedCheck(current_request(), f"holdfast member status {cluster}")
+    probe = f"members-{secrets.token_hex(6)}"
     return inspect_members(check.services, spec, probe, wait=check.wait)
 
 
@@ -86,9 +84,10 @@ def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
 
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
-    check, probe = TimeLimitedCheck(current_request(), f"holdfast csr list {cluster}"), f"csrs-{secrets.token_hex(6)}"
-    found = inspect_csrs(check.services, spec, probe, named=frozenset(node), wait=check.wait)
-    return CsrReport(**dict(found), unreachable=check.unreachable)
+    check = TimeLimitedCheck(current_request(), f"holdfast csr list {cluster}")
+    probe = f"csrs-{secrets.token_hex(6)}"
+    report = inspect_csrs(check.services, spec, probe, named=frozenset(node), wait=check.wait)
+    return CsrReport(**dict(report), unreachable=check.unreachable)
 
 
 @router.post("/clusters/<cluster>/restore-plans", summary="Preview a restore without changing anything", tags=_CLUSTERS)

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 router = new_router()
 _TAGS = ["objects"]
-_BACKUP = "/clusters/<cluster>/backups/<backup>"
+_BACKUP_PATH = "/clusters/<cluster>/backups/<backup>"
 # The limit applies to the objects' size in etcd. Their JSON form is larger, and Lambda limits a response to 6 MB.
 _MAX_EXTRACT_BYTES = 2_000_000
 
@@ -121,7 +121,7 @@ def find_objects(
     )
 
 
-@router.get(f"{_BACKUP}/objects", summary="List the objects in a backup", tags=_TAGS)
+@router.get(f"{_BACKUP_PATH}/objects", summary="List the objects in a backup", tags=_TAGS)
 def list_objects(
     cluster: Cluster,
     backup: Backup,
@@ -139,11 +139,11 @@ def list_objects(
     wanted = Filter.parse(namespace or None, kind, selector)
     with _open(cluster, backup) as snapshot:
         entries, next_cursor = _page(snapshot.entries(wanted), cursor, limit)
-        found = listing.list_objects(snapshot, wanted, among=snapshot.read(entries))
-    return ObjectPage.model_validate(found, from_attributes=True).model_copy(update={"next": next_cursor})
+        result = listing.list_objects(snapshot, wanted, among=snapshot.read(entries))
+    return ObjectPage.model_validate(result, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
-@router.get(f"{_BACKUP}/changes/<other>", summary="Compare the objects in two backups", tags=_TAGS)
+@router.get(f"{_BACKUP_PATH}/changes/<other>", summary="Compare the objects in two backups", tags=_TAGS)
 def compare_objects(
     cluster: Cluster,
     backup: Backup,
@@ -163,21 +163,21 @@ def compare_objects(
     wanted = Filter.parse(namespace or None, kind, selector)
     with _open(cluster, backup) as old, _open(cluster, other) as new:
         keys, next_cursor = _page(changed_keys(old, new, wanted, everything=everything), cursor, limit)
-        found = compare(old, new, wanted, everything=everything, among=keys)
-    return ChangePage.model_validate(found, from_attributes=True).model_copy(update={"next": next_cursor})
+        diff = compare(old, new, wanted, everything=everything, among=keys)
+    return ChangePage.model_validate(diff, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
-@router.get(f"{_BACKUP}/object", summary="Show an object from a backup, with Secrets masked", tags=_TAGS)
+@router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with Secrets masked", tags=_TAGS)
 def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ShownObject:
     from holdfast.objects.masking import masked
 
     current_request().require("restore", "approve")
     with _open(cluster, backup) as snapshot:
-        found, unknown = snapshot.get(kind, name, namespace or None).decoded()
-    return ShownObject(object=masked(found), unknown_fields=tuple(unknown))
+        content, unknown_fields = snapshot.get(kind, name, namespace or None).decoded()
+    return ShownObject(object=masked(content), unknown_fields=tuple(unknown_fields))
 
 
-@router.get(f"{_BACKUP}/manifests", summary="Extract a namespace as manifests, without Secrets", tags=_TAGS)
+@router.get(f"{_BACKUP_PATH}/manifests", summary="Extract a namespace as manifests, without Secrets", tags=_TAGS)
 def extract_objects(
     cluster: Cluster,
     backup: Backup,
@@ -202,7 +202,7 @@ def extract_objects(
     )
 
 
-@router.post(f"{_BACKUP}/reveals", summary="Show the values of a Secret, and record the access", tags=_TAGS)
+@router.post(f"{_BACKUP_PATH}/reveals", summary="Show the values of a Secret, and record the access", tags=_TAGS)
 def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealRequest, JsonBody]) -> ShownObject:
     """Only admins who are named in the access file may call this route."""
     from holdfast.engine.objects.reveal import permit_reveal, record_reveal
@@ -210,9 +210,9 @@ def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealReques
     permit_reveal(current_request().services, current_request().caller)
     with _open(cluster, backup) as snapshot:
         stored = snapshot.get("secret", body.name, body.namespace)
-    found, unknown = stored.decoded()
+    content, unknown_fields = stored.decoded()
     record_reveal(current_request().services, cluster, backup, stored.key, caller=text_of(current_request().caller))
-    return ShownObject(object=found, unknown_fields=tuple(unknown))
+    return ShownObject(object=content, unknown_fields=tuple(unknown_fields))
 
 
 def _open(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":

@@ -12,8 +12,8 @@ _DESCRIPTION = (
     "Sign requests with AWS credentials (Signature Version 4, service execute-api). See docs/reference/api.md for "
     "examples and docs/reference/access.md for permissions."
 )
-_LOCATION = {"description": "The URL of the run, relative to this request's path", "schema": {"type": "string"}}
-_REFERENCE = "#/components/schemas/Problem"
+_LOCATION_HEADER = {"description": "The URL of the run, relative to this request's path", "schema": {"type": "string"}}
+_PROBLEM_REF = "#/components/schemas/Problem"
 
 
 def document() -> dict[str, Any]:
@@ -39,9 +39,9 @@ def document() -> dict[str, Any]:
     for path in schema_document["paths"].values():
         for operation in path.values():
             operation["responses"].pop("422", None)
-            content = {CONTENT_TYPE: {"schema": {"$ref": _REFERENCE}}}
+            content = {CONTENT_TYPE: {"schema": {"$ref": _PROBLEM_REF}}}
             if "202" in operation["responses"]:
-                operation["responses"]["202"]["headers"] = {"Location": _LOCATION}
+                operation["responses"]["202"]["headers"] = {"Location": _LOCATION_HEADER}
             operation["responses"]["default"] = {"description": "An error", "content": content}
     return schema_document
 

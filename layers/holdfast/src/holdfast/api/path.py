@@ -1,4 +1,4 @@
-"""Require canonical paths for requests that change something, because IAM policies match on the path."""
+"""Require canonical paths for all requests except GET, because IAM policies match on the path."""
 
 import re
 from collections.abc import Mapping

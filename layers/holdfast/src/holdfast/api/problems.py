@@ -11,9 +11,9 @@ from holdfast.errors import HoldfastError, InvalidInputError
 from holdfast.models.base import Model
 
 CONTENT_TYPE = "application/problem+json"
-_BY_FAMILY = {"transient": 503, "permanent": 500, "invalid": 400, "damaged": 500, "refused": 409}
+_STATUS_BY_FAMILY = {"transient": 503, "permanent": 500, "invalid": 400, "damaged": 500, "refused": 409}
 # Errors that need a more specific status than the default for their family.
-_BY_CODE = {
+_STATUS_BY_CODE = {
     "access_denied": 403,
     "caller_unknown": 403,
     "answer_takes_longer": 504,
@@ -49,7 +49,7 @@ class Problem(Model):
 
 
 def status_of(error: HoldfastError) -> int:
-    return _BY_CODE.get(error.code, _BY_FAMILY[error.family])
+    return _STATUS_BY_CODE.get(error.code, _STATUS_BY_FAMILY[error.family])
 
 
 def problem_of(error: HoldfastError) -> Response[str]:
@@ -69,12 +69,12 @@ def problem_of(error: HoldfastError) -> Response[str]:
 
 def invalid(errors: Iterable[Mapping[str, Any]]) -> InvalidInputError:
     """Convert Powertools' validation errors, naming the fields but never their values."""
-    fields = "; ".join(_field(each) for each in errors)
+    fields = "; ".join(_field_error(each) for each in errors)
     hint = "See docs/reference/openapi.json for the fields of each route."
     return InvalidInputError("input_invalid", fields[:1000], hint=hint)
 
 
-def _field(error: Mapping[str, Any]) -> str:
+def _field_error(error: Mapping[str, Any]) -> str:
     location = [str(part) for part in error["loc"]]
     name = ".".join(location[1:]) or location[0]
     return f"{name}: {str(error['msg']).removeprefix('Value error, ')}"

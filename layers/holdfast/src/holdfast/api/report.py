@@ -8,10 +8,13 @@ from holdfast.api.pages import Cursor, Limit
 from holdfast.api.request_context import current_request
 
 router = new_router()
-_NEXT = {"description": "The URL of the next page, relative to this request's path", "schema": {"type": "string"}}
-_PAGE = {
+_LINK_HEADER = {
+    "description": "The URL of the next page, relative to this request's path",
+    "schema": {"type": "string"},
+}
+_PAGE_RESPONSE = {
     "description": "A self-contained HTML page",
-    "headers": {"Link": _NEXT},
+    "headers": {"Link": _LINK_HEADER},
     "content": {"text/html": {"schema": {"type": "string"}}},
 }
 
@@ -20,7 +23,7 @@ _PAGE = {
     "/report",
     summary="Show the fleet page",
     tags=["clusters"],
-    responses={200: _PAGE},  # type: ignore[dict-item] # Powertools types a response as a TypedDict
+    responses={200: _PAGE_RESPONSE},  # type: ignore[dict-item] # Powertools types a response as a TypedDict
 )
 def show_report(cursor: Cursor = "", limit: Limit = 200) -> Response[str]:
     """A page has at most 200 clusters, to fit API Gateway's time and size limits. `Link` points to the next page."""

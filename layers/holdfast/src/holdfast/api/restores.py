@@ -106,14 +106,14 @@ def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
     from holdfast.engine.restore.run_state import change_status
 
     current_request().require("view")
-    found = change_status(current_request().services, cluster, run)
+    status = change_status(current_request().services, cluster, run)
     return RestoreStatus(
-        record=public(found.record),
-        plan=found.plan,
-        digest=found.plan.digest if found.plan else None,
-        approval=found.approval,
-        records=found.records,
-        decisions=found.decisions,
+        record=public(status.record),
+        plan=status.plan,
+        digest=status.plan.digest if status.plan else None,
+        approval=status.approval,
+        records=status.records,
+        decisions=status.decisions,
     )
 
 
