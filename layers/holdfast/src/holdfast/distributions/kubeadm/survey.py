@@ -23,9 +23,9 @@ from holdfast.models.plan import Finding, warn
 from holdfast.planning.backups import node_findings as checks
 
 FORMAT = "holdfast-survey-1"
-_MANIFEST = "manifest "
+_MANIFEST_PREFIX = "manifest "
 # kubeadm's default. kubeadm's ConfigMap may name another folder.
-_CERTIFICATES = "/etc/kubernetes/pki"
+_DEFAULT_CERTIFICATES_DIR = "/etc/kubernetes/pki"
 # The files that hold kubelet's flags. instance-config.yaml holds the container runtime's socket, which kubeadm 1.34 and
 # later need to upgrade the node.
 _KUBELET_FILES = (
@@ -40,76 +40,80 @@ _OUTPUT_FLAGS = {"audit-log-path", "log-file", "log-dir"}
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
     """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
-    found = sections(f"{node}: survey", FORMAT, result)
-    about = pairs(found.get("about", ""))
-    paths = read_paths(found.get("paths", ""))
-    disks = read_disks(f"{node}: survey", found.get("disks", ""))
-    apiserver = next(iter(_pods(found, "kube-apiserver")), None)
-    etcd_pods = _pods(found, "etcd")
-    processes = read_processes(node, found)
+    output = sections(f"{node}: survey", FORMAT, result)
+    about = pairs(output.get("about", ""))
+    paths = read_paths(output.get("paths", ""))
+    disks = read_disks(f"{node}: survey", output.get("disks", ""))
+    apiserver = next(iter(_pods(output, "kube-apiserver")), None)
+    etcd_pods = _pods(output, "etcd")
+    processes = read_processes(node, output)
     member = find_member(node, etcd_pods, processes, apiserver, paths)
     if member == FoundMember() and any(process.pod for process in processes):
-        member = FoundMember(problem=_unreadable_manifest(found))
-    certificates = read_certificates_dir(f"{node}: the ConfigMap kubeadm-config", found.get("kubeadm-config", ""))
+        member = FoundMember(problem=_unreadable_manifest(output))
+    certificates_dir = read_certificates_dir(f"{node}: the ConfigMap kubeadm-config", output.get("kubeadm-config", ""))
     layout = api_layout(node, apiserver) if apiserver else None
-    data = disks.of(member.layout.host_data_dir) if member.layout else disks.work
-    static_pods = _static_pod_folder(node, about, found)
-    kubelet_files = tuple(path for path in found.get("kubelet-client", "").splitlines() if path.startswith("/"))
+    data_disk = disks.of(member.layout.host_data_dir) if member.layout else disks.work
+    static_pod_folder = _static_pod_folder(node, about, output)
+    kubelet_files = tuple(path for path in output.get("kubelet-client", "").splitlines() if path.startswith("/"))
     return checked(
         f"{node}: survey",
         NodeSurvey,
         node=node,
-        **host_fields(node, found, disks, data, asked_at, read_at),
-        node_name=reported_node_name(found),
+        **host_fields(node, output, disks, data_disk, asked_at, read_at),
+        node_name=reported_node_name(output),
         topology=topology(has_member=bool(member.layout or member.problem), has_apiserver=apiserver is not None),
         etcd=member.layout,
         etcd_problem=member.problem,
         apiserver=layout,
-        static_pod_path=static_pods if static_pods in paths.folders else None,
+        static_pod_path=static_pod_folder if static_pod_folder in paths.folders else None,
         kubernetes_version=(apiserver.version if apiserver else "")
         or kubelet_version(about.get("kubelet_version", "")),
-        bundle_paths=paths.existing((*_bundle(about, certificates, apiserver, member, paths), *kubelet_files)),
-        missing=tuple(sorted({*_missing(layout, paths), *(path for path in kubelet_files if path not in paths.files)})),
+        bundle_paths=paths.existing(
+            (*_bundle_paths(about, certificates_dir, apiserver, member, paths), *kubelet_files)
+        ),
+        missing=tuple(
+            sorted({*_missing_files(layout, paths), *(path for path in kubelet_files if path not in paths.files)})
+        ),
         kubelet_files=kubelet_files,
         boot_units=tuple(about.get("boot_units", "").split()),
-        own=dict(pairs(found.get("more", ""))),
+        own=dict(pairs(output.get("more", ""))),
     )
 
 
-def _static_pod_folder(node: str, about: Mapping[str, str], found: Mapping[str, str]) -> str:
+def _static_pod_folder(node: str, about: Mapping[str, str], output: Mapping[str, str]) -> str:
     """Return the static pod folder. The survey script extracts it with sed, so confirm it with a real YAML parser.
 
     The check is skipped with --config-dir, whose drop-ins may override the folder.
     """
     reported = about.get("static_pod_path", "")
-    kubelet_flags = flags(found.get("kubelet", "").splitlines())
-    configured = static_pod_path(kubelet_flags, f"{node}: kubelet's configuration", found.get("kubelet-config", ""))
+    kubelet_flags = flags(output.get("kubelet", "").splitlines())
+    configured = static_pod_path(kubelet_flags, f"{node}: kubelet's configuration", output.get("kubelet-config", ""))
     if configured and configured.rstrip("/") != reported and "config-dir" not in kubelet_flags:
         raise unreadable(f"{node}: survey", "kubelet is configured with a different static pod folder than detected")
     return reported
 
 
-def _pods(found: Mapping[str, str], container: str) -> tuple[StaticPod, ...]:
+def _pods(output: Mapping[str, str], container: str) -> tuple[StaticPod, ...]:
     """Return the manifests that have this container, skipping invalid ones as kubelet does."""
     pods: list[StaticPod] = []
-    for name, text in found.items():
-        if not name.startswith(_MANIFEST):
+    for name, text in output.items():
+        if not name.startswith(_MANIFEST_PREFIX):
             continue
         try:
-            pod = read_static_pod(name.removeprefix(_MANIFEST), text, container)
+            pod = read_static_pod(name.removeprefix(_MANIFEST_PREFIX), text, container)
         except PermanentError:
             continue
         pods += [pod] if pod else []
     return tuple(pods)
 
 
-def _unreadable_manifest(found: Mapping[str, str]) -> str:
+def _unreadable_manifest(output: Mapping[str, str]) -> str:
     """Describe an unreadable manifest that may be etcd's.
 
     Returns "" if all manifests are readable: the running etcd pod is then an ordinary workload, not a static pod.
     """
-    for name, text in found.items():
-        if name.startswith(_MANIFEST):
+    for name, text in output.items():
+        if name.startswith(_MANIFEST_PREFIX):
             try:
                 read_static_pod(name, text, "etcd")
             except PermanentError:
@@ -147,13 +151,13 @@ def _api_url(api_flags: Mapping[str, str]) -> str:
     return f"https://[{address}]:{port}" if ":" in address else f"https://{address}:{port}"
 
 
-def _missing(layout: ApiServerLayout | None, paths: NodeFiles) -> Iterator[str]:
+def _missing_files(layout: ApiServerLayout | None, paths: NodeFiles) -> Iterator[str]:
     for path in (layout.encryption_config, layout.audit_policy) if layout else ():
         if path and path not in paths.files:
             yield path
 
 
-def _bundle(
+def _bundle_paths(
     about: Mapping[str, str],
     certificates_dir: str,
     apiserver: StaticPod | None,
@@ -161,7 +165,7 @@ def _bundle(
     paths: NodeFiles,
 ) -> Iterator[str]:
     """Yield the paths that a restore needs besides the database. The caller drops those that do not exist."""
-    for folder in {_CERTIFICATES, certificates_dir}:
+    for folder in {_DEFAULT_CERTIFICATES_DIR, certificates_dir}:
         if folder.count("/") < 2:
             continue
         yield folder
@@ -192,10 +196,10 @@ def read_certificates_dir(what: str, text: str) -> str:
     if len(text) > LARGEST_CHARACTERS:
         raise unreadable(what, f"it has more than {LARGEST_CHARACTERS} characters")
     try:
-        found = json.loads(text)
+        config_map = json.loads(text)
     except (ValueError, RecursionError):
         raise unreadable(what, "it is not valid JSON") from None
-    configuration = text_of(mapping(mapping(found).get("data")).get("ClusterConfiguration"))
+    configuration = text_of(mapping(mapping(config_map).get("data")).get("ClusterConfiguration"))
     if not configuration:
         raise unreadable(what, "it is not a ConfigMap with a ClusterConfiguration")
     return text_of(read_yaml(what, configuration).get("certificatesDir"))
@@ -203,7 +207,7 @@ def read_certificates_dir(what: str, text: str) -> str:
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:
     """Check the surveys, and sort the findings by level. A problem is only a warning if another node is usable."""
-    found = (
+    findings = (
         *checks.root(surveys),
         *checks.disks(surveys, facts),
         *checks.tools(surveys),
@@ -216,7 +220,7 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
         *checks.key_services(surveys),
         *checks.compressors(surveys),
     )
-    return checks.in_order(found)
+    return checks.in_order(findings)
 
 
 def _topologies(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:

@@ -1,4 +1,4 @@
-"""Restore facts of kubeadm nodes, and variables for the scripts in node/restore/ (see their headers)."""
+"""Facts about kubeadm nodes for a restore, and variables for the node/restore/ scripts (see their headers)."""
 
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
@@ -19,7 +19,7 @@ DATA_DIR = "/var/lib/etcd"
 _MANIFESTS = "/etc/kubernetes/manifests"
 _UNIT = "etcd"
 # kubelet rotates this certificate itself. The node cannot become Ready without a valid one.
-_KUBELET = "/var/lib/kubelet/pki/kubelet-client-current.pem"
+_KUBELET_CERTIFICATE = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 # Certificates that kubeadm puts next to the CAs of etcd and the API server (kubeadm: phases/certs).
 _ETCD_CERTIFICATES = ("server.crt", "peer.crt", "healthcheck-client.crt")
 _API_CERTIFICATES = (
@@ -58,7 +58,7 @@ def _certificates(survey: NodeSurvey) -> Iterator[str]:
         yield from (path for path in (survey.apiserver.ca, survey.apiserver.client_cert) if path)
         if survey.apiserver.ca:
             yield from (_sibling(survey.apiserver.ca, name) for name in _API_CERTIFICATES)
-        yield from survey.kubelet_files or (_KUBELET,)
+        yield from survey.kubelet_files or (_KUBELET_CERTIFICATE,)
         yield from (path for path in survey.bundle_paths if path.endswith(_KUBECONFIGS))
 
 

@@ -1,4 +1,5 @@
 """Parse what OpenShift's API reports about the release, nodes, operators, members and Machines.
+
 scripts/openshift_survey.sh prints one section of jsonpath output per query: one row per line, with tab-separated fields
 that may be empty.
 
@@ -22,7 +23,7 @@ from holdfast.models.openshift import (
     OpenShiftCluster,
     Operator,
 )
-from holdfast.planning.backups.version_watch import Release as ToldRelease
+from holdfast.planning.backups.version_watch import Release as ReportedRelease
 
 GENERATIONS: tuple[Generation, ...] = ("4.4", "4.6", "4.9", "4.11", "4.18")
 _VERSION = re.compile(r"(\d{1,3})\.(\d{1,3})\.(\d{1,4})(-[0-9A-Za-z.-]{1,60})?", re.ASCII)
@@ -44,20 +45,20 @@ class Release:
 
 def read_release(version: str) -> Release | None:
     """Parse a ClusterVersion such as "4.18.12". Returns None if it is empty or invalid."""
-    found = _VERSION.fullmatch(version.strip())
-    return Release(int(found[1]), int(found[2]), int(found[3]), found[4] or "") if found else None
+    match = _VERSION.fullmatch(version.strip())
+    return Release(int(match[1]), int(match[2]), int(match[3]), match[4] or "") if match else None
 
 
 def generation_of(version: str) -> Generation | None:
     """Return which version ("generation") of the backup and restore scripts a release installs.
 
-    A generation is named after the first release that has it. Returns None if `version` is invalid or before 4.4.
+    A generation is named after the first release that has it. Returns None if `version` is invalid or older than 4.4.
     """
     release = read_release(version)
     if release is None:
         return None
-    known = [each for each in GENERATIONS if stream_of(each) <= release.stream]
-    return known[-1] if known else None
+    candidates = [each for each in GENERATIONS if stream_of(each) <= release.stream]
+    return candidates[-1] if candidates else None
 
 
 def stream_of(generation: Generation) -> tuple[int, int]:
@@ -72,10 +73,12 @@ def stream_of(generation: Generation) -> tuple[int, int]:
 RestoreKind = Literal["four-pods", "etcd-alone"]
 
 
-def reported_releases(surveys: Iterable[NodeSurvey]) -> tuple[ToldRelease, ...]:
+def reported_releases(surveys: Iterable[NodeSurvey]) -> tuple[ReportedRelease, ...]:
     """Return the release reported by each host's API server, if any."""
     reports = (survey.openshift.cluster for survey in surveys if survey.openshift)
-    return tuple(ToldRelease(each.version, each.progressing == "False") for each in reports if each and each.version)
+    return tuple(
+        ReportedRelease(each.version, each.progressing == "False") for each in reports if each and each.version
+    )
 
 
 def same_z_stream(backup: str, cluster: str) -> bool | None:
@@ -98,7 +101,7 @@ def cluster_restore_kind(version: str) -> RestoreKind | None:
 _SECTION_PREFIX, _FAILED_SUFFIX = "api ", " failed"
 # kubectl's errors for a missing object or kind. They are not failures, because some releases lack the object.
 _NOT_FOUND = ("(NotFound)", "doesn't have a resource type")
-_UNREACHABLE = "node.kubernetes.io/unreachable"
+_UNREACHABLE_TAINT = "node.kubernetes.io/unreachable"
 _MAX_ROWS = 64
 
 
@@ -130,40 +133,43 @@ def read_cluster(found: Mapping[str, str]) -> OpenShiftCluster | None:
         members_message=message,
         guard_off=guard == "true",
         nodes=tuple(_nodes(found)),
-        machines=tuple(Machine(name=n, node=o, phase=p, state=s) for n, o, p, s in _rows(found, "machines", 4)),
+        machines=tuple(
+            Machine(name=name, node=node, phase=phase, state=state)
+            for name, node, phase, state in _rows(found, "machines", 4)
+        ),
         machine_set=_query_output(found, "machine-set").strip(),
         etcd_pods=tuple(_pods(found)),
         unanswered=tuple(_failed_queries(found)),
     )
 
 
-def _operators(found: Mapping[str, str]) -> Iterator[Operator]:
-    for name, available, progressing, degraded in _rows(found, "operators", 4):
+def _operators(output: Mapping[str, str]) -> Iterator[Operator]:
+    for name, available, progressing, degraded in _rows(output, "operators", 4):
         if name in OPERATORS:
             yield Operator(name=name, available=available, progressing=progressing, degraded=degraded)
 
 
-def _encryption(found: Mapping[str, str]) -> Iterator[Encryption]:
+def _encryption(output: Mapping[str, str]) -> Iterator[Encryption]:
     prefix = f"{_SECTION_PREFIX}encryption "
-    for name, text in found.items():
+    for name, text in output.items():
         if name.startswith(prefix) and not name.endswith(_FAILED_SUFFIX):
             reason, message = _lines(text, 2)
             yield Encryption(server=name.removeprefix(prefix), reason=reason, message=message)
 
 
-def _nodes(found: Mapping[str, str]) -> Iterator[ClusterNode]:
-    for name, ready, since, taints, addresses in _rows(found, "nodes", 5):
+def _nodes(output: Mapping[str, str]) -> Iterator[ClusterNode]:
+    for name, ready, since, taints, addresses in _rows(output, "nodes", 5):
         yield ClusterNode(
             name=name,
             ready=ready,
             ready_since=_timestamp(since),
-            unreachable=_UNREACHABLE in taints.split(),
+            unreachable=_UNREACHABLE_TAINT in taints.split(),
             addresses=tuple(addresses.split()[:16]),
         )
 
 
-def _pods(found: Mapping[str, str]) -> Iterator[EtcdPod]:
-    for name, node, phase, ready, restarts, reasons in _rows(found, "pods", 6):
+def _pods(output: Mapping[str, str]) -> Iterator[EtcdPod]:
+    for name, node, phase, ready, restarts, reasons in _rows(output, "pods", 6):
         counts = [int(each) for each in restarts.split() if re.fullmatch(r"\d{1,9}", each, re.ASCII)]
         yield EtcdPod(
             name=name,
@@ -175,8 +181,8 @@ def _pods(found: Mapping[str, str]) -> Iterator[EtcdPod]:
         )
 
 
-def _failed_queries(found: Mapping[str, str]) -> Iterator[str]:
-    for name, text in found.items():
+def _failed_queries(output: Mapping[str, str]) -> Iterator[str]:
+    for name, text in output.items():
         if (
             name.startswith(_SECTION_PREFIX)
             and name.endswith(_FAILED_SUFFIX)
@@ -185,13 +191,13 @@ def _failed_queries(found: Mapping[str, str]) -> Iterator[str]:
             yield f"{name.removeprefix(_SECTION_PREFIX).removesuffix(_FAILED_SUFFIX)}: {_last_line(text)}"
 
 
-def _query_output(found: Mapping[str, str], query: str) -> str:
-    return found.get(f"{_SECTION_PREFIX}{query}", "")
+def _query_output(output: Mapping[str, str], query: str) -> str:
+    return output.get(f"{_SECTION_PREFIX}{query}", "")
 
 
-def _rows(found: Mapping[str, str], query: str, count: int) -> Iterator[tuple[str, ...]]:
+def _rows(output: Mapping[str, str], query: str, count: int) -> Iterator[tuple[str, ...]]:
     """Yield the rows that have a name."""
-    for line in _query_output(found, query).splitlines()[:_MAX_ROWS]:
+    for line in _query_output(output, query).splitlines()[:_MAX_ROWS]:
         row = _fields(line, count)
         if row[0]:
             yield row
@@ -241,7 +247,9 @@ def reported_cluster(surveys: tuple[NodeSurvey, ...]) -> OpenShiftCluster | None
         return None
     failed = [{line.partition(":")[0] for line in cluster.unanswered} for cluster in reports]
     merged = {name: _first_value(name, reports) for name in OpenShiftCluster.model_fields}
-    merged["encryption"] = tuple({each.server: each for one in reversed(reports) for each in one.encryption}.values())
+    merged["encryption"] = tuple(
+        {each.server: each for report in reversed(reports) for each in report.encryption}.values()
+    )
     merged["unanswered"] = tuple(
         line for line in reports[0].unanswered if all(line.partition(":")[0] in queries for queries in failed)
     )
@@ -255,7 +263,7 @@ def _first_value(name: str, reports: list[OpenShiftCluster]) -> object:
 
 
 def reported_topology(surveys: tuple[NodeSurvey, ...]) -> str:
-    """Return the topology, or "" if it is unknown or the release is before 4.8."""
+    """Return the topology, or "" if it is unknown or the release is older than 4.8."""
     cluster = reported_cluster(surveys)
     return cluster.topology if cluster else ""
 

@@ -24,7 +24,7 @@ _FORCE_HINT = "`holdfast backup run ID --force` skips that check; such a backup 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
     cluster = reported_cluster(surveys)
-    found = (
+    findings = (
         *checks.root(surveys),
         *checks.disks(surveys, facts, beside_data=False),
         *checks.tools(surveys),
@@ -35,11 +35,11 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: dateti
         *checks.unsurveyed(surveys, facts),
         *_generations(surveys),
         *(cluster_findings(cluster, now) if cluster else ()),
-        *_operators_known(surveys, cluster),
+        *_unknown_operators(surveys, cluster),
         *checks.key_services(surveys),
         *checks.compressors(surveys),
     )
-    return checks.in_order(found)
+    return checks.in_order(findings)
 
 
 def lacks_scripts(survey: NodeSurvey) -> str:
@@ -116,40 +116,42 @@ def _operators(cluster: OpenShiftCluster) -> Iterator[Finding]:
         )
 
 
-def _operators_known(surveys: tuple[NodeSurvey, ...], cluster: OpenShiftCluster | None) -> Iterator[Finding]:
+def _unknown_operators(surveys: tuple[NodeSurvey, ...], cluster: OpenShiftCluster | None) -> Iterator[Finding]:
     """Report operators whose status is unknown. From 4.6 on, the vendor's script also refuses to run in that case."""
     views = [survey.openshift for survey in surveys if survey.openshift]
     known = {each.name for each in cluster.operators if each.progressing in ("True", "False")} if cluster else set()
     if not views or known >= set(OPERATORS):
         return
     errors = sorted({view.silence for view in views if view.silence})
-    why = f" ({'; '.join(errors)[:300]})" if errors else "" if all(view.host.has_oc for view in views) else " (no oc)"
+    detail = (
+        f" ({'; '.join(errors)[:300]})" if errors else "" if all(view.host.has_oc for view in views) else " (no oc)"
+    )
     yield Finding(
         level="refuse" if any(view.host.can_force for view in views) else "warn",
         code="openshift_operators_unknown",
         text=(
             f"cannot check for a rollout of {', '.join(sorted(set(OPERATORS) - known))}: no API server reported the "
-            f"status{why}"
+            f"status{detail}"
         ),
         hint=f"Check that an API server is running on one of the hosts. {_FORCE_HINT}",
     )
 
 
 def _encryption(cluster: OpenShiftCluster) -> Iterator[Finding]:
-    for each in cluster.encryption:
-        if each.reason in _MIGRATING:
+    for status in cluster.encryption:
+        if status.reason in _MIGRATING:
             yield refuse(
                 "openshift_encryption_migrating",
-                f"{each.server} is migrating its encryption ({each.reason}: {each.message[:200]}): a backup would be "
-                "partly encrypted",
+                f"{status.server} is migrating its encryption ({status.reason}: {status.message[:200]}): a backup "
+                "would be partly encrypted",
                 f"Wait until its Encrypted condition is {_SETTLED[1]} or {_SETTLED[2]}.",
                 passes=True,
             )
-        elif each.reason not in _SETTLED:
+        elif status.reason not in _SETTLED:
             yield warn(
                 "openshift_encryption_unclear",
-                f"{each.server} has an unrecognized encryption state: {each.reason}",
-                f"Check the Encrypted condition in `oc get {each.server} -o yaml`: no migration should be running.",
+                f"{status.server} has an unrecognized encryption state: {status.reason}",
+                f"Check the Encrypted condition in `oc get {status.server} -o yaml`: no migration should be running.",
             )
 
 
@@ -212,9 +214,9 @@ def _proxy(cluster: OpenShiftCluster) -> Iterator[Finding]:
 
 def _generations(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     views = {survey.node: survey.openshift for survey in surveys if survey.openshift}
-    found = {node: view.host.generation for node, view in views.items() if view.host.generation}
-    if len(set(found.values())) > 1:
-        details = ", ".join(f"{node} has {generation}" for node, generation in sorted(found.items()))
+    generations = {node: view.host.generation for node, view in views.items() if view.host.generation}
+    if len(set(generations.values())) > 1:
+        details = ", ".join(f"{node} has {generation}" for node, generation in sorted(generations.items()))
         yield warn(
             "openshift_generations_mixed",
             f"the hosts have scripts from different releases: {details}",
@@ -223,7 +225,7 @@ def _generations(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     cluster = reported_cluster(surveys)
     version = cluster.version if cluster else ""
     expected = generation_of(version)
-    mismatched = sorted(node for node, generation in found.items() if expected and generation != expected)
+    mismatched = sorted(node for node, generation in generations.items() if expected and generation != expected)
     if mismatched:
         yield warn(
             "openshift_scripts_differ",

@@ -93,9 +93,9 @@ class ClusterState:
 
 
 class _Rejected(Exception):  # noqa: N818 - a verdict, not an error
-    def __init__(self, code: str, why: str) -> None:
+    def __init__(self, code: str, reason: str) -> None:
         super().__init__(code)
-        self.code, self.why = code, why
+        self.code, self.reason = code, reason
 
 
 def judge(requests: Iterable[SigningRequest], ground: ClusterState) -> tuple[Verdict, ...]:
@@ -139,12 +139,12 @@ def _verdict(request: SigningRequest, state: ClusterState) -> Verdict:
     use = use_of(request)
     action: Action = "approve"
     try:
-        code, why = _check(request, use, state)
+        code, reason = _check(request, use, state)
     except _Rejected as rejection:
-        action, code, why = (
+        action, code, reason = (
             ("ignore" if rejection.code in ("decided", "not_a_kubelets") else "refuse"),
             rejection.code,
-            rejection.why,
+            rejection.reason,
         )
     return Verdict(
         name=request.name,
@@ -154,7 +154,7 @@ def _verdict(request: SigningRequest, state: ClusterState) -> Verdict:
         requestor=request.username,
         action=action,
         code=code,
-        why=plain(why, 300),
+        why=plain(reason, 300),
     )
 
 
@@ -260,8 +260,10 @@ def _check_serving(request: SigningRequest, name: str, state: ClusterState) -> t
     shared = {_canonical(each) for each in state.shared}
     if claimed := [each for each in requested if _canonical(each) in shared]:
         raise _Rejected("address_shared", f"another node also claims {', '.join(claimed[:5])}")
-    machine = {_canonical(each) for each in state.addresses_of_machine(name)}
-    if machine and (foreign := [each for each in requested if _canonical(each) not in machine | {name}]):
+    machine_addresses = {_canonical(each) for each in state.addresses_of_machine(name)}
+    if machine_addresses and (
+        foreign := [each for each in requested if _canonical(each) not in machine_addresses | {name}]
+    ):
         raise _Rejected("machine_differs", f"the Machine of {name} does not have {', '.join(foreign[:5])}")
     return "own_addresses", f"all names and addresses belong to {name}"
 
@@ -325,7 +327,7 @@ def decide_page(values: Mapping[str, str], page: CsrPage) -> tuple[dict[str, Any
     verdicts = verdicts_of(page, frozenset(values.get("named", "").split()))
     approvable = [each for each in verdicts if each.action == "approve"]
     started_at = int(values.get("began", page.now))
-    count = int(values.get("count", "1"))
+    round_number = int(values.get("count", "1"))
     # When the last approvable request was seen.
     quiet_since = page.now if approvable or page.approved else int(values.get("quiet_since", page.now))
     record = {
@@ -341,7 +343,7 @@ def decide_page(values: Mapping[str, str], page: CsrPage) -> tuple[dict[str, Any
     idle = idle_remaining_s <= 0 or (values.get("until_ready") == "1" and not page.not_ready_count)
     # An endless stream of requests must not block the run: any that are still pending are reported instead.
     done = not approvable and not page.next and (idle or elapsed >= limit)
-    if done or elapsed >= 2 * limit or count >= MAX_ROUNDS:
+    if done or elapsed >= 2 * limit or round_number >= MAX_ROUNDS:
         return record, None
     return record, {
         "approve": "\n".join(f"{each.name} {each.uid}" for each in approvable),
@@ -349,19 +351,19 @@ def decide_page(values: Mapping[str, str], page: CsrPage) -> tuple[dict[str, Any
         "pause_s": "0" if approvable or page.next else str(min(PAUSE_S, idle_remaining_s)),
         "began": str(started_at),
         "quiet_since": str(quiet_since),
-        "count": str(count + 1),
+        "count": str(round_number + 1),
     }
 
 
 def describe_refusals(records: Iterable[StepRecord]) -> tuple[str, ...]:
     """Describe the requests whose final verdict was a refusal. `records` are in chronological order."""
-    last: dict[str, Verdict] = {}
+    latest: dict[str, Verdict] = {}
     for record in records:
         for each in record.report.get("verdicts", ()):
             verdict = Verdict.model_validate(each)
-            last[verdict.name] = verdict
+            latest[verdict.name] = verdict
     # Superseded requests need no action.
-    refused = [each for each in last.values() if each.action == "refuse" and each.code != "superseded"]
+    refused = [each for each in latest.values() if each.action == "refuse" and each.code != "superseded"]
     lines = [f"the certificate request {each.name} was not approved: {each.why}" for each in refused[:MAX_REPORTED]]
     if more := len(refused) - len(lines):
         lines.append(f"{more} more certificate requests were not approved; to list them: holdfast csr list")

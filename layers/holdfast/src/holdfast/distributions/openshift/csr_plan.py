@@ -56,14 +56,14 @@ def csr_steps(
     """
     awaited = " ".join(named)
     common = {"awaited": awaited, "named": awaited, "limit_s": str(API_TIMEOUT_S), "most_s": str(WAVE_S)}
-    quiet = QUIET_UNREADY_S if wait or awaited else QUIET_S
+    quiet_s = QUIET_UNREADY_S if wait or awaited else QUIET_S
     return (
         _wave(
             host,
             f"{prefix}csrs-client",
             "client certificates",
             phase,
-            common | {"signers": CLIENT_SIGNER, "quiet_s": str(quiet), "until_ready": "1"},
+            common | {"signers": CLIENT_SIGNER, "quiet_s": str(quiet_s), "until_ready": "1"},
         ),
         _wave(
             host,
@@ -75,11 +75,11 @@ def csr_steps(
     )
 
 
-def _wave(host: str, name: str, what: str, phase: ChangePhase, values: dict[str, str]) -> RestoreStep:
+def _wave(host: str, name: str, certificates: str, phase: ChangePhase, values: dict[str, str]) -> RestoreStep:
     return RestoreStep(
         name=name,
         phase=phase,
-        title=f"Approve the kubelet requests for {what} that pass the checks",
+        title=f"Approve the kubelet requests for {certificates} that pass the checks",
         script="openshift/csr_round",
         commands=(NodeCommand(node=host, values=values),),
         timeout_s=4 * API_TIMEOUT_S + SLACK_S,
@@ -160,13 +160,13 @@ def plan_csrs(
 
 # A page takes several queries, each of which may wait for a hung API server.
 _PAGE_API_TIMEOUT_S, _PAGE_TIMEOUT_S = 20, 180
-_VALUES = {"signers": f"{CLIENT_SIGNER} {SERVING_SIGNER}", "awaited": "", "limit_s": str(_PAGE_API_TIMEOUT_S)}
+_PAGE_VALUES = {"signers": f"{CLIENT_SIGNER} {SERVING_SIGNER}", "awaited": "", "limit_s": str(_PAGE_API_TIMEOUT_S)}
 
 
 class KubeletRequests:
     def page(self, after: str) -> Command:
         return Command(
-            node.restore_script("openshift/csr_round"), {**_VALUES, "after": after}, timeout_s=_PAGE_TIMEOUT_S
+            node.restore_script("openshift/csr_round"), {**_PAGE_VALUES, "after": after}, timeout_s=_PAGE_TIMEOUT_S
         )
 
     def verdicts(self, page: CsrPage, named: frozenset[str]) -> tuple[Verdict, ...]:

@@ -29,7 +29,7 @@ _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 # A kubelet's request is about 350 bytes long, or somewhat more with an RSA key and addresses.
 _MAX_REQUEST_BYTES = 8192
 # extensionRequest (RFC 2985).
-_EXTENSIONS = x509.ObjectIdentifier("1.2.840.113549.1.9.14")
+_EXTENSION_REQUEST_OID = x509.ObjectIdentifier("1.2.840.113549.1.9.14")
 _SHORT_NAMES = {NameOID.COMMON_NAME: "CN", NameOID.ORGANIZATION_NAME: "O"}
 # The parser's errors. One unreadable request must not block the others.
 _PARSE_ERRORS = (
@@ -106,20 +106,20 @@ def _unpack(packed: str) -> dict[str, Any]:
 
 def _request(item: Any) -> SigningRequest:
     try:
-        found = _Item.model_validate(item)
+        csr = _Item.model_validate(item)
     except ValidationError as error:
         fields = sorted({".".join(str(part) for part in each["loc"]) for each in error.errors()})
         raise unreadable(_COMMAND, f"a request has an invalid {', '.join(fields)[:200]}") from None
     return SigningRequest(
-        name=found.metadata.name,
-        uid=found.metadata.uid,
-        created_at=found.metadata.created_at,
-        signer=found.spec.signer,
-        username=found.spec.username,
-        groups=found.spec.groups,
-        usages=found.spec.usages,
-        decided=tuple(each.type for each in found.status.conditions),
-        asked=read_contents(found.spec.request),
+        name=csr.metadata.name,
+        uid=csr.metadata.uid,
+        created_at=csr.metadata.created_at,
+        signer=csr.spec.signer,
+        username=csr.spec.username,
+        groups=csr.spec.groups,
+        usages=csr.spec.usages,
+        decided=tuple(each.type for each in csr.status.conditions),
+        asked=read_contents(csr.spec.request),
     )
 
 
@@ -157,7 +157,7 @@ def _flaw(request: x509.CertificateSigningRequest) -> str:
         return flaw
     if any(len(each) != 1 for each in request.subject.rdns):
         return "its subject has a multi-valued RDN"
-    if any(attribute.oid != _EXTENSIONS for attribute in request.attributes):
+    if any(attribute.oid != _EXTENSION_REQUEST_OID for attribute in request.attributes):
         return "it has attributes that kubelets do not use"
     unexpected = [each.oid.dotted_string for each in request.extensions if not _is_alt_names(each.value)]
     if unexpected:

@@ -39,7 +39,7 @@ from holdfast.planning.restores.rounds import Round
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 
 NAME = "openshift"
-# Each script, followed by the function files that it needs.
+# Each tuple is a script, followed by the function files that it needs.
 SURVEY = ("openshift/openshift_survey", "openshift/functions/openshift")
 BACKUP = ("openshift/openshift_backup", "openshift/functions/openshift", "sending")
 BUNDLE = ("openshift/openshift_bundle", "certificates", "kept")

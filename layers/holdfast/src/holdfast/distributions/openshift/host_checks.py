@@ -23,7 +23,7 @@ from holdfast.planning.restores.restore_node_checks import DISK_SPACE_FACTOR, LO
 from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 
 # Expected entries in the data directory (revision.json from 4.18 on). Any others make the vendor's script fail.
-_EXPECTED = ("member", "revision.json")
+_EXPECTED_ENTRIES = ("member", "revision.json")
 _PERF_PREFIX = "etcd_perf"
 _STRAY_FILES_DIR = "/var/lib/etcd-backup/extra-data-dir-contents"
 _RESTORE, _DISABLE = "cluster-restore.sh", "disable-etcd.sh"
@@ -111,7 +111,7 @@ def _is_expected(name: str) -> bool:
 
     The vendor's script deletes etcd_perf* files, but not directories, which the survey marks with a trailing /.
     """
-    return name in _EXPECTED or (name.startswith(_PERF_PREFIX) and not name.endswith("/"))
+    return name in _EXPECTED_ENTRIES or (name.startswith(_PERF_PREFIX) and not name.endswith("/"))
 
 
 def tools(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
@@ -152,12 +152,12 @@ def disk_space(survey: NodeSurvey, size: int) -> Iterator[Finding]:
 
 
 def generations(seen: ObservedCluster) -> Iterator[Finding]:
-    found = {survey.node: host_of(survey).generation for survey in hosts(seen)}
-    if found and generation_of_all(hosts(seen)) is None:
+    by_node = {survey.node: host_of(survey).generation for survey in hosts(seen)}
+    if by_node and generation_of_all(hosts(seen)) is None:
         yield refuse(
             "openshift_hosts_differ",
             "the hosts have vendor scripts from different releases: "
-            + "; ".join(f"{node}: {generation} or later" for node, generation in found.items()),
+            + "; ".join(f"{node}: {generation} or later" for node, generation in by_node.items()),
             "Check for an incomplete upgrade. A restore needs the same release on all hosts and in the backup.",
         )
 
@@ -183,13 +183,13 @@ def versions(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
         yield refuse(
             "openshift_version_unknown",
             f"the backup is from OpenShift {backup_version or '(unknown)'}, and the cluster's version is "
-            f"{current or _why_unknown(seen)}; the images on the hosts do not confirm a match",
+            f"{current or _describe_unknown_version(seen)}; the images on the hosts do not confirm a match",
             "Check that both are exactly the same release, as a restore requires. If they are: --allow "
             "openshift_version_unknown.",
         )
 
 
-def _why_unknown(seen: ObservedCluster) -> str:
+def _describe_unknown_version(seen: ObservedCluster) -> str:
     cluster = cluster_of(seen.surveys)
     if cluster is None or not cluster.version:
         return "unknown: no API server responds"
@@ -197,27 +197,27 @@ def _why_unknown(seen: ObservedCluster) -> str:
 
 
 def _same_images(seen: ObservedCluster, backup: ChosenBackup) -> bool:
-    at_backup = _images(backup.plan.surveys if backup.plan else ())
-    return len(at_backup) == 1 and _images(hosts(seen)) == at_backup
+    backup_images = _images(backup.plan.surveys if backup.plan else ())
+    return len(backup_images) == 1 and _images(hosts(seen)) == backup_images
 
 
 def _images(surveys: tuple[NodeSurvey, ...]) -> set[tuple[str, str]]:
     """Return the hosts' (etcd, API server) images, or an empty set if any is not pinned by digest."""
-    found = {(host_of(survey).etcd_image, host_of(survey).apiserver_image) for survey in surveys}
-    return found if all("@sha256:" in image for pair in found for image in pair) else set()
+    images = {(host_of(survey).etcd_image, host_of(survey).apiserver_image) for survey in surveys}
+    return images if all("@sha256:" in image for pair in images for image in pair) else set()
 
 
 def same_cluster(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    current, at_backup = cluster_of(seen.surveys), cluster_of(backup.plan.surveys if backup.plan else ())
+    current, backed_up = cluster_of(seen.surveys), cluster_of(backup.plan.surveys if backup.plan else ())
     if (
         current
-        and at_backup
+        and backed_up
         and current.infrastructure
-        and at_backup.infrastructure
-        and current.infrastructure != at_backup.infrastructure
+        and backed_up.infrastructure
+        and current.infrastructure != backed_up.infrastructure
     ):
         yield refuse(
             "backup_of_other_cluster",
-            f"the backup is from cluster {at_backup.infrastructure}, but this is {current.infrastructure}",
+            f"the backup is from cluster {backed_up.infrastructure}, but this is {current.infrastructure}",
             "Choose a backup of this installation: a reinstalled cluster has different machines and certificates.",
         )

@@ -48,8 +48,8 @@ def task_host(survey: NodeSurvey) -> TaskNode:
 
 def generation_of_all(surveys: tuple[NodeSurvey, ...]) -> Generation | None:
     """Return the generation of vendor scripts that all hosts share, or None if there is no common one."""
-    found = {host_of(survey).generation for survey in surveys}
-    return found.pop() if len(found) == 1 else None
+    generations = {host_of(survey).generation for survey in surveys}
+    return generations.pop() if len(generations) == 1 else None
 
 
 def recovery_host(seen: ObservedCluster, backup: ChosenBackup) -> NodeSurvey | None:
@@ -90,8 +90,8 @@ REBOOT_GRACE = timedelta(minutes=15)
 # The number of restarts that counts as a crash loop. With fewer, a pod may only have been waiting for a certificate or
 # another member.
 CRASHES = 3
-# Provider states of a running instance. "running" is from AWS; the rest come from other providers' APIs and were not
-# observed in a Machine. Any other state counts as stopped, and is shown to the approver.
+# Provider states of a running instance. "running" is from AWS. The rest come from other providers' APIs, and we have
+# not seen them in a real Machine. Any other state counts as stopped, and is shown to the approver.
 _RUNNING_STATES = frozenset(("running", "active", "poweredon", "succeeded", "ready", "vmrunning"))
 # Provider states of a starting instance.
 _STARTING_STATES = frozenset(("pending", "provisioning", "staging", "starting", "restarting", "rebooting", "repairing"))
@@ -133,18 +133,18 @@ def kubernetes_name(spec: ClusterSpec, seen: ObservedCluster, node: str) -> str:
         return survey.node_name
     cluster = cluster_seen(seen)
     nodes = cluster.nodes if cluster else ()
-    host = _host(spec, node)
+    host = _ssh_host(spec, node)
     by_address = (each.name for each in nodes if host in each.addresses)
-    known = [each.name for each in nodes]
-    known += [each.node for each in (cluster.machines if cluster else ()) if each.node]
-    known += [member.name for member in seen.member_list() if member.name]
-    by_name = (each for each in known if node in (each, each.partition(".")[0]) or host == each)
+    known_names = [each.name for each in nodes]
+    known_names += [each.node for each in (cluster.machines if cluster else ()) if each.node]
+    known_names += [member.name for member in seen.member_list() if member.name]
+    by_name = (each for each in known_names if node in (each, each.partition(".")[0]) or host == each)
     members = seen.member_list()
     by_url = (each.name for each in members if each.name and host in {urlsplit(url).hostname for url in each.peer_urls})
     return [*by_address, *by_name, *by_url, node][0]
 
 
-def _host(spec: ClusterSpec, node: str) -> str:
+def _ssh_host(spec: ClusterSpec, node: str) -> str:
     if not isinstance(spec.transport, SshTransport):
         return node
     return next((each.host for each in spec.transport.nodes if each.name == node), node)
@@ -176,7 +176,7 @@ class _Inspection:
     reachable: bool
 
     @property
-    def member(self) -> str:
+    def member_id(self) -> str:
         """The member's id, or "" if it is not listed."""
         return next((each.member_id for each in self.seen.member_list() if each.name == self.name), "")
 
@@ -197,11 +197,11 @@ class _Inspection:
         If its host is unreachable, the member counts as healthy when its node and pod are Ready. If the host is
         reachable, the Ready status is ignored, because a crashing pod is briefly Ready too.
         """
-        if self.seen.etcd is None or not self.member:
+        if self.seen.etcd is None or not self.member_id:
             return False
         responding = {status.member_id for status in self.seen.etcd.statuses}
-        if self.member in responding:
-            return self.member in healthy_voters(self.seen.etcd)
+        if self.member_id in responding:
+            return self.member_id in healthy_voters(self.seen.etcd)
         if self.reachable:
             return False
         ready = self.node is not None and self.node.ready == "True" and not self.node.unreachable
@@ -254,11 +254,11 @@ class _Inspection:
 
     def _is_learner(self) -> bool:
         statuses = self.seen.etcd.statuses if self.seen.etcd else ()
-        return any(each.member_id == self.member and each.is_learner for each in statuses)
+        return any(each.member_id == self.member_id and each.is_learner for each in statuses)
 
     def _is_corrupt(self) -> bool:
         alarms = self.seen.etcd.alarms if self.seen.etcd else ()
-        return any(alarm.kind == "CORRUPT" and alarm.member_id == self.member for alarm in alarms)
+        return any(alarm.kind == "CORRUPT" and alarm.member_id == self.member_id for alarm in alarms)
 
     def _diagnosis(self, cause: Cause, reason: str, may_return: str = "") -> Diagnosis:
         return Diagnosis(self.name, cause, reason, may_return, self.machine)
@@ -267,6 +267,6 @@ class _Inspection:
 def new_machine_name(old: str, machines: tuple[Machine, ...]) -> str:
     """Use the next free number: "prod-x7k2p-master-2" becomes "prod-x7k2p-master-3"."""
     base = re.sub(r"-\d+$", "", old)
-    taken = [re.fullmatch(rf"{re.escape(base)}-(\d+)", each.name) for each in machines]
-    numbers = [int(found[1]) for found in taken if found]
+    matches = [re.fullmatch(rf"{re.escape(base)}-(\d+)", each.name) for each in machines]
+    numbers = [int(match[1]) for match in matches if match]
     return f"{base}-{max(numbers, default=-1) + 1}"

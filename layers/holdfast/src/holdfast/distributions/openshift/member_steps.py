@@ -1,8 +1,9 @@
-"""The steps of an OpenShift member replacement. A step that is not needed is None.
+"""The steps of an OpenShift member replacement. A step builder returns None if its step is not needed.
 
 The steps run on a healthy control-plane host, and use that host's API server and etcd member. The exceptions are the
 steps that stop a crashing member and handle its data: they run on that member's own host. Everything before
 `remove-member` can be rolled back.
+
 Each step rechecks its preconditions before changing anything, because hours may pass between planning and approval.
 """
 
@@ -27,8 +28,8 @@ OptionalSteps = Iterable[RestoreStep | None]
 
 
 def replace_steps(task: MemberTask) -> tuple[RestoreStep, ...]:
-    found = (*_prepare(task), *_remove(task), *_recreate(task), *_finish(task))
-    return tuple(step for step in found if step is not None)
+    steps = (*_prepare(task), *_remove(task), *_recreate(task), *_finish(task))
+    return tuple(step for step in steps if step is not None)
 
 
 def _prepare(task: MemberTask) -> OptionalSteps:
@@ -102,7 +103,7 @@ def save_machine(task: MemberTask) -> RestoreStep:
         phase="Shutdown",
         title=f"Write the manifest of Machine {task.new_machine}, based on {task.machine}",
         script="openshift/save_machine",
-        commands=(node_command(task.helper, _machines(task), limit(QUERY_S)),),
+        commands=(node_command(task.helper, _machine_values(task), limit(QUERY_S)),),
         timeout_s=2 * QUERY_S,
         done_when="the manifest has the old one's labels and spec, and no providerID",
         undo="openshift/forget_machine",
@@ -145,7 +146,7 @@ def delete_machine(task: MemberTask) -> RestoreStep | None:
         return None
     wait_until_gone = task.way == "machine"
     done = "the Machine is gone" if wait_until_gone else "the deletion has been requested"
-    values = _machines(task) | {"gone": "1" if wait_until_gone else ""}
+    values = _machine_values(task) | {"gone": "1" if wait_until_gone else ""}
     return RestoreStep(
         name="delete-machine",
         phase="Restore",
@@ -164,7 +165,7 @@ def create_machine(task: MemberTask) -> RestoreStep:
         phase="RestartCluster",
         title=f"Create the Machine {task.new_machine}, and wait for its node",
         script="openshift/create_machine",
-        commands=(node_command(task.helper, _machines(task), limit(MACHINE_READY_S)),),
+        commands=(node_command(task.helper, _machine_values(task), limit(MACHINE_READY_S)),),
         timeout_s=MACHINE_READY_S + QUERY_S,
         done_when="the Machine is Running and its node Ready",
     )
@@ -173,14 +174,14 @@ def create_machine(task: MemberTask) -> RestoreStep:
 def await_machine(task: MemberTask) -> RestoreStep:
     """Wait for a new Machine. If a person must create it, wait briefly and then stop, as `await_host` does."""
     limit_s = QUERY_S if task.instructions else MACHINE_READY_S + MACHINE_GONE_S
-    names = {"machine": task.machine, "known": " ".join(task.known), "instructions": task.instructions}
+    values = {"machine": task.machine, "known": " ".join(task.known), "instructions": task.instructions}
     creator = "a person" if task.instructions else "the ControlPlaneMachineSet"
     return RestoreStep(
         name="await-machine",
         phase="RestartCluster",
         title=f"Wait for {creator} to create a Machine, and for its node",
         script="openshift/await_machine",
-        commands=(node_command(task.helper, names, limit(limit_s)),),
+        commands=(node_command(task.helper, values, limit(limit_s)),),
         timeout_s=limit_s + QUERY_S,
         done_when="a new Machine is Running, its node is Ready, and the old Machine is gone",
     )
@@ -201,7 +202,7 @@ def await_host(task: MemberTask) -> RestoreStep:
 
 
 def rejoin(task: MemberTask) -> RestoreStep:
-    """Wait for the member. If the node is reused, nothing triggers the operator, so force a redeployment at once."""
+    """Wait for the member. If the node is reused, nothing triggers the operator, so force a redeployment right away."""
     redeploy = {
         "patience_s": "0" if task.way == "same-node" else str(REDEPLOY_AFTER_S),
         "reason": f"holdfast-{task.run_id}",
@@ -238,5 +239,5 @@ def members_settled(task: MemberTask) -> RestoreStep:
     )
 
 
-def _machines(task: MemberTask) -> dict[str, str]:
+def _machine_values(task: MemberTask) -> dict[str, str]:
     return kept(task.run_id) | {"machine": task.machine, "new_machine": task.new_machine}

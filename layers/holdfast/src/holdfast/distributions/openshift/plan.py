@@ -30,7 +30,7 @@ from holdfast.planning.restores.planner import Cause, Planner, RunDetails, no_pl
 from holdfast.planning.restores.restore_plan import plan_from_backup
 from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 
-_UNSUPPORTED = ("topology_unsupported", "openshift_topology_unsupported")
+_UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsupported")
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class OpenShiftPlanner(Planner):
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Unsupported topologies are refused even for a manual runbook."""
-        if unsupported := next((each for each in run["findings"] if each.code in _UNSUPPORTED), None):
+        if unsupported := next((each for each in run["findings"] if each.code in _UNSUPPORTED_TOPOLOGY_CODES), None):
             raise refused(unsupported)
         if request.replace:
             return plan_openshift_replacement(spec, seen, request.replace, request, **run)
@@ -89,9 +89,9 @@ def _unsupported_job(request: ChangeRequest) -> RefusedError:
     return RefusedError("mode_unsupported", f"OpenShift does not support {request.job}")
 
 
-# Releases from this one on share a restore procedure, which turns the quorum guard off. That is harmless before 4.8,
-# where there is no guard.
-_GUARDED_FROM = (4, 5)
+# Releases 4.5 and later share a restore procedure that turns the quorum guard off. That is harmless before 4.8, where
+# there is no guard.
+_FIRST_GUARDED_STREAM = (4, 5)
 
 
 def plan_openshift_restore(
@@ -184,4 +184,4 @@ def _is_guarded(cluster: OpenShiftCluster | None, backup_version: str, generatio
     release = read_release(cluster.version if cluster else "") or read_release(backup_version)
     if release is None or generation_of(f"{release.major}.{release.minor}.0") is None:
         return generation != "4.4"
-    return release.stream >= _GUARDED_FROM
+    return release.stream >= _FIRST_GUARDED_STREAM

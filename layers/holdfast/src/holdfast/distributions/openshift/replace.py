@@ -52,11 +52,11 @@ def openshift_replacement_findings(
     """Check a replacement. Findings are sorted by level, then in the order of the checks."""
     cluster, diagnosis = cluster_seen(seen), diagnose(spec, seen, node, now)
     forecast = forecast_quorum(seen, node, name=kubernetes_name(spec, seen, node))
-    found = [*unknown_node(spec, seen, node), *_topology(spec, seen), *quorum_loss(node, forecast, _RESTORE_HINT)]
+    findings = [*unknown_node(spec, seen, node), *_topology(spec, seen), *quorum_loss(node, forecast, _RESTORE_HINT)]
     if cluster is None:
-        found += _api_unreachable()
+        findings += _api_unreachable()
     if cluster and diagnosis and forecast:
-        found += [
+        findings += [
             *_healthy(diagnosis),
             *_may_return(diagnosis),
             *joining_members(
@@ -65,7 +65,7 @@ def openshift_replacement_findings(
             *_reused_host(seen, node, choose_procedure(cluster, diagnosis)),
             *_approval_notes(cluster, diagnosis),
         ]
-    return ordered(request.allow, (*found, *_unreachable_peers(spec, seen, node), *root(seen), *unfinished(seen)))
+    return ordered(request.allow, (*findings, *_unreachable_peers(spec, seen, node), *root(seen), *unfinished(seen)))
 
 
 def _api_unreachable() -> Iterator[Finding]:
@@ -147,7 +147,7 @@ def _approval_notes(cluster: OpenShiftCluster, diagnosis: Diagnosis) -> Iterator
 
 
 # The quorum guard was backported as far as this release (cluster-etcd-operator pull requests 872 and 930).
-_GUARDED_FROM = (4, 8)
+_FIRST_GUARDED_STREAM = (4, 8)
 _BARE_METAL_HOST = (
     "apply the BMC's Secret and a BareMetalHost with automatedCleaningMode=disabled, externallyProvisioned=false and "
     "userData=master-user-data-managed, and wait until it is provisioned"
@@ -178,7 +178,7 @@ def plan_openshift_replacement(
         name=diagnosis.name,
         way=procedure,
         helper=helper,
-        host=_host_of(seen, node, procedure, findings),
+        host=_member_host(seen, node, procedure, findings),
         member_id=member_id,
         corrupt=any(alarm.kind == "CORRUPT" and alarm.member_id == member_id for alarm in seen.etcd.alarms),
         machine=machine,
@@ -208,7 +208,7 @@ def plan_openshift_replacement(
 def _is_guarded(cluster: OpenShiftCluster) -> bool:
     """Return whether the release has a quorum guard. Assume so if in doubt: disabling a missing guard is harmless."""
     release = read_release(cluster.version)
-    return release is None or release.stream >= _GUARDED_FROM
+    return release is None or release.stream >= _FIRST_GUARDED_STREAM
 
 
 def _helper(seen: ObservedCluster, excluded: str) -> TaskNode | None:
@@ -232,7 +232,9 @@ def _helper(seen: ObservedCluster, excluded: str) -> TaskNode | None:
     return task_node(best[2], seen.facts.get(best[1], RestoreFacts()))
 
 
-def _host_of(seen: ObservedCluster, node: str, procedure: Procedure, findings: tuple[Finding, ...]) -> TaskNode | None:
+def _member_host(
+    seen: ObservedCluster, node: str, procedure: Procedure, findings: tuple[Finding, ...]
+) -> TaskNode | None:
     survey = seen.survey_of(node)
     if procedure != "same-node":
         return None

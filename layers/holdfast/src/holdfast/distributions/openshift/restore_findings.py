@@ -141,9 +141,9 @@ def _encryption(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding
     available = {"the archive": archived}
     if generation_of_all(hosts(seen)) == "4.18":
         available = {node: {*facts.encryption_keys} for node, facts in seen.facts.items()}
-    missing_keys = {where: sorted(needed - keys) for where, keys in available.items() if needed - keys}
+    missing_keys = {source: sorted(needed - keys) for source, keys in available.items() if needed - keys}
     if missing_keys:
-        details = "; ".join(f"{where}: {', '.join(keys)}" for where, keys in missing_keys.items())
+        details = "; ".join(f"{source}: {', '.join(keys)}" for source, keys in missing_keys.items())
         yield refuse(
             "encryption_key_missing",
             f"the backup's Secrets are encrypted with keys that the API servers would lack: {details}",

@@ -25,7 +25,7 @@ from holdfast.models.restore import RestoreStep
 from holdfast.planning.restores.restore_task import TaskNode, report
 from holdfast.planning.timeouts import API_READY_S, NODE_READY_S, PODS_S, SLACK_S, snapshot_timeout_s
 
-_ROLLED_OUT: tuple[shared.Kind, ...] = ("etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler")
+_REDEPLOYED_KINDS: tuple[shared.Kind, ...] = ("etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler")
 
 
 def restore_steps(task: OpenShiftTask) -> tuple[RestoreStep, ...]:
@@ -69,7 +69,7 @@ def _start(task: OpenShiftTask) -> Iterator[RestoreStep]:
     if task.others and task.guarded:
         yield shared.guard_off(task.recovery, task.run_id)
     if task.others and task.generation != "4.18":
-        for kind in _ROLLED_OUT:
+        for kind in _REDEPLOYED_KINDS:
             yield shared.redeploy(task.recovery, task.run_id, kind)
     yield shared.wait_stable(task.recovery)
     if task.others and task.guarded:

@@ -41,7 +41,7 @@ def sessions(plan: RestorePlan) -> Iterator[str]:
 
 def after_vendor_script(plan: RestorePlan, step: str) -> Iterator[str]:
     """Yield the instructions for continuing after a failure in or after `step`."""
-    keep = _keep(plan)
+    keep = _keep_dir(plan)
     yield f"## After step {step}"
     yield (
         "Fix the problem and continue: every block is safe to repeat. Before the vendor's script runs again, the data "
@@ -61,11 +61,11 @@ def restoring_again(plan: RestorePlan) -> Iterator[str]:
     )
     nodes = dict.fromkeys(command.node for step in plan.steps for command in step.commands)
     stage = next((step.commands[0].values["stage"] for step in plan.steps if step.name == "fetch"), "")
-    values = {"keep": _keep(plan), "stage": stage}
+    values = {"keep": _keep_dir(plan), "stage": stage}
     yield from blocks((NodeCommand(node=node, values=values) for node in nodes), _RENAME_KEPT_DATA)
 
 
-def _keep(plan: RestorePlan) -> str:
+def _keep_dir(plan: RestorePlan) -> str:
     return next(
         (command.values["keep"] for step in plan.steps for command in step.commands if "keep" in command.values), ""
     )

@@ -39,8 +39,8 @@ BACKUP_DIR = "/var/lib/etcd-backup"
 # Where disable-etcd.sh and cluster-restore.sh park manifests.
 STOPPED_DIR = "/home/core/assets/manifests-stopped"
 # The success lines of cluster-restore.sh, which depend on its generation.
-_STARTS_ETCD = "starting restore-etcd static pod"
-_STARTS_API = "starting kube-apiserver-pod.yaml"
+_STARTING_ETCD_LINE = "starting restore-etcd static pod"
+_STARTING_API_LINE = "starting kube-apiserver-pod.yaml"
 
 
 @dataclass(frozen=True)
@@ -86,7 +86,11 @@ class OpenShiftTask:
 
     @property
     def stage(self) -> dict[str, str]:
-        """The download folder, with only the snapshot and archive: the vendor's script picks files that sort last."""
+        """The variables for the download folder and its two files.
+
+        The folder must hold only the snapshot and the archive, because the vendor's script picks the files that sort
+        last.
+        """
         return {"stage": f"/home/core/holdfast-{self.run_id}"} | self.pair.names
 
 
@@ -106,7 +110,7 @@ def access(host: TaskNode) -> dict[str, str]:
 
 
 def success(generation: Generation) -> dict[str, str]:
-    return {"success": _STARTS_ETCD if generation == "4.18" else _STARTS_API}
+    return {"success": _STARTING_ETCD_LINE if generation == "4.18" else _STARTING_API_LINE}
 
 
 def data() -> dict[str, str]:
@@ -287,8 +291,8 @@ def tidy(run_id: str, hosts: Sequence[TaskNode], *, stage: str = "") -> RestoreS
     )
 
 
-_OFF, _ON = "openshift/guard_off", "openshift/guard_on"
-_PATCH = '{"spec":{"unsupportedConfigOverrides":{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":null}}}'
+_GUARD_OFF_SCRIPT, _GUARD_ON_SCRIPT = "openshift/guard_off", "openshift/guard_on"
+_GUARD_ON_PATCH = '{"spec":{"unsupportedConfigOverrides":{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":null}}}'
 
 
 def guard_left_off(plan: RestorePlan, journal: StepsDone) -> tuple[str, ...]:
@@ -296,10 +300,10 @@ def guard_left_off(plan: RestorePlan, journal: StepsDone) -> tuple[str, ...]:
 
     This is easy to miss: nothing fails until an ordinary rollout loses the quorum, long after the run.
     """
-    off = [(step, command.node) for step in plan.steps if step.script == _OFF for command in step.commands]
-    on = [(step, command.node) for step in plan.steps if step.script == _ON for command in step.commands]
+    off = [(step, command.node) for step in plan.steps if step.script == _GUARD_OFF_SCRIPT for command in step.commands]
+    on = [(step, command.node) for step in plan.steps if step.script == _GUARD_ON_SCRIPT for command in step.commands]
     is_off = any(journal.was_started(*each) and not journal.is_undone(*each) for each in off)
     if not is_off or (on and all(journal.is_done(*each) for each in on)):
         return ()
     text = "the etcd operator's quorum guard is off, so a rollout may lose the quorum; resume the run to turn it on"
-    return (f"{text}. Or run: oc patch etcd/cluster --type=merge -p '{_PATCH}'",)
+    return (f"{text}. Or run: oc patch etcd/cluster --type=merge -p '{_GUARD_ON_PATCH}'",)

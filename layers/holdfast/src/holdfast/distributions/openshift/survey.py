@@ -23,7 +23,7 @@ MANIFESTS = "/etc/kubernetes/manifests"
 RESOURCES = "/etc/kubernetes/static-pod-resources"
 DATA_DIR = "/var/lib/etcd"
 # Where etcd's certificates and scripts are: in the pod, and on the host.
-_IN_POD, _ON_HOST = "/etc/kubernetes/static-pod-certs/", f"{RESOURCES}/etcd-certs/"
+_POD_CERTS_DIR, _HOST_CERTS_DIR = "/etc/kubernetes/static-pod-certs/", f"{RESOURCES}/etcd-certs/"
 _VARIABLE = re.compile(r'(?:export )?([A-Za-z_][A-Za-z0-9_]{0,200})=(?:"([^"]*)"|(\S*))')
 _MAX_RAFT_INDEX = (1 << 63) - 1
 
@@ -47,8 +47,8 @@ def read_host(found: Mapping[str, str]) -> OpenShiftHost:
     )
 
 
-def _marks(found: Mapping[str, str]) -> frozenset[str]:
-    return frozenset(found.get("scripts", "").splitlines())
+def _marks(output: Mapping[str, str]) -> frozenset[str]:
+    return frozenset(output.get("scripts", "").splitlines())
 
 
 def generation_by(marks: frozenset[str]) -> Generation | None:
@@ -77,7 +77,7 @@ def read_etcd_env(text: str) -> dict[str, str]:
 
 def on_host(path: str) -> str:
     """Map a pod path from etcd.env to the host. Other paths are assumed to be host paths."""
-    return _ON_HOST + path.removeprefix(_IN_POD) if path.startswith(_IN_POD) else path
+    return _HOST_CERTS_DIR + path.removeprefix(_POD_CERTS_DIR) if path.startswith(_POD_CERTS_DIR) else path
 
 
 def raft_index(text: str) -> int:
@@ -115,9 +115,9 @@ def argv(layout: EtcdLayout, *arguments: str) -> tuple[str, ...]:
 
 FORMAT = "holdfast-openshift-survey-1"
 _URL = re.compile(r"https://[A-Za-z0-9\[][A-Za-z0-9.:_\]-]{0,260}", re.ASCII)
-_NODE_OF_PEER = re.compile(r"/etcd-peer-([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)\.crt")
+_PEER_CERTIFICATE = re.compile(r"/etcd-peer-([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)\.crt")
 _COMPONENT = re.compile(r"/(?:etcd|kube-apiserver|kube-controller-manager|kube-scheduler)-pod-\d+")
-_ENCRYPTION = "/secrets/encryption-config/encryption-config"
+_ENCRYPTION_CONFIG = "/secrets/encryption-config/encryption-config"
 _API_PORT = 6443
 
 
@@ -134,39 +134,39 @@ class _Member:
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
     """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
-    what = f"{node}: survey"
-    found = sections(what, FORMAT, result)
-    about = pairs(found.get("about", ""))
-    paths = read_paths(found.get("paths", ""))
-    disks = read_disks(what, found.get("disks", ""))
-    environment = read_etcd_env(found.get("etcd-env", ""))
-    name = _node_name(found, environment, about.get("hostname", ""))
+    source = f"{node}: survey"
+    output = sections(source, FORMAT, result)
+    about = pairs(output.get("about", ""))
+    paths = read_paths(output.get("paths", ""))
+    disks = read_disks(source, output.get("disks", ""))
+    environment = read_etcd_env(output.get("etcd-env", ""))
+    name = _node_name(output, environment, about.get("hostname", ""))
     member = _member(environment, name)
-    host = read_host(found)
+    host = read_host(output)
     runs_etcd, runs_api = (f"{each}-pod.yaml" in host.manifests for each in ("etcd", "kube-apiserver"))
     problem = _problem(environment, member) if runs_etcd else ""
-    data = disks.of(DATA_DIR)
+    data_disk = disks.of(DATA_DIR)
     return checked(
-        what,
+        source,
         NodeSurvey,
         node=node,
-        **host_fields(node, found, disks, data, asked_at, read_at),
+        **host_fields(node, output, disks, data_disk, asked_at, read_at),
         node_name=name,
         topology=topology(has_member=runs_etcd, has_apiserver=runs_api),
-        etcd=_layout(what, member, environment, host.etcd_image) if runs_etcd and not problem else None,
+        etcd=_layout(source, member, environment, host.etcd_image) if runs_etcd and not problem else None,
         etcd_problem=problem,
-        apiserver=_apiserver(what, found, member, environment, paths) if runs_api else None,
+        apiserver=_apiserver(source, output, member, environment, paths) if runs_api else None,
         static_pod_path=MANIFESTS if MANIFESTS in paths.folders else None,
         kubernetes_version=kubelet_version(about.get("kubelet_version", "")),
         bundle_paths=tuple(sorted(path for path in paths.folders if _COMPONENT.search(path))),
-        openshift=OpenShiftView(host=host, cluster=read_cluster(found), silence=api_error(found)),
+        openshift=OpenShiftView(host=host, cluster=read_cluster(output), silence=api_error(output)),
     )
 
 
-def _node_name(found: Mapping[str, str], environment: Mapping[str, str], hostname: str) -> str:
+def _node_name(output: Mapping[str, str], environment: Mapping[str, str], hostname: str) -> str:
     """Take the node name from kubelet's certificate, etcd's certificate file name, or the hostname."""
-    peer = _NODE_OF_PEER.search(environment.get("ETCDCTL_CERT", ""))
-    return reported_node_name(found) or (peer[1] if peer else "") or hostname.lower()
+    peer = _PEER_CERTIFICATE.search(environment.get("ETCDCTL_CERT", ""))
+    return reported_node_name(output) or (peer[1] if peer else "") or hostname.lower()
 
 
 def _member(environment: Mapping[str, str], node: str) -> _Member:
@@ -187,10 +187,10 @@ def _problem(environment: Mapping[str, str], member: _Member) -> str:
     return "" if member.host else f"etcd.env has no address for {member.name}"
 
 
-def _layout(what: str, member: _Member, environment: Mapping[str, str], image: str) -> EtcdLayout:
+def _layout(source: str, member: _Member, environment: Mapping[str, str], image: str) -> EtcdLayout:
     """Build the layout with host paths. etcdctl runs in the pod, and gets its paths from the pod's variables."""
     return checked(
-        f"{what}: etcd.env",
+        f"{source}: etcd.env",
         EtcdLayout,
         name=member.name,
         data_dir=DATA_DIR,
@@ -207,16 +207,16 @@ def _layout(what: str, member: _Member, environment: Mapping[str, str], image: s
 
 
 def _apiserver(
-    what: str, found: Mapping[str, str], member: _Member, environment: Mapping[str, str], paths: NodeFiles
+    source: str, output: Mapping[str, str], member: _Member, environment: Mapping[str, str], paths: NodeFiles
 ) -> ApiServerLayout:
     """Build the API server's layout from the vendor's standard paths, because its flags are in a config file.
 
     No client certificate is needed: `oc` uses the host's kubeconfig.
     """
-    pod = pod_of(found, "kube-apiserver")
-    keys = (path for path in paths.files if path.endswith(_ENCRYPTION) and "/kube-apiserver-pod-" in path)
+    pod = pod_of(output, "kube-apiserver")
+    keys = (path for path in paths.files if path.endswith(_ENCRYPTION_CONFIG) and "/kube-apiserver-pod-" in path)
     return checked(
-        f"{what}: the API server",
+        f"{source}: the API server",
         ApiServerLayout,
         etcd_servers=tuple(url for url in environment.get("ALL_ETCD_ENDPOINTS", "").split(",") if url),
         url=member.url(_API_PORT),

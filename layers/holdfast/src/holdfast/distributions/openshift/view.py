@@ -22,10 +22,10 @@ def openshift_rows(surveys: tuple[NodeSurvey, ...]) -> Iterator[tuple[str, str]]
 
 
 def _cluster(cluster: OpenShiftCluster) -> Iterator[tuple[str, str]]:
-    since = f", installed {cluster.created_at:%Y-%m-%d}" if cluster.created_at else ""
-    yield "release", f"{cluster.version or 'unknown'}{since}{_upgrading(cluster)}"
-    where = " on ".join(each for each in (cluster.topology or "HighlyAvailable", cluster.platform) if each)
-    yield "control plane", f"{where} ({cluster.infrastructure})" if cluster.infrastructure else where
+    installed = f", installed {cluster.created_at:%Y-%m-%d}" if cluster.created_at else ""
+    yield "release", f"{cluster.version or 'unknown'}{installed}{_upgrading(cluster)}"
+    topology = " on ".join(each for each in (cluster.topology or "HighlyAvailable", cluster.platform) if each)
+    yield "control plane", f"{topology} ({cluster.infrastructure})" if cluster.infrastructure else topology
     progressing = [each.name for each in cluster.operators if each.progressing == "True"]
     yield "operators", f"progressing: {', '.join(progressing)}" if progressing else f"{len(cluster.operators)} settled"
     encrypted = [f"{each.server} {each.reason}" for each in cluster.encryption if each.reason]

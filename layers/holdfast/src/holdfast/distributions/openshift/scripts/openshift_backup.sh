@@ -16,14 +16,14 @@ pair=$PWD/work/pair vendor="" dirty="" kept=${keep_at:-$PWD/kept}
 
 clean() {
 	trap '' TERM INT HUP
-	[ -z "$vendor" ] || end_vendor
+	[ -z "$vendor" ] || kill_vendor
 	# shellcheck disable=SC2086 # split into words on purpose
 	[ -z "$jobs" ] || kill $jobs 2>/dev/null
 	[ ! -f leftovers ] || rm -rf -- "$kept"
 	remove_work
 }
 
-of_vendor() { # print the pids of the vendor's script and its children, identified by their environment
+vendor_pids() { # print the pids of the vendor's script and its children, identified by their environment
 	# shellcheck disable=SC2013 # paths in /proc have no spaces
 	for each in $(grep -lzxF -- "HOLDFAST_STEP=$PWD" /proc/[0-9]*/environ 2>/dev/null); do
 		each=${each#/proc/}
@@ -31,17 +31,17 @@ of_vendor() { # print the pids of the vendor's script and its children, identifi
 	done
 }
 
-end_vendor() { # let the script's trap clean up, then kill whatever is left
+kill_vendor() { # let the script's trap clean up, then kill whatever is left
 	kill "$vendor" 2>/dev/null # it may not have called exec yet
 	tries=0
 	# shellcheck disable=SC2046 # split into words on purpose
-	while [ -n "$(of_vendor)" ] && [ $tries -lt 5 ]; do
-		kill $(of_vendor) 2>/dev/null
+	while [ -n "$(vendor_pids)" ] && [ $tries -lt 5 ]; do
+		kill $(vendor_pids) 2>/dev/null
 		sleep 1
 		tries=$((tries + 1))
 	done
 	# shellcheck disable=SC2046
-	[ -z "$(of_vendor)" ] || kill -KILL $(of_vendor) 2>/dev/null
+	[ -z "$(vendor_pids)" ] || kill -KILL $(vendor_pids) 2>/dev/null
 	vendor=""
 }
 
@@ -51,7 +51,7 @@ enough_space() { # for the vendor's two files, and a compressed copy of the snap
 		give_up node_disk_short "$PWD has $here bytes free; a snapshot of $expected_bytes bytes needs $wanted"
 }
 
-ask_proxy() { # get the proxy for pulling etcd's image; it is read at run time, so that no plan contains its password
+fetch_proxy() { # get the proxy for pulling etcd's image; it is read at run time, so that no plan contains its password
 	: >work/proxy
 	# Read .status rather than .spec: its noProxy also lists the hosts that always bypass the proxy.
 	ask_oc get proxy cluster -o jsonpath='{.status.httpProxy}{"\n"}{.status.httpsProxy}{"\n"}{.status.noProxy}{"\n"}' \
@@ -59,12 +59,12 @@ ask_proxy() { # get the proxy for pulling etcd's image; it is read at run time, 
 		warn "cannot get the cluster's proxy: $(last_words work/tool)"
 }
 
-set_proxy() { # NAME LINE: for the vendor's script only; uploads use the node's own settings
+set_proxy() { # NAME LINE: export for the vendor's script only; uploads use the node's own settings
 	value=$(sed -n "$2p" work/proxy)
 	[ -z "$value" ] || export "$1=$value"
 }
 
-as_vendor() { # ARGUMENTS: replace the subshell with the script, using the umask of a manual run
+exec_vendor() { # ARGUMENTS: replace the subshell with the script, using the umask of a manual run
 	umask 022
 	set_proxy HTTP_PROXY 1
 	set_proxy HTTPS_PROXY 2
@@ -80,12 +80,12 @@ run_vendor() { # writes the output to work/vendor
 		# Releases before 4.6 do not check the operators, and have no --force.
 		if grep -q -e --force "$cluster_backup"; then set -- --force "$@"; fi
 	fi
-	aloud work/vendor as_vendor "$@" </dev/null &
+	aloud work/vendor exec_vendor "$@" </dev/null &
 	vendor=$! waited=0
 	while kill -0 $vendor 2>/dev/null; do
 		if [ $waited -ge "$vendor_s" ]; then
 			output=$(tail -n 1 work/vendor)
-			end_vendor
+			kill_vendor
 			cat work/vendor
 			give_up openshift_backup_timeout "cluster-backup.sh timed out after $vendor_s s; last output: $output"
 		fi
@@ -119,7 +119,7 @@ vendor_failed() { # STATUS
 	failed "$1" work/vendor openshift_backup_failed cluster-backup.sh
 }
 
-one_pair() { # sets stamp, database, archive and dirty
+find_pair() { # sets stamp, database, archive and dirty
 	# shellcheck disable=SC2012 # only the vendor's file names are accepted
 	names=$(ls -A "$pair" 2>/dev/null | tr '\n' ' ')
 	stamp=$(printf '%s' "$names" | tr ' ' '\n' | sed -n 's/^snapshot_\(.*\)\.db$/\1/p')
@@ -135,7 +135,7 @@ one_pair() { # sets stamp, database, archive and dirty
 	[ -s "$pair/$database" ] || give_up node_snapshot_empty "cluster-backup.sh exited with 0, but $database is empty"
 }
 
-check_archive() { # FILE: it must have the pods of all four components
+check_archive() { # FILE: fail unless it has the pods of all four components
 	tar -tzf "$1" >work/names 2>work/tool ||
 		failed $? work/tool openshift_archive_damaged "reading ${1##*/}"
 	lacking=""
@@ -166,9 +166,9 @@ enough_space
 fetch_plan
 choose_container
 check_member
-ask_proxy
+fetch_proxy
 run_vendor
-one_pair
+find_pair
 check_archive "$pair/$archive"
 mv -- "$pair/$database" work/snapshot.db
 send_snapshot

@@ -13,7 +13,7 @@ clean() {
 	remove_work
 }
 
-its_pair() { # copy the snapshot's archive to work/bundle
+copy_matching_archive() { # copy the snapshot's archive to work/bundle
 	found=$(cat "$folder/database" 2>/dev/null)
 	contents=${found:+the archive of another snapshot, $found}
 	[ "$found" = "$snapshot_sha256" ] || give_up openshift_pair_lost \
@@ -30,7 +30,7 @@ need curl sha256sum awk sed find sort tar gzip cp
 make_ready
 checked_url "$bundle_url"
 checked_url "$certificates_url"
-its_pair
+copy_matching_archive
 unpack_kept openshift_archive_damaged
 keys=""
 for file in work/tree/static-pod-resources/kube-apiserver-pod-*/secrets/encryption-config/encryption-config; do

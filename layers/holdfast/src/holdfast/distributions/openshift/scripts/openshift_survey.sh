@@ -36,14 +36,14 @@ component_dirs() { # print the resource folders that the live manifests refer to
 	done
 }
 
-named_files() { # print the host paths of the certificates in etcd.env
+etcd_certificate_paths() { # print the host paths of the certificates in etcd.env
 	sed -n 's/^\(export \)\{0,1\}ETCDCTL_[A-Z]*="\{0,1\}\(\/[^" ]*\).*/\2/p' "$root$etcd_scripts/etcd.env" |
 		sed "s|^/etc/kubernetes/static-pod-certs/|$resources/etcd-certs/|"
 }
 
 paths() {
 	{
-		named_files
+		etcd_certificate_paths
 		printf '%s\n' "$data" /home/core "$manifests" "$oc_config"
 		component_dirs | while IFS= read -r folder; do
 			printf '%s\n' "$folder" "$folder/secrets/encryption-config/encryption-config"
@@ -77,34 +77,34 @@ api() { # NAME ARGUMENTS of oc get: print a section with the result, or a "faile
 	rm -f said
 }
 
-of_condition() { # TYPE FIELD: print the jsonpath of a condition's field
+condition_path() { # TYPE FIELD: print the jsonpath of a condition's field
 	printf '{.status.conditions[?(@.type=="%s")].%s}' "$1" "$2"
 }
 
 cluster() { # one row per line with tab-separated fields; a message, which may span lines, comes last
 	asked=0 silent=0
 	api version clusterversion version -o \
-		"jsonpath={.status.desired.version}{\"\\t\"}$(of_condition Progressing status){\"\\t\"}{.metadata.creationTimestamp}"
+		"jsonpath={.status.desired.version}{\"\\t\"}$(condition_path Progressing status){\"\\t\"}{.metadata.creationTimestamp}"
 	api infrastructure infrastructure cluster -o \
 		'jsonpath={.status.controlPlaneTopology}{"\t"}{.status.platform}{"\t"}{.status.infrastructureName}'
-	api operators clusteroperators -o "jsonpath={range .items[*]}{.metadata.name}{\"\\t\"}$(of_condition Available \
-		status){\"\\t\"}$(of_condition Progressing status){\"\\t\"}$(of_condition Degraded status){\"\\n\"}{end}"
+	api operators clusteroperators -o "jsonpath={range .items[*]}{.metadata.name}{\"\\t\"}$(condition_path Available \
+		status){\"\\t\"}$(condition_path Progressing status){\"\\t\"}$(condition_path Degraded status){\"\\n\"}{end}"
 	for server in kubeapiserver openshiftapiserver authentication; do
 		api "encryption $server" "${server}s.operator.openshift.io" cluster -o \
-			"jsonpath=$(of_condition Encrypted reason){\"\\n\"}$(of_condition Encrypted message)"
+			"jsonpath=$(condition_path Encrypted reason){\"\\n\"}$(condition_path Encrypted message)"
 	done
 	api proxy proxy cluster -o \
 		'jsonpath={.spec.httpProxy}{.spec.httpsProxy}{.status.httpProxy}{.status.httpsProxy}'
 	api etcd etcd cluster -o "jsonpath={.spec.unsupportedConfigOverrides.useUnsupportedUnsafeNonHANonProductionUnstableEtcd}{\"\\n\"}$(
-		of_condition EtcdMembersAvailable status
-	){\"\\n\"}$(of_condition EtcdMembersAvailable message)"
-	api nodes nodes -l node-role.kubernetes.io/master -o "jsonpath={range .items[*]}{.metadata.name}{\"\\t\"}$(of_condition Ready \
-		status){\"\\t\"}$(of_condition Ready lastTransitionTime){\"\\t\"}{.spec.taints[*].key}{\"\\t\"}{.status.addresses[*].address}{\"\\n\"}{end}"
+		condition_path EtcdMembersAvailable status
+	){\"\\n\"}$(condition_path EtcdMembersAvailable message)"
+	api nodes nodes -l node-role.kubernetes.io/master -o "jsonpath={range .items[*]}{.metadata.name}{\"\\t\"}$(condition_path Ready \
+		status){\"\\t\"}$(condition_path Ready lastTransitionTime){\"\\t\"}{.spec.taints[*].key}{\"\\t\"}{.status.addresses[*].address}{\"\\n\"}{end}"
 	api machines machines.machine.openshift.io -n openshift-machine-api -l machine.openshift.io/cluster-api-machine-role=master -o \
 		'jsonpath={range .items[*]}{.metadata.name}{"\t"}{.status.nodeRef.name}{"\t"}{.status.phase}{"\t"}{.status.providerStatus.instanceState}{"\n"}{end}'
 	api machine-set controlplanemachinesets.machine.openshift.io cluster -n openshift-machine-api -o 'jsonpath={.spec.state}'
 	api pods pods -n openshift-etcd -l k8s-app=etcd -o "jsonpath={range .items[*]}{.metadata.name}{\"\\t\"}{.spec.nodeName}{\"\\t\"}{.status.phase}{\"\\t\"}$(
-		of_condition Ready status
+		condition_path Ready status
 	){\"\\t\"}{.status.containerStatuses[*].restartCount}{\"\\t\"}{.status.containerStatuses[*].state.waiting.reason}{\"\\n\"}{end}"
 }
 

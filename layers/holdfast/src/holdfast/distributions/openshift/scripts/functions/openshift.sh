@@ -23,8 +23,8 @@ see() { # ARGUMENTS of oc get: set $output to the result without warnings, or to
 	return 1
 }
 
-# The vendor's scripts copy etcdctl out of etcd's image, and ignore podman's failure until the copy fails. So the cause
-# is in podman's first error, not in the last line.
+# The vendor's scripts copy etcdctl out of etcd's image, and keep going after a podman error until the copy fails. So
+# the cause is in podman's first error, not in the last line.
 without_etcdctl() { # FILE: whether a script failed to extract etcdctl; sets output to the cause
 	output=$(grep -E '^cp: .*/bin/etcd(ctl|utl)|Could neither pull etcdctl' "$1" | head -n 1)
 	[ -n "$output" ] || return 1

@@ -10,7 +10,7 @@ containers_of() { # COMPONENT: print the containers that the vendor's scripts wa
 	esac
 }
 
-running_of() { # COMPONENT: print the names of its running containers; fails if crictl fails
+running_containers_of() { # COMPONENT: print the names of its running containers; fails if crictl fails
 	for name in $(containers_of "$1"); do
 		ids=$(crictl ps --label "io.kubernetes.container.name=$name" -q 2>/dev/null) || return 1
 		[ -z "$ids" ] || echo "$name"
@@ -24,12 +24,12 @@ running_of() { # COMPONENT: print the names of its running containers; fails if 
 
 all_stopped() {
 	for each in $components; do
-		left=$(running_of "$each") && [ -z "$left" ] || return 1
+		left=$(running_containers_of "$each") && [ -z "$left" ] || return 1
 	done
 }
 
 still_there() {
-	for each in $components; do running_of "$each" || echo "crictl is not responding"; done | tr '\n' ',' | sed 's/,$//; s/,/, /g'
+	for each in $components; do running_containers_of "$each" || echo "crictl is not responding"; done | tr '\n' ',' | sed 's/,$//; s/,/, /g'
 }
 
 not_running() { # print the components whose main container is not running
@@ -48,7 +48,7 @@ names_in() { # DIRECTORY: print its entries, sorted, including hidden ones
 	(cd "$1" 2>/dev/null && find . ! -name . -prune | cut -c 3- | sort)
 }
 
-strays_now() {
+list_strays() {
 	names_in "$data_dir" | grep -vxE 'member|revision\.json|etcd_perf.*'
 	(cd "$data_dir" 2>/dev/null && find . ! -name . -prune -type d -name 'etcd_perf*' | cut -c 3-) # directories are strays
 }
@@ -57,8 +57,8 @@ strays_now() {
 # move them to extra-data-dir-contents. A temporary copy of revision.json appears briefly every ten seconds.
 stray_files() {
 	! grep -qs backup_remaining_etcd_data_dir_contents "$resources/etcd-certs/configmaps/etcd-scripts/etcd-common-tools" || return 0
-	strays=$(strays_now)
-	case $strays in *revision.json.*) sleep 1 && strays=$(strays_now) ;; esac
+	strays=$(list_strays)
+	case $strays in *revision.json.*) sleep 1 && strays=$(list_strays) ;; esac
 	[ -z "$strays" ] || printf '%s\n' "$strays"
 }
 
@@ -156,7 +156,7 @@ patch_etcd() { # MERGE-PATCH
 	output=$(ask_oc patch etcd/cluster --type=merge -p "$1" 2>&1 </dev/null)
 }
 
-guard_is() { # on | off: set the guard. Keeps other overrides, and removes an empty field as the vendor does
+guard_is() { # on | off: set the guard. Keeps other overrides; if none remain, removes the field as the vendor does
 	guard_state || return 1
 	if [ "$guard" != "$1" ]; then
 		case $1 in

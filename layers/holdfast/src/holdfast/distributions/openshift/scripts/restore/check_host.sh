@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Check that this host is ready for a restore: root access, etcd run by kubelet, a responding runtime, the vendor's
-# scripts, and no stray files in the data directory, which would fail cluster-restore.sh after etcd has stopped.
-# Read-only.
-# Variables: data_dir (of the host where that script runs, else empty), scripts (names).
+# scripts, and no stray files in the data directory, which would make cluster-restore.sh fail after etcd has
+# stopped. Read-only.
+# Variables: data_dir (empty unless cluster-restore.sh will run on this host), scripts (names).
 [ "$(id -u)" = 0 ] || give_up node_not_root "commands do not run as root"
 need_kubelets_etcd
 output=$(crictl ps -q 2>&1) || stopped_by restore_runtime_silent "crictl ps" "$output"

@@ -2,8 +2,8 @@
 # Run the vendor's cluster-restore.sh on the downloaded snapshot and archive. It needs a timeout, because it waits
 # forever for containers to stop. First move aside the old data from an earlier run, which the script would delete. From
 # 4.22 on, its success line is followed by manual instructions, which the next steps carry out.
-# Variables: stage, snapshot (a file name), bundle (a file name), sha256, keep, backup_dir, success (a line of its
-# output), node_name, limit_s.
+# Variables: stage, snapshot (a file name), bundle (a file name), sha256, keep, backup_dir, success (the line that the
+# script prints on success), node_name, limit_s.
 need_keep
 kept=""
 if [ ! -f "$keep/cluster-restore.done" ]; then

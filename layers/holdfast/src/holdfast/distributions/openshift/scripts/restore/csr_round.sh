@@ -1,14 +1,14 @@
 # shellcheck shell=sh disable=SC2020,SC2030,SC2031,SC2034,SC2154 # the caller sets the variables; comma is local to subshells
 # Run one round of kubelet CSR approval: approve the given requests, then report a page of pending ones with the related
 # nodes and Machines. Makes no decisions.
-# Variables: signers (words), awaited (node names), limit_s, approve (lines of "NAME UID"; this and the rest
-# only in a later round), after (the previous page's last name), pause_s (how long to wait for a change first),
+# Variables: signers (space-separated), awaited (node names), limit_s. These apply only after the first round: approve
+# (lines of "NAME UID"), after (the previous page's last name), pause_s (how long to wait for a change first),
 # until_ready (1 to also stop waiting once all nodes are ready).
 : "${approve:=}" "${after:=}" "${pause_s:=0}" "${until_ready:=1}" "${page_size:=32}" "${page_bytes:=12000}"
 approved="" gone="" open=""
 need gzip base64
 
-or_give_up() { # COMMAND...: retry until the API responds
+retry_or_fail() { # COMMAND...: retry until the API responds
 	wait_for "$@" || stopped_by openshift_api_silent "oc failed while processing certificate requests" "$output"
 }
 
@@ -24,7 +24,7 @@ list_requests() { # set $rows to NAME|UID|SIGNER|CONDITIONS, and $requests to th
 			($3 == "" || index(signers, " " $3 " ")) { print $1 }' | sort -u)
 }
 
-sort_approved() { # sort the requests in $approve into approved, open and gone, by name and uid
+classify_approvals() { # sort the requests in $approve into approved, open and gone, by name and uid
 	list_requests || return 1
 	sorted=$({
 		printf '%s\n' "$approve" | sed '/^$/d; s/^/wanted|/; s/ /|/'
@@ -51,11 +51,11 @@ $what $name"
 }
 
 approve_all() { # only requests whose uid is unchanged
-	sort_approved || return 1
+	classify_approvals || return 1
 	[ -n "$open" ] || return 0
 	# shellcheck disable=SC2086 # split into words on purpose
 	refused=$(ask_oc adm certificate approve $open 2>&1)
-	sort_approved || return 1
+	classify_approvals || return 1
 	output=$refused
 	[ -z "$open" ]
 }
@@ -106,43 +106,43 @@ fetch_page() { # COUNT: set page (names), json and packed, skipping deleted requ
 	packed=$(printf '%s' "$json" | gzip -9 | base64 | tr -d '\n')
 }
 
-texts_of() { # print the text after "system:node:" in each request in $json
+subject_names() { # print the text after "system:node:" in each request in $json
 	printf '%s' "$json" | tr ',{}' '\n\n\n' | sed -n 's/.*"request": *"\([A-Za-z0-9+/=]*\)".*/\1/p' | while read -r request; do
 		printf '%s\n' "$request" | base64 -d 2>/dev/null | sed '/-----/d' | base64 -d 2>/dev/null | tr -c 'a-z0-9.:-' '\n' |
 			sed -n 's/^.*system:node:\([a-z0-9].*\)/\1/p' | head -n 1
 	done
 }
 
-meant_nodes() { # print the nodes that the page may refer to; the DER byte after a name may look like part of it
-	texts_of | awk '
+referenced_nodes() { # print the nodes that the page may refer to; the DER byte after a name may look like part of it
+	subject_names | awk '
 		NR == FNR { split($0, field, "|"); known[field[1]]; next }
 		$0 in known { print }
 		{ shorter = substr($0, 1, length($0) - 1) }
 		shorter in known { print shorter }' "$1" - | sort -u
 }
 
-words_of() { # print lines or words as JSON strings
+json_strings() { # print lines or words as JSON strings
 	printf '%s\n' "$1" | tr ' ' '\n' | sed '/^$/d' | while IFS= read -r word; do
 		printf '%s"%s"' "$comma" "$(as_json "$word")"
 		comma=,
 	done
 }
 
-ask_node() { # NAME: set row from a separate query, which other nodes cannot forge
+query_node() { # NAME: set row from a separate query, which other nodes cannot forge
 	output=$(ask_oc get node "$1" --ignore-not-found -o jsonpath='{.status.conditions[?(@.type=="Ready")].status}{"\n"}{.status.addresses[*].address}' 2>&1) || return 1
 	row="$1|$(printf '%s\n' "$output" | head -n 1 | tr '|' ' ')|$(printf '%s\n' "$output" | tail -n +2 | tr '|\n' '  ')"
 }
 
 node_as_json() { # set fields to $row as JSON
 	fields=${row#*|}
-	fields="{\"name\":\"${row%%|*}\",\"ready\":\"$(as_json "${fields%%|*}")\",\"addresses\":[$(comma="" && words_of "$(printf '%s\n' "${fields#*|}" | tr ' ' '\n' | head -n 24)")]}"
+	fields="{\"name\":\"${row%%|*}\",\"ready\":\"$(as_json "${fields%%|*}")\",\"addresses\":[$(comma="" && json_strings "$(printf '%s\n' "${fields#*|}" | tr ' ' '\n' | head -n 24)")]}"
 }
 
-shared_addresses() { # ROWS: print any of their addresses that another node has, in any notation; * if more than 50
+shared_addresses() { # ROWS: print the rows' addresses that another node also has, in any notation; * if more than 50
 	printf '%s\n' "$1" >work/asking
 	printf '%s\n' "$claims" | awk -F '|' '
 		# Normalize IPv4 and IPv6 addresses to eight groups.
-		function one(text,    halves, left, right, quad, parts, before, after, at, groups) {
+		function normalize(text,    halves, left, right, quad, parts, before, after, at, groups) {
 			text = tolower(text)
 			if (text ~ /^[0-9]+[.][0-9]+[.][0-9]+[.][0-9]+$/) text = "::ffff:" text
 			if (text !~ /^[0-9a-f:.]*:[0-9a-f:.]*$/) return text
@@ -154,28 +154,28 @@ shared_addresses() { # ROWS: print any of their addresses that another node has,
 			before = split(halves[1], left, ":")
 			after = parts > 1 ? split(halves[2], right, ":") : 0
 			groups = ""
-			for (at = 1; at <= before; at++) groups = groups ":" short(left[at])
+			for (at = 1; at <= before; at++) groups = groups ":" trim_zeros(left[at])
 			for (at = before + after; parts > 1 && at < 8; at++) groups = groups ":0"
-			for (at = 1; at <= after; at++) groups = groups ":" short(right[at])
+			for (at = 1; at <= after; at++) groups = groups ":" trim_zeros(right[at])
 			return groups
 		}
-		function short(group) {
+		function trim_zeros(group) {
 			sub(/^0+/, "", group)
 			return group == "" ? "0" : group
 		}
 		NR == FNR {
 			count = split($3, address, " ")
 			for (number = 1; number <= count && number <= 24; number++) {
-				form = one(address[number])
-				if (!((form, $1) in asks)) { asks[form, $1]; askers[form]++ }
+				form = normalize(address[number])
+				if (!((form, $1) in claimed)) { claimed[form, $1]; claimant_count[form]++ }
 				written[form] = written[form] " " address[number]
 			}
 			next
 		}
 		{ count = split(substr($0, length($1) + 1), address, "[| ]+")
 		for (number = 1; number <= count; number++) {
-			form = one(address[number])
-			if (askers[form] > ((form, $1) in asks ? 1 : 0)) shared[form]
+			form = normalize(address[number])
+			if (claimant_count[form] > ((form, $1) in claimed ? 1 : 0)) shared[form]
 		} }
 		END {
 			for (form in shared) total++
@@ -185,42 +185,42 @@ shared_addresses() { # ROWS: print any of their addresses that another node has,
 }
 
 machines_as_json() { # NAMES: print the Machines of these nodes, and those that have no node yet
-	printf '%s\n' "$machines" | awk -F '|' -v meant=" $(printf '%s' "$1" | tr '\n' ' ') " '
-		NF == 2 && $1 != "" && index(meant, " " $1 " ")
+	printf '%s\n' "$machines" | awk -F '|' -v page_nodes=" $(printf '%s' "$1" | tr '\n' ' ') " '
+		NF == 2 && $1 != "" && index(page_nodes, " " $1 " ")
 		NF == 2 && $1 == "" { waiting[++count] = $0 }
-		END { for (number = 1; number <= count; number++) print waiting[number] }' | head -n 60 | while IFS='|' read -r of addresses; do
-		printf '%s{"node":"%s","addresses":[%s]}' "$comma" "$(as_json "$of")" "$(comma="" && words_of "$addresses")"
+		END { for (number = 1; number <= count; number++) print waiting[number] }' | head -n 60 | while IFS='|' read -r machine_node addresses; do
+		printf '%s{"node":"%s","addresses":[%s]}' "$comma" "$(as_json "$machine_node")" "$(comma="" && json_strings "$addresses")"
 		comma=,
 	done
 }
 
-[ -z "$approve" ] || or_give_up approve_all
-or_give_up list_requests
-or_give_up list_nodes
+[ -z "$approve" ] || retry_or_fail approve_all
+retry_or_fail list_requests
+retry_or_fail list_nodes
 if [ "$pause_s" -gt 0 ]; then
 	before=$requests
 	(limit_s=$pause_s && wait_for changed)
-	or_give_up list_requests
-	or_give_up list_nodes
+	retry_or_fail list_requests
+	retry_or_fail list_nodes
 fi
-or_give_up list_machines
+retry_or_fail list_machines
 count=$page_size too_large=""
-or_give_up fetch_page "$count"
+retry_or_fail fetch_page "$count"
 while [ "${#packed}" -gt "$page_bytes" ]; do
 	if [ "$count" -eq 1 ]; then
 		too_large=$page packed=""
 		break
 	fi
 	count=$((count / 2))
-	or_give_up fetch_page "$count"
+	retry_or_fail fetch_page "$count"
 done
 mkdir -p work
 printf '%s\n' "$nodes" >work/nodes
-meant=$([ -z "$packed" ] || meant_nodes work/nodes | head -n 64)
+page_nodes=$([ -z "$packed" ] || referenced_nodes work/nodes | head -n 64)
 nodes_json="" reported_rows=""
-for each in $meant; do
+for each in $page_nodes; do
 	row=$(printf '%s\n' "$nodes" | awk -F '|' -v name="$each" '$1 == name')
-	if printf '%s\n' "$doubtful" | grep -qxF "$each"; then or_give_up ask_node "$each"; fi
+	if printf '%s\n' "$doubtful" | grep -qxF "$each"; then retry_or_fail query_node "$each"; fi
 	node_as_json
 	reported_rows="${reported_rows}$row
 "
@@ -230,9 +230,9 @@ last=$(printf '%s\n' "$page" | tail -n 1)
 left=$(printf '%s\n' "$requests" | awk -v last="$last" '$0 != "" && $0 "" > last ""' | wc -l)
 [ $((left)) -gt 0 ] || last=""
 comma=""
-fields="\"now\":$(date +%s),\"approved\":[$(words_of "$approved")],\"gone\":[$(words_of "$gone")]"
-fields="$fields,\"packed\":\"$packed\",\"too_large\":[$(words_of "$too_large")],\"next\":\"$last\",\"left\":$((left))"
-fields="$fields,\"nodes\":[$nodes_json],\"shared\":[$(words_of "$(shared_addresses "$reported_rows")")]"
-[ "$has_machines" = false ] || fields="$fields,\"machines\":[$(machines_as_json "$meant")]"
-fields="$fields,\"not_ready\":[$(words_of "$(printf '%s\n' "$not_ready" | head -n 30)")]"
+fields="\"now\":$(date +%s),\"approved\":[$(json_strings "$approved")],\"gone\":[$(json_strings "$gone")]"
+fields="$fields,\"packed\":\"$packed\",\"too_large\":[$(json_strings "$too_large")],\"next\":\"$last\",\"left\":$((left))"
+fields="$fields,\"nodes\":[$nodes_json],\"shared\":[$(json_strings "$(shared_addresses "$reported_rows")")]"
+[ "$has_machines" = false ] || fields="$fields,\"machines\":[$(machines_as_json "$page_nodes")]"
+fields="$fields,\"not_ready\":[$(json_strings "$(printf '%s\n' "$not_ready" | head -n 30)")]"
 result "{$fields,\"not_ready_count\":$(printf '%s\n' "$not_ready" | grep -c .)}"
