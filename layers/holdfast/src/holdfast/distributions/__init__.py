@@ -137,8 +137,8 @@ def _failures() -> "dict[str, Meaning]":
     from holdfast.planning.restores import restore_failures
 
     failures = node_failures.FAILURES | restore_failures.FAILURES
-    for each in _all():
-        failures |= each.failures
+    for distribution in _all():
+        failures |= distribution.failures
     return failures
 
 
@@ -146,8 +146,8 @@ def _reports() -> "dict[str, type[StoredModel]]":
     from holdfast.models.restore_reports import SHARED_REPORTS
 
     reports = dict(SHARED_REPORTS)
-    for each in _all():
-        reports |= each.reports
+    for distribution in _all():
+        reports |= distribution.reports
     return reports
 
 

@@ -63,7 +63,7 @@ class CertificateRequests(Protocol):
 
 @dataclass(frozen=True)
 class Managed:
-    """A cluster that is managed by another one.
+    """A cluster that is managed by an admin cluster.
 
     If no spec can be derived, `spec` is None, `draft` has the known fields, and `lacks` explains what is missing.
     """
@@ -122,7 +122,7 @@ class Distribution(ABC):
 
     @abstractmethod
     def read_survey(self, node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-        """Parse a survey. The node read its clock between `asked_at` and `read_at`."""
+        """Parse a survey. The node's clock was read at some point between `asked_at` and `read_at`."""
 
     def access(self, layout: EtcdLayout) -> dict[str, str]:
         """Return the script variables that tell etcdctl how to reach the member."""
@@ -181,7 +181,7 @@ class Distribution(ABC):
     forced: frozenset[str] = frozenset()
     # The error codes that `snapshot` fails with during a rollout, each with the seconds to wait before retrying.
     rollouts: Mapping[str, int] = {}
-    # The refusals to report if the transport can only run programs in containers.
+    # The refusals to report if the transport can run programs only in containers, not on the host.
     against_exec: tuple[Finding, ...] = ()
 
     @abstractmethod
@@ -209,7 +209,7 @@ class Distribution(ABC):
         return _upload_command(layout, values, expected_bytes, part_bytes)
 
     def send_own(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
-        """Like `snapshot`, but upload a snapshot that the cluster took itself, and leave it in place."""
+        """Like `snapshot`, but upload a snapshot that the cluster took itself. The file is left in place."""
         del survey
         values = {"file": path, "token_file": ""}
         values |= {"expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes)}
@@ -313,7 +313,7 @@ def layout_of(survey: NodeSurvey) -> EtcdLayout:
 
 
 def new_kubeconfig_hint(plan: RestorePlan, why: str) -> str:
-    """Return a hint that tells the user to store a new kubeconfig from the plan's first host."""
+    """Return a hint that tells the user to fetch a new kubeconfig from the plan's first host and store it."""
     host = next((command.node for step in plan.steps for command in step.commands), "HOST")
     return f"{why}; to store the new one: holdfast credentials kubeconfig {plan.cluster_id} --ssh {host} --replace"
 

@@ -109,40 +109,40 @@ class GkeAdvanced(Distribution):
     def managed(
         self, spec: ClusterSpec, host: str, told: CommandResult, id_of: Callable[[str], str]
     ) -> tuple[Managed, ...]:
-        """Return the user clusters, which use the same workstation."""
+        """Return the user clusters. They are backed up from the same workstation as the admin cluster."""
         kubeconfig = spec.gkectl.kubeconfig if spec.gkectl else ""
         return tuple(
             Managed(
-                each.name,
+                cluster.name,
                 spec.model_copy(
                     update={
-                        "id": id_of(each.name),
-                        "gkectl": GkectlSpec(kubeconfig=kubeconfig, user_cluster=each.name),
+                        "id": id_of(cluster.name),
+                        "gkectl": GkectlSpec(kubeconfig=kubeconfig, user_cluster=cluster.name),
                     }
                 ),
             )
-            for each in read_user_clusters(host, kubeconfig, told)
+            for cluster in read_user_clusters(host, kubeconfig, told)
         )
 
     def left_to_do(self, plan: RestorePlan) -> tuple[str, ...]:
-        """Advise storing the new kubeconfig. For an admin cluster, also advise replacing the one that backups use."""
-        step = next(command for step in plan.steps if step.no_return for command in step.commands)
+        """Tell the user to store the new kubeconfig and, for an admin cluster, to replace the one that backups use."""
+        restore = next(command for step in plan.steps if step.no_return for command in step.commands)
         store_hint = new_kubeconfig_hint(
-            plan, f"gkectl wrote a new kubeconfig under {step.values.get('keep', '')} on {step.node}"
+            plan, f"gkectl wrote a new kubeconfig under {restore.values.get('keep', '')} on {restore.node}"
         )
-        old_kubeconfig = step.values.get(KUBECONFIG, "")
-        if step.values.get(_USER_CLUSTER) or not old_kubeconfig:
+        old_kubeconfig = restore.values.get(KUBECONFIG, "")
+        if restore.values.get(_USER_CLUSTER) or not old_kubeconfig:
             return (store_hint,)
-        return store_hint, f"backups still use {old_kubeconfig} on {step.node}: replace it with the new kubeconfig"
+        return store_hint, f"backups still use {old_kubeconfig} on {restore.node}: replace it with the new kubeconfig"
 
     def read_survey(self, node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-        what = f"{node}: survey"
-        found = sections(what, FORMAT, result)
-        about = pairs(found.get("about", ""))
-        disks = read_disks(what, found.get("disks", ""))
+        context = f"{node}: survey"
+        output = sections(context, FORMAT, result)
+        about = pairs(output.get("about", ""))
+        disks = read_disks(context, output.get("disks", ""))
         own = {name: about.get(name, "") for name in (KUBECONFIG, _USER_CLUSTER, PROGRAM, READABLE)}
-        fields = host_fields(node, found, disks, disks.work, asked_at, read_at)
-        return checked(what, NodeSurvey, node=node, **fields, topology="none", own=own)
+        fields = host_fields(node, output, disks, disks.work, asked_at, read_at)
+        return checked(context, NodeSurvey, node=node, **fields, topology="none", own=own)
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del facts, now  # no member is queried

@@ -119,7 +119,7 @@ class GkeKubeception(Distribution):
         )
 
     def why_unusable(self, survey: NodeSurvey, expected_bytes: int) -> str:
-        """Skip the etcdctl check: if the survey found a member, kubectl works."""
+        """Skip the etcdctl check: etcdctl runs through kubectl, which must work if the survey found a member."""
         return node_requirements.why_unusable(
             survey, expected_bytes, lacks_etcdctl=lambda _survey: "", beside_data=False
         )

@@ -42,7 +42,7 @@ class _Target:
     inspected: bool
 
     @property
-    def free(self) -> int:
+    def free_bytes(self) -> int:
         return self.seen.facts[self.survey.node].data_free
 
 
@@ -165,11 +165,11 @@ def _check_state(plane: ControlPlane) -> Iterator[Finding]:
             f"an upgrade is in progress: pods of {', '.join(plane.changing)} do not have the desired image yet",
             "Wait for it to finish. If it has failed, contact Google support: a restore cannot undo an upgrade.",
         )
-    lost = [member.volume for member in plane.members if member.volume]
-    if lost:
+    volume_problems = [member.volume for member in plane.members if member.volume]
+    if volume_problems:
         yield refuse(
             "volume_lost",
-            "; ".join(lost),
+            "; ".join(volume_problems),
             "Bring that node back. If it is gone for good, delete the claim and the member's pod: the StatefulSet "
             "creates a new, empty volume. Then make a new plan.",
         )
@@ -195,10 +195,10 @@ def _check_disk_space(target: _Target, backup: ChosenBackup) -> Iterator[Finding
     If no member is running, a full volume makes the rebuild step fail, and the run is rolled back.
     """
     needed = node_checks.DISK_SPACE_FACTOR * backup.manifest.snapshot.raw_size + node_checks.LOG_BYTES
-    if target.inspected and target.free < needed:
+    if target.inspected and target.free_bytes < needed:
         yield refuse(
             "restore_disk_short",
-            f"the fullest member volume has {target.free} bytes free; {needed} are needed",
+            f"the fullest member volume has {target.free_bytes} bytes free; {needed} are needed",
             "Expand the volume's claim, or delete the .holdfast-* directories that earlier restores left in it. A "
             "restore keeps the old data next to the new.",
         )
@@ -215,10 +215,10 @@ def _check_not_healthy(seen: ObservedCluster) -> Iterator[Finding]:
 
 
 def _check_member_count(plane: ControlPlane, backup: ChosenBackup) -> Iterator[Finding]:
-    before, after = len(backup.manifest.database.members), len(plane.members)
-    if before and before != after:
+    at_backup, current = len(backup.manifest.database.members), len(plane.members)
+    if at_backup and at_backup != current:
         yield warn(
             "member_count_differs",
-            f"the backup has {before} members, but the cluster has {after}: it will be restored with {after}",
+            f"the backup has {at_backup} members, but the cluster has {current}: it will be restored with {current}",
             "Check that the backup belongs to this cluster.",
         )

@@ -52,7 +52,7 @@ class PodsRestorer:
         workstation = replace(task.nodes[0], data_dir=f"/var/lib/holdfast-old/{self.told.user_cluster}")
         steps = (
             data_steps.fetch(task, [workstation], phase="Shutdown"),
-            *_Steps(self, task, data_steps.data_paths(task.run_id, workstation)["keep"]).all(),
+            *_Steps(self, task, data_steps.data_paths(task.run_id, workstation)["keep"]).build(),
             data_steps.tidy(task.run_id, [workstation]),
             report(),
         )
@@ -63,9 +63,9 @@ class PodsRestorer:
 class _Steps:
     restorer: PodsRestorer
     task: RestoreTask
-    keep: str
+    keep_dir: str
 
-    def all(self) -> tuple[RestoreStep, ...]:
+    def build(self) -> tuple[RestoreStep, ...]:
         plane, revision = self.restorer.plane, self.task.revision + self.task.bump
         etcd = {ETCD: plane.workloads[ETCD]}
         api = {name: count for name, count in plane.workloads.items() if is_api(name)}
@@ -86,20 +86,22 @@ class _Steps:
         return (NodeCommand(node=self.task.nodes[0].node, values=kubectl_access(self.restorer.told) | extra),)
 
     @property
-    def _volumes(self) -> dict[str, str]:
+    def _volume_values(self) -> dict[str, str]:
         """The variables for steps that access the volumes, once the workloads have released them."""
         volume = self.restorer.plane.data_dir
         return {
             "workloads": _format_workloads(self.restorer.plane.workloads),
-            "pod": json.dumps(_pod(self.restorer.plane, self.restorer.image, self.task.run_id), separators=(",", ":")),
+            "pod": json.dumps(
+                _utility_pod(self.restorer.plane, self.restorer.image, self.task.run_id), separators=(",", ":")
+            ),
             "volume": volume,
             "aside": f"{volume}/.holdfast-{self.task.run_id}",
-            "initial_cluster": self._members,
+            "initial_cluster": self._initial_cluster,
             "limit_s": str(_VOLUME_S),
         }
 
     @property
-    def _members(self) -> str:
+    def _initial_cluster(self) -> str:
         return ",".join(f"{name}={url}" for name, url in self.restorer.urls.items())
 
     def _stop(self, name: str, title: str, workloads: dict[str, int]) -> RestoreStep:
@@ -136,7 +138,7 @@ class _Steps:
             phase="Restore",
             title="In each member's volume, rebuild its data from the snapshot with a new cluster token",
             script="gke/rebuild_members",
-            commands=self._commands(**self._volumes, keep=self.keep, **new),
+            commands=self._commands(**self._volume_values, keep=self.keep_dir, **new),
             timeout_s=count * (_VOLUME_S + snapshot_timeout_s(task.raw_size)),
             done_when="every volume has the new data next to the old, with the same owner and mode",
             undo="gke/forget_members",
@@ -149,7 +151,7 @@ class _Steps:
             phase="Restore",
             title="In each volume, move the old data aside and the new data into place",
             script="gke/swap_members",
-            commands=self._commands(**self._volumes),
+            commands=self._commands(**self._volume_values),
             timeout_s=(len(self.restorer.urls) + 2) * _VOLUME_S,
             done_when="every volume has the new data in place, and the old data is kept next to it",
             no_return=True,
@@ -161,7 +163,7 @@ class _Steps:
             phase="RestartCluster",
             title=f"Wait until all members ({len(self.restorer.urls)}) are healthy, and compare their data",
             script="gke/members_ready",
-            commands=self._with_etcdctl(revision, initial_cluster=self._members, limit_s=str(ETCD_READY_S)),
+            commands=self._etcdctl_commands(revision, initial_cluster=self._initial_cluster, limit_s=str(ETCD_READY_S)),
             timeout_s=ETCD_READY_S + SLACK_S,
             done_when="every member is healthy, follows the same leader, and has the same HashKV",
             agree=("one-leader", "same-hash"),
@@ -173,13 +175,13 @@ class _Steps:
             phase="RestartCluster",
             title="Count the objects of each resource",
             script="count_keys",
-            commands=self._with_etcdctl(revision, etcd_name=next(iter(self.restorer.urls))),
+            commands=self._etcdctl_commands(revision, etcd_name=next(iter(self.restorer.urls))),
             timeout_s=snapshot_timeout_s(self.task.raw_size),
             done_when="the counts match the backup",
             agree=("same-counts",),
         )
 
-    def _with_etcdctl(self, revision: int, **extra: str) -> tuple[NodeCommand, ...]:
+    def _etcdctl_commands(self, revision: int, **extra: str) -> tuple[NodeCommand, ...]:
         """Return commands that run etcdctl in the members' pods."""
         member = self.task.nodes[0].member
         return self._commands(**(etcdctl.access(member) if member else {}) | extra, at=str(revision))
@@ -193,7 +195,7 @@ def _format_workloads(workloads: dict[str, int]) -> str:
     return " ".join(f"{name}={count}" for name, count in workloads.items())
 
 
-def _pod(plane: ControlPlane, image: str, run_id: str) -> dict[str, Any]:
+def _utility_pod(plane: ControlPlane, image: str, run_id: str) -> dict[str, Any]:
     """Return the manifest of an idle pod that mounts a member's volume.
 
     The scripts replace the placeholder MEMBER with the member's name. Fields absent from etcd's pod are left out.

@@ -60,7 +60,7 @@ class ControlPlane(StoredModel):
 class _Object(NamedTuple):
     """A Kubernetes object from the survey's listing.
 
-    `owner` is a workload in kubectl's notation. A terminating pod's `phase` has the deletion timestamp appended.
+    `owner` is a workload as "kind/name". A terminating pod's `phase` has the deletion timestamp appended.
     `images` come from its containers or pod template.
     """
 
@@ -71,7 +71,7 @@ class _Object(NamedTuple):
     phase: str
     ready: bool
     images: frozenset[str]
-    run: str
+    run_id: str
 
 
 class _Placement(NamedTuple):
@@ -100,22 +100,22 @@ def read_survey(
     node: str, result: CommandResult, told: GkectlSpec | None, asked_at: datetime, read_at: datetime
 ) -> NodeSurvey:
     """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
-    what = f"{node}: survey"
-    found = sections(what, FORMAT, result)
-    disks = read_disks(what, found.get("disks", ""))
-    objects = tuple(_objects(found.get("objects", "")))
-    plane = _control_plane(what, pairs(found.get("etcd", "")), objects, found.get("places", ""))
+    context = f"{node}: survey"
+    output = sections(context, FORMAT, result)
+    disks = read_disks(context, output.get("disks", ""))
+    objects = tuple(_objects(output.get("objects", "")))
+    plane = _control_plane(context, pairs(output.get("etcd", "")), objects, output.get("places", ""))
     servers = [" ".join(each.images) for each in objects if each.name == API]
     release = _RELEASE.search(" ".join(servers))
     own = {_GKECTL: told.model_dump_json()} if told else {}
     return checked(
-        what,
+        context,
         NodeSurvey,
         node=node,
-        **host_fields(node, found, disks, disks.work, asked_at, read_at),
+        **host_fields(node, output, disks, disks.work, asked_at, read_at),
         topology="stacked" if plane else "none",
-        etcd=_member(what, plane) if plane else None,
-        etcd_problem="" if plane else _why_no_control_plane(found, told),
+        etcd=_etcd_layout(context, plane) if plane else None,
+        etcd_problem="" if plane else _why_no_control_plane(output, told),
         kubernetes_version=release[1] if release else "",
         bundle_paths=(f"/api/v1/namespaces/{told.user_cluster}/secrets",) if plane and told else (),
         own=own | ({_PLANE: plane.model_dump_json()} if plane else {}),
@@ -127,16 +127,16 @@ def peer_url(plane: ControlPlane, member: str) -> str:
     return f"https://{member}.{plane.service}:2380"
 
 
-def _why_no_control_plane(found: Mapping[str, str], gkectl: GkectlSpec | None) -> str:
-    problem = found.get("problem", "").strip()[:400]
+def _why_no_control_plane(output: Mapping[str, str], gkectl: GkectlSpec | None) -> str:
+    problem = output.get("problem", "").strip()[:400]
     return problem or f"the namespace {gkectl.user_cluster if gkectl else ''} of the admin cluster has no {ETCD}"
 
 
-def _member(what: str, plane: ControlPlane) -> EtcdLayout:
+def _etcd_layout(context: str, plane: ControlPlane) -> EtcdLayout:
     """Choose the member to query: a ready one, or else a running one."""
     best = max(plane.members, key=lambda each: (each.ready, each.running))
     return checked(
-        what,
+        context,
         EtcdLayout,
         name=best.name,
         data_dir=plane.data_dir,
@@ -152,60 +152,60 @@ def _member(what: str, plane: ControlPlane) -> EtcdLayout:
 
 
 def _control_plane(
-    what: str, etcd: Mapping[str, str], objects: tuple[_Object, ...], places: str
+    context: str, etcd: Mapping[str, str], objects: tuple[_Object, ...], placement_text: str
 ) -> ControlPlane | None:
     """Return the control plane, or None if the listing failed or has no StatefulSet, as for a deleted cluster."""
     kinds = ("StatefulSet", "Deployment")
     workloads = {f"{each.kind.lower()}/{each.name}": each for each in objects if each.kind in kinds}
     if not etcd.get("image") or ETCD not in workloads:
         return None
-    mounts = _json(what, etcd, "mounts") or []
+    mounts = _json(context, etcd, "mounts") or []
     mount = next((each for each in mounts if isinstance(each, dict) and each.get("name") == "data"), None)
     if mount is None:
-        raise unreadable(what, f"the container {CONTAINER} has no volume named data")
+        raise unreadable(context, f"the container {CONTAINER} has no volume named data")
     claims = {each.name: each.phase for each in objects if each.kind == "PersistentVolumeClaim"}
     pods = [each for each in objects if each.kind == "Pod"]
     count = _number(etcd.get("replicas", "")) or sum(name.startswith(f"data-{CONTAINER}-") for name in claims)
     if not count:
-        raise unreadable(what, f"{ETCD} has neither replicas nor claims")
+        raise unreadable(context, f"{ETCD} has neither replicas nor claims")
     # The workloads may already be scaled to zero, as during a restore. If so, assume one API server per member.
     defaults = {API: count, CONTAINER: count}
     to_stop = {name: each for name, each in workloads.items() if name == ETCD or each.name in _CONTROL_PLANE}
     changing = {each.owner for each in pods if each.owner in to_stop and to_stop[each.owner].images - each.images}
     names = [f"{CONTAINER}-{number}" for number in range(count)]
     return checked(
-        what,
+        context,
         ControlPlane,
-        members=tuple(_pod(name, pods, _volume_problem(name, claims, places)) for name in names),
+        members=tuple(_member_pod(name, pods, _volume_problem(name, claims, placement_text)) for name in names),
         workloads={name: each.replicas or defaults.get(each.name, 1) for name, each in to_stop.items()},
         image=etcd["image"],
         service=etcd.get("service") or CONTAINER,
         data_dir=etcd.get("data") or mount.get("mountPath"),
         template={
             "mount": mount,
-            "user": _json(what, etcd, "user"),
-            "securityContext": _json(what, etcd, "security"),
-            "tolerations": _json(what, etcd, "tolerations"),
-            "nodeSelector": _json(what, etcd, "selector"),
-            "nodeAffinity": _json(what, etcd, "affinity"),
-            "imagePullSecrets": _json(what, etcd, "pull"),
+            "user": _json(context, etcd, "user"),
+            "securityContext": _json(context, etcd, "security"),
+            "tolerations": _json(context, etcd, "tolerations"),
+            "nodeSelector": _json(context, etcd, "selector"),
+            "nodeAffinity": _json(context, etcd, "affinity"),
+            "imagePullSecrets": _json(context, etcd, "pull"),
         },
         changing=tuple(sorted(changing)),
-        left=tuple(sorted({each.run for each in pods if each.run and each.phase.isalpha()})),
+        left=tuple(sorted({each.run_id for each in pods if each.run_id and each.phase.isalpha()})),
     )
 
 
-def _pod(name: str, pods: Iterable[_Object], volume: str) -> MemberPod:
+def _member_pod(name: str, pods: Iterable[_Object], volume_problem: str) -> MemberPod:
     pod = next((each for each in pods if each.name == name), None)
     running = pod is not None and pod.phase == "Running"
-    return MemberPod(name=name, running=running, ready=pod is not None and pod.ready, volume=volume)
+    return MemberPod(name=name, running=running, ready=pod is not None and pod.ready, volume=volume_problem)
 
 
-def _volume_problem(member: str, claims: Mapping[str, str], places: str) -> str:
+def _volume_problem(member: str, claims: Mapping[str, str], placement_text: str) -> str:
     claim = f"data-{member}"
     if claims.get(claim) != "Bound":
         return f"the claim {claim} is {claims.get(claim) or 'missing'}"
-    placements = [_Placement(*row) for row in _rows(places, 5)]
+    placements = [_Placement(*row) for row in _rows(placement_text, 5)]
     ready = {each.host for each in placements if each.kind == "Node" and each.ready == "True"}
     hosts = next((each.hosts.split() for each in placements if each.claim.endswith(f"/{claim}")), [])
     if not hosts or ready & set(hosts):
@@ -214,9 +214,9 @@ def _volume_problem(member: str, claims: Mapping[str, str], places: str) -> str:
 
 
 def _objects(text: str) -> Iterator[_Object]:
-    for kind, name, replicas, owner, phase, ready, images, run in _rows(text, 8):
+    for kind, name, replicas, owner, phase, ready, images, run_id in _rows(text, 8):
         yield _Object(
-            kind, name, _number(replicas), _workload(owner), phase, ready == "True", frozenset(images.split()), run
+            kind, name, _number(replicas), _workload(owner), phase, ready == "True", frozenset(images.split()), run_id
         )
 
 
@@ -236,10 +236,10 @@ def _number(text: str) -> int:
     return int(text) if text.isdecimal() and len(text) < 4 else 0
 
 
-def _json(what: str, values: Mapping[str, str], name: str) -> Any:
+def _json(context: str, values: Mapping[str, str], name: str) -> Any:
     """Parse a JSON value, or return None if it is unset."""
     text = values.get(name, "").strip()
     try:
         return json.loads(text) if text else None
     except (ValueError, RecursionError):
-        raise unreadable(what, f"{name} of {ETCD} is not valid JSON") from None
+        raise unreadable(context, f"{name} of {ETCD} is not valid JSON") from None

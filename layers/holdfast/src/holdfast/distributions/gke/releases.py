@@ -12,5 +12,5 @@ ALL_ADVANCED: Release = (1, 34, 0)
 
 def read_release(text: str) -> Release | None:
     """Extract the release from text such as "gkectl 1.35.200-gke.9 (git-0f2c7c16)", or return None."""
-    found = _RELEASE.search(text)
-    return (int(found[1]), int(found[2]), int(found[3] or 0)) if found else None
+    match = _RELEASE.search(text)
+    return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else None

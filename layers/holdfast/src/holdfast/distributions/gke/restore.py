@@ -123,7 +123,7 @@ class GkectlPlanner(RestoringPlanner):
                 "gkectl needs the admin cluster's configuration file, but the cluster file does not specify it",
                 "Set gkectl.config to the path of admin-cluster.yaml on the workstation.",
             )
-        yield from _versions(seen, backup)
+        yield from _check_gkectl_version(seen, backup)
         yield warn(
             "quorum_restore_instead",
             "if one of three control-plane nodes still works, gkectl can rebuild the others from it without data loss",
@@ -166,7 +166,7 @@ class GkectlPlanner(RestoringPlanner):
 
 
 def _archive(backup: ChosenBackup) -> SecretsBundle | None:
-    """Return gkectl's archive, whichever workstation made it."""
+    """Return gkectl's archive, regardless of which workstation made it."""
     return next(iter(backup.manifest.bundles), None)
 
 
@@ -176,7 +176,7 @@ def _machines(backup: ChosenBackup) -> str:
     return f" ({', '.join(names)})" if names else ""
 
 
-def _versions(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def _check_gkectl_version(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     at_backup = {survey.own.get(PROGRAM) for survey in (backup.plan.surveys if backup.plan else ())} - {None, ""}
     current = {survey.own.get(PROGRAM) for survey in seen.surveys} - {None, ""}
     if at_backup and current and not at_backup & current:

@@ -28,7 +28,7 @@ _CHECK_EVENTS = "Check the events with `gkectl describe admin` or `gkectl descri
 
 
 def upgrades_at_backup(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
-    if state := _unfinished(surveys):
+    if state := _describe_state(surveys):
         yield warn(
             "upgrade_unfinished",
             f"the cluster is in state {state}: a restore of this backup will be refused",
@@ -48,21 +48,21 @@ class GkePlanner(MemberPlanner):
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
-        found = super().findings(spec, seen, backup, request, now)
+        findings = super().findings(spec, seen, backup, request, now)
         if backup is None or not request.backup:
-            return found
-        return ordered(request.allow, (*found, *_upgrades(seen, backup)))
+            return findings
+        return ordered(request.allow, (*findings, *_check_upgrades(seen, backup)))
 
 
-def _upgrades(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def _check_upgrades(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     allow = "If this was not an upgrade: --allow upgrade_unfinished."
-    if state := _unfinished(seen.surveys, _CHANGING):
+    if state := _describe_state(seen.surveys, _CHANGING):
         yield refuse(
             "upgrade_unfinished",
             f"the cluster is in state {state}, and a restore cannot undo an upgrade",
             f"{_CHECK_EVENTS} Wait for the change to finish. If it has failed, contact Google support. {allow}",
         )
-    elif state := _unfinished(backup.plan.surveys if backup.plan else ()):
+    elif state := _describe_state(backup.plan.surveys if backup.plan else ()):
         yield refuse(
             "upgrade_unfinished",
             f"the cluster was in state {state} when the backup was made",
@@ -70,7 +70,7 @@ def _upgrades(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
         )
 
 
-def _unfinished(surveys: Iterable[NodeSurvey], among: Mapping[str, str] = _UNFINISHED) -> str:
-    """Describe the state that the nodes report, or return "" if that state is not in `among`."""
+def _describe_state(surveys: Iterable[NodeSurvey], descriptions: Mapping[str, str] = _UNFINISHED) -> str:
+    """Describe the state that the nodes report, or return "" if that state is not in `descriptions`."""
     states = {survey.own.get("state") for survey in surveys}
-    return next((text for state, text in among.items() if state in states), "")
+    return next((text for state, text in descriptions.items() if state in states), "")

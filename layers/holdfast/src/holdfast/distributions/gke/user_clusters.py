@@ -20,12 +20,12 @@ _OptionalBool = Annotated[str, StringConstraints(pattern=r"^(?:true|false)?$")]
 
 
 class UserCluster(Model):
-    """A user cluster's enableControlplaneV2, enableAdvancedCluster and gkeOnPremVersion, each "" if unset."""
+    """A user cluster, as listed by kubectl. Unset fields are empty strings."""
 
     name: NodeName
-    own_nodes: _OptionalBool = ""
-    advanced: _OptionalBool = ""
-    release: Annotated[str, StringConstraints(pattern=r"^[0-9A-Za-z.+-]{0,60}$")] = ""
+    own_nodes: _OptionalBool = ""  # enableControlplaneV2
+    advanced: _OptionalBool = ""  # enableAdvancedCluster
+    release: Annotated[str, StringConstraints(pattern=r"^[0-9A-Za-z.+-]{0,60}$")] = ""  # gkeOnPremVersion
 
     @property
     def is_advanced(self) -> bool | None:
@@ -44,14 +44,16 @@ def list_command(kubeconfig: str) -> Command:
 
 def read_user_clusters(host: str, kubeconfig: str, told: CommandResult) -> tuple[UserCluster, ...]:
     """Parse the list. Raises PermanentError `managed_clusters_unknown`, or any error from `sections`."""
-    what = f"{host}: the user clusters"
-    found = sections(what, FORMAT, told)
-    if found.get("code", "").strip() != "0":
-        error = last_error_line(found.get("said", "")) or "no output"
+    context = f"{host}: the user clusters"
+    output = sections(context, FORMAT, told)
+    if output.get("code", "").strip() != "0":
+        error = last_error_line(output.get("said", "")) or "no output"
         raise PermanentError(
             "managed_clusters_unknown",
             f"kubectl on {host} cannot list the user clusters: {error}",
             hint=f"Run it on that host: kubectl --kubeconfig {kubeconfig} get onpremuserclusters --all-namespaces",
         )
-    rows = [line.split("|") for line in found.get("clusters", "").splitlines() if line.strip()]
-    return tuple(checked(what, UserCluster, **dict(zip(UserCluster.model_fields, row, strict=False))) for row in rows)
+    rows = [line.split("|") for line in output.get("clusters", "").splitlines() if line.strip()]
+    return tuple(
+        checked(context, UserCluster, **dict(zip(UserCluster.model_fields, row, strict=False))) for row in rows
+    )

@@ -50,9 +50,11 @@ class K3sPlanner(RestoringPlanner):
         yield from node_checks.root(seen)
         yield from _check_rancher(spec, seen, backup, request)
         yield from _check_layout(spec, seen, request)
-        yield from _check_roles(_servers(spec, seen), backup, request)
-        yield from _check_bundles(_servers(spec, seen), _without_etcd(spec, seen, backup, request), backup, request)
-        yield from _check_tools(_servers(spec, seen), backup)
+        yield from _check_roles(_etcd_servers(spec, seen), backup, request)
+        yield from _check_bundles(
+            _etcd_servers(spec, seen), _api_only_servers(spec, seen, backup, request), backup, request
+        )
+        yield from _check_tools(_etcd_servers(spec, seen), backup)
         yield from node_checks.disks(seen, backup, request)
         yield from node_checks.healthy(seen)
         yield from node_checks.unlisted_members(seen)
@@ -78,17 +80,17 @@ class K3sPlanner(RestoringPlanner):
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Raises the first refusal if the snapshot cannot be restored on any server."""
-        servers = _servers(spec, seen)
+        servers = _etcd_servers(spec, seen)
         first = Roles.of(servers, backup, request).first
         if first is None or first.etcd is None or _bundle(backup, first, request) is None:
             raise no_plan(run["findings"], "layout_unknown", "no server has an etcd member")
-        manifest, new = backup.manifest, request.mode == "new-hosts"
+        manifest, new_hosts = backup.manifest, request.mode == "new-hosts"
         nodes = tuple(
             self._node(each, backup, request) for each in (first, *(each for each in servers if each != first))
         )
         without_etcd = tuple(
             replace(self._node(each, backup, request), data_dir=first.etcd.host_data_dir)
-            for each in _without_etcd(spec, seen, backup, request)
+            for each in _api_only_servers(spec, seen, backup, request)
         )
         task = ServerTask(
             restore=RestoreTask(
@@ -107,10 +109,10 @@ class K3sPlanner(RestoringPlanner):
             release=_backup_release(backup, first),
             first=nodes[0],
             others=nodes[1:],
-            new=new,
+            new=new_hosts,
             without_etcd=without_etcd,
         )
-        bundle_nodes = task.servers if new else nodes[:1]
+        bundle_nodes = task.servers if new_hosts else nodes[:1]
         return plan_from_backup(
             spec,
             backup,
@@ -139,13 +141,13 @@ def _bundle(backup: ChosenBackup, server: NodeSurvey, request: ChangeRequest) ->
     return backup.bundle_of(server.node) or token
 
 
-def _servers(spec: ClusterSpec, seen: ObservedCluster) -> tuple[NodeSurvey, ...]:
+def _etcd_servers(spec: ClusterSpec, seen: ObservedCluster) -> tuple[NodeSurvey, ...]:
     """Return the servers that have an etcd member, in cluster file order."""
     surveys = (seen.survey_of(name) for name in node_names(spec, seen))
     return tuple(survey for survey in surveys if survey and survey.etcd)
 
 
-def _without_etcd(
+def _api_only_servers(
     spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> tuple[NodeSurvey, ...]:
     """Return the API-only servers, which must restart to drop their cached data."""
@@ -158,8 +160,8 @@ def _without_etcd(
 
 
 def _backup_release(backup: ChosenBackup, server: NodeSurvey) -> str:
-    before = backup.survey_of(server.node)
-    return before.kubernetes_version if before else ""
+    survey = backup.survey_of(server.node)
+    return survey.kubernetes_version if survey else ""
 
 
 def _check_rancher(
@@ -192,10 +194,10 @@ def _check_rancher(
 
 
 def _check_layout(spec: ClusterSpec, seen: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
-    if not _servers(spec, seen):
+    if not _etcd_servers(spec, seen):
         reasons = "; ".join(f"{each.node}: {each.etcd_problem or 'it has no etcd'}" for each in seen.surveys)
         yield refuse("layout_unknown", reasons, "List the servers in the cluster file, not the agents.")
-    unconfigured = [survey.node for survey in _servers(spec, seen) if not survey.own]
+    unconfigured = [survey.node for survey in _etcd_servers(spec, seen) if not survey.own]
     if unconfigured and request.mode == "etcd":
         yield refuse(
             "layout_unknown",
@@ -207,7 +209,7 @@ def _check_layout(spec: ClusterSpec, seen: ObservedCluster, request: ChangeReque
 def _check_roles(servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     installed = tuple(each for each in servers if each.own or request.mode == "new-hosts")
     roles = Roles.of(installed, backup, request)
-    alone = [each.node for each in roles.alone]
+    standalone = [each.node for each in roles.alone]
     if roles.first and roles.guessed:
         yield warn(
             "server_roles_unknown",
@@ -215,11 +217,12 @@ def _check_roles(servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request:
             "and the others join it",
             "If a different server has no `server:` in its configuration, list that one first in the cluster file.",
         )
-    elif len(alone) > 1:
+    elif len(standalone) > 1:
         yield refuse(
             "server_joins",
-            f"{', '.join(alone)} have no `server:` in their configuration, so each would start its own cluster",
-            f"Add `server: https://ADDRESS-OF-{alone[0]}:6443` on all but {alone[0]}. On RKE2, use port 9345.",
+            f"{', '.join(standalone)} have no `server:` in their configuration, so each would start its own cluster",
+            f"Add `server: https://ADDRESS-OF-{standalone[0]}:6443` on all but {standalone[0]}. "
+            "On RKE2, use port 9345.",
         )
 
 
@@ -249,9 +252,9 @@ def _check_bundles(
 
 def _check_tools(servers: tuple[NodeSurvey, ...], backup: ChosenBackup) -> Iterator[Finding]:
     compression = backup.manifest.snapshot.compression
-    reasons = {each.node: lacks_tools(each) for each in servers}
-    for each in servers:
-        if compression not in each.tools:
-            reasons[each.node] = f"no {compression} to decompress the snapshot"
+    reasons = {server.node: lacks_tools(server) for server in servers}
+    for server in servers:
+        if compression not in server.tools:
+            reasons[server.node] = f"no {compression} to decompress the snapshot"
     if details := "; ".join(f"{node}: {reason}" for node, reason in reasons.items() if reason):
         yield refuse("tool_missing", details, "Install the tool on the node.")

@@ -14,8 +14,8 @@ OLDEST = "v1.22.6 or v1.23.2"
 
 def is_too_old(release: str) -> bool:
     """Return whether the release is unsupported. An unparsable release is accepted."""
-    found = _RELEASE.match(release)
-    if found is None:
+    match = _RELEASE.match(release)
+    if match is None:
         return False
-    major, minor, patch = (int(part) for part in found.groups())
+    major, minor, patch = (int(part) for part in match.groups())
     return (major, minor) < (1, min(_FIRST_PATCH)) or (major == 1 and patch < _FIRST_PATCH.get(minor, 0))

@@ -11,8 +11,8 @@ from holdfast.planning.restores.restore_seen import ChosenBackup
 
 def configured(server: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
     """Return the settings that the server will have after the restore. A new host gets them from the backup."""
-    before = backup.survey_of(server.node) if request.mode == "new-hosts" else None
-    return (before or server).own
+    at_backup = backup.survey_of(server.node) if request.mode == "new-hosts" else None
+    return (at_backup or server).own
 
 
 @dataclass(frozen=True)
@@ -33,13 +33,13 @@ class Roles:
     @classmethod
     def of(cls, servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request: ChangeRequest) -> "Roles":
         settings = {each.node: configured(each, backup, request) for each in servers}
-        alone = tuple(each for each in servers if settings[each.node].get(JOINS) != "yes")
-        is_old_survey = all(JOINED not in settings[each.node] for each in alone)
-        guessed = request.mode == "new-hosts" and len(alone) > 1 and is_old_survey
+        standalone = tuple(each for each in servers if settings[each.node].get(JOINS) != "yes")
+        is_old_survey = all(JOINED not in settings[each.node] for each in standalone)
+        guessed = request.mode == "new-hosts" and len(standalone) > 1 and is_old_survey
         if guessed:  # the first server generated the token that the others were given
-            generated = (each for each in alone if settings[each.node].get(TOKEN) == "generated")
-            return cls(next(generated, alone[0]), alone, guessed)
-        return cls(alone[0] if alone else _best_first_server(servers, settings), alone, guessed)
+            generated = (each for each in standalone if settings[each.node].get(TOKEN) == "generated")
+            return cls(next(generated, standalone[0]), standalone, guessed)
+        return cls(standalone[0] if standalone else _best_first_server(servers, settings), standalone, guessed)
 
 
 def _best_first_server(servers: tuple[NodeSurvey, ...], settings: dict[str, dict[str, str]]) -> NodeSurvey | None:
@@ -48,11 +48,11 @@ def _best_first_server(servers: tuple[NodeSurvey, ...], settings: dict[str, dict
     Prefer the server that initialized the cluster, then a server that others join. `--cluster-reset` is run without the
     chosen server's `server` setting.
     """
-    joined = {urlsplit(each.get(JOINED, "")).hostname for each in settings.values()}
+    join_targets = {urlsplit(each.get(JOINED, "")).hostname for each in settings.values()}
 
     def rank(server: NodeSurvey) -> tuple[bool, bool]:
         urls = server.etcd.client_urls if server.etcd else ()
         names = {server.node, server.node_name, server.hostname, *(urlsplit(url).hostname for url in urls)}
-        return settings[server.node].get(CLUSTER_INIT) != "true", not names & joined
+        return settings[server.node].get(CLUSTER_INIT) != "true", not names & join_targets
 
     return min(servers, key=rank, default=None)

@@ -28,7 +28,7 @@ JOINED = "joined"  # the URL of the server that it joins; in older surveys that 
 CLUSTER_INIT = "cluster-init"  # "true" on the server that is configured to initialize the cluster
 DATASTORE = "datastore"  # "etcd", "sqlite", "other" for an external database, or "elsewhere" on an API-only server
 FOLDER = "folder"  # where the server keeps its snapshots
-# The server's own snapshots: the cron schedule or "off", their number, and the newest one's Unix time.
+# The server's own snapshots: the cron schedule or "off", how many exist, and the newest one's Unix time.
 SCHEDULE, KEPT, NEWEST = "schedule", "kept", "newest"
 # If Rancher created the cluster: the agent's state ("runs" or "stopped"), and Rancher's URL.
 RANCHER, RANCHER_URL = "rancher", "rancher-url"
@@ -43,31 +43,31 @@ _BUNDLED = ("token", "agent-token", "cred", "tls", "manifests")
 
 def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
     """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
-    what = f"{node}: survey"
-    found = sections(what, FORMAT, result)
-    about = pairs(found.get("about", ""))
-    paths = read_paths(found.get("paths", ""))
-    disks = read_disks(what, found.get("disks", ""))
+    context = f"{node}: survey"
+    output = sections(context, FORMAT, result)
+    about = pairs(output.get("about", ""))
+    paths = read_paths(output.get("paths", ""))
+    disks = read_disks(context, output.get("disks", ""))
     datastore, data = about.get("datastore", ""), about.get("data", "")
     match = _RELEASE.search(about.get("release", ""))
     release = match[0] if match else ""
     problem = _why_no_backup(datastore, data, release)
-    etcd = _layout(what, data, found.get("etcd-config", "")) if datastore == "etcd" and not problem else None
+    etcd = _layout(context, data, output.get("etcd-config", "")) if datastore == "etcd" and not problem else None
     if datastore == "etcd" and not problem and etcd is None:
         problem = f"{data}{ETCD}/config lacks the member name or a client URL"
     data_disk = disks.of(f"{data}{ETCD}")
     return checked(
-        what,
+        context,
         NodeSurvey,
         node=node,
-        **host_fields(node, found, disks, data_disk, asked_at, read_at),
-        node_name=reported_node_name(found),
+        **host_fields(node, output, disks, data_disk, asked_at, read_at),
+        node_name=reported_node_name(output),
         topology=_topology(about, etcd),
         etcd=etcd,
         etcd_problem=problem,
         apiserver=_apiserver(data, paths) if etcd else None,
         kubernetes_version=release,
-        bundle_paths=paths.existing(_bundle(data, paths)) if datastore else (),
+        bundle_paths=paths.existing(_bundle_paths(data, paths)) if datastore else (),
         own={name: about.get(name, "") for name in _FACT_NAMES} if datastore else {},
     )
 
@@ -93,15 +93,15 @@ def data_of(layout: EtcdLayout) -> str:
     return layout.data_dir.removesuffix(ETCD)
 
 
-def _layout(what: str, data: str, text: str) -> EtcdLayout | None:
+def _layout(context: str, data: str, text: str) -> EtcdLayout | None:
     """Read the member's layout from the etcd configuration that the server generates."""
-    settings = read_etcd_config(f"{what}: etcd's configuration", text) if text.strip() else {}
+    settings = read_etcd_config(f"{context}: etcd's configuration", text) if text.strip() else {}
     urls = tuple(url for url in settings.get("advertise-client-urls", "").split(",") if url.startswith("https://"))
     if not urls or "name" not in settings:
         return None
     certificates = f"{data}/server/tls/etcd"
     return checked(
-        what,
+        context,
         EtcdLayout,
         name=settings["name"],
         data_dir=f"{data}{ETCD}",
@@ -129,7 +129,7 @@ def _topology(
     return "control-plane" if about.get("datastore") or about.get("server") else "none"
 
 
-def _bundle(data: str, paths: NodeFiles) -> Iterator[str]:
+def _bundle_paths(data: str, paths: NodeFiles) -> Iterator[str]:
     """Yield the bundle's paths, including the service files and the configuration that they point to."""
     yield from (f"{data}/server/{name}" for name in _BUNDLED)
     # On hardened clusters, these folders hold files that the API server needs to start.
@@ -152,22 +152,22 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
     """Check the surveys, and return the findings in the order refuse, warn, info."""
     largest = max((status.db_size for status in facts.statuses), default=0)
 
-    def lacks_space(survey: NodeSurvey) -> str:
+    def space_problem(survey: NodeSurvey) -> str:
         return lacks_room(survey, largest, beside_data=False) or data_disk_problem(survey, largest)
 
     hint = "Free up space in /var/lib: a backup temporarily needs twice the database size."
-    found = (
+    findings = (
         *checks.root(surveys),
-        *checks.check_member_nodes(surveys, lacks_space, "node_disk_short", hint),
+        *checks.check_member_nodes(surveys, space_problem, "node_disk_short", hint),
         *checks.tools(surveys),
         *checks.unqueryable_members(surveys),
         *checks.clocks(surveys),
         *checks.unsurveyed(surveys, facts),
         *checks.key_services(surveys),
         *checks.compressors(surveys),
-        *_token(surveys),
+        *_check_token(surveys),
     )
-    return checks.in_order(found)
+    return checks.in_order(findings)
 
 
 def token_is_generated(surveys: tuple[NodeSurvey, ...]) -> bool:
@@ -185,7 +185,7 @@ def rancher_of(surveys: tuple[NodeSurvey, ...]) -> str:
     )
 
 
-def _token(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def _check_token(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     if token_is_generated(surveys):
         yield info(
             "server_token_generated",

@@ -90,21 +90,21 @@ def find_member(
     in_pods = [each for each in processes if each.pod]
     on_host = [each for each in processes if not each.pod and not each.container]
     if pods:
-        return _in_pod(where, pods, in_pods, apiserver, there)
+        return _find_pod_member(where, pods, in_pods, apiserver, there)
     if len(on_host) > 1:
         return FoundMember(
             problem=f"{len(on_host)} etcd processes are running; cannot determine which one is the cluster's"
         )
     if on_host:
         process = on_host[0]
-        return _MemberBuilder(where, process.settings, process.data_dir, lambda path: path, apiserver, there).member()
+        return _MemberBuilder(where, process.settings, process.data_dir, lambda path: path, apiserver, there).build()
     if any(each.container and not each.pod for each in processes):
         return FoundMember(problem="etcd runs in a container that is not a static pod, so its files cannot be located")
     return FoundMember()
 
 
-def _in_pod(
-    where: str,
+def _find_pod_member(
+    context: str,
     pods: tuple[StaticPod, ...],
     processes: list[EtcdProcess],
     apiserver: StaticPod | None,
@@ -116,8 +116,8 @@ def _in_pod(
         for process in processes:
             if _is_same_member(declared, process.settings):
                 return _MemberBuilder(
-                    where, process.settings, process.data_dir, pod.on_node, apiserver, node_files
-                ).member(pod)
+                    context, process.settings, process.data_dir, pod.on_node, apiserver, node_files
+                ).build(pod)
     pod = pods[0]
     declared = etcd_settings(pod.arguments, {})
     if len(processes) == 1 and len(pods) == 1 and declared.get("name") == processes[0].settings.get("name"):
@@ -128,7 +128,7 @@ def _in_pod(
             )
         )
     data_dir = declared.get("data-dir", f"/{declared.get('name', 'default')}.etcd")
-    return _MemberBuilder(where, declared, data_dir, pod.on_node, apiserver, node_files).member(pod)
+    return _MemberBuilder(context, declared, data_dir, pod.on_node, apiserver, node_files).build(pod)
 
 
 def _is_same_member(declared: Mapping[str, str], running: Mapping[str, str]) -> bool:
@@ -139,20 +139,20 @@ def _is_same_member(declared: Mapping[str, str], running: Mapping[str, str]) -> 
 
 @dataclass(frozen=True)
 class _MemberBuilder:
-    """Builds a member from etcd's settings. `on_node` maps etcd's paths to host paths, or to None."""
+    """Builds a member from etcd's settings. `host_path` maps etcd's paths to host paths (None if not on the host)."""
 
-    where: str
+    context: str
     settings: Mapping[str, str]
     data_dir: str
-    on_node: Callable[[str], str | None]
+    host_path: Callable[[str], str | None]
     apiserver: StaticPod | None
     node_files: NodeFiles
 
-    def member(self, pod: StaticPod | None = None) -> FoundMember:
+    def build(self, pod: StaticPod | None = None) -> FoundMember:
         files = self._files()
         advertised = self.settings.get("advertise-client-urls", _DEFAULT_URL)
         urls = tuple(url for url in advertised.split(",") if _CLIENT_URL.fullmatch(url))
-        host_data = self.on_node(self.data_dir)
+        host_data = self.host_path(self.data_dir)
         ca, pair = self._ca_file(), self._client_pair()
         if not urls:
             return FoundMember(problem=f"it advertises no https client URL ({advertised[:200]})", files=files)
@@ -162,7 +162,7 @@ class _MemberBuilder:
             missing = "client certificate" if ca else "CA (--trusted-ca-file)"
             return FoundMember(problem=f"no {missing} found for connecting to it", files=files)
         layout = checked(
-            f"{self.where}: etcd's flags",
+            f"{self.context}: etcd's flags",
             EtcdLayout,
             name=self.settings.get("name", "default"),
             data_dir=self.data_dir,
@@ -184,7 +184,7 @@ class _MemberBuilder:
         return tuple(url for url in advertised.split(",") if _PEER_URL.fullmatch(url))
 
     def _exists(self, path: str) -> bool:
-        return bool(path) and self.on_node(path) in self.node_files.files
+        return bool(path) and self.host_path(path) in self.node_files.files
 
     def _ca_file(self) -> str:
         """Return the CA file.
@@ -220,4 +220,4 @@ class _MemberBuilder:
         kinds = ("cert-file", "key-file", "trusted-ca-file")
         configured = [self.settings.get(f"{side}{kind}", "") for side in ("", "peer-") for kind in kinds]
         pair = self._client_pair() or ()
-        return tuple(host for path in (*configured, *pair) if path and (host := self.on_node(path)))
+        return tuple(host for path in (*configured, *pair) if path and (host := self.host_path(path)))

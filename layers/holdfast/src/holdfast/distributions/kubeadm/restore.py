@@ -51,14 +51,14 @@ def _shutdown(run_id: str, nodes: Sequence[TaskNode]) -> OptionalSteps:
 
 
 def _restore_data(task: RestoreTask, nodes: Sequence[TaskNode], members: Sequence[TaskNode]) -> OptionalSteps:
-    files = [node for node in task.nodes if node.bundle] if task.mode in ("full", "new-hosts") else []
+    bundle_nodes = [node for node in task.nodes if node.bundle] if task.mode in ("full", "new-hosts") else []
     return [
         data_steps.fetch(task, nodes),
         member_steps.rebuild(task, nodes, members),
-        data_steps.fetch_bundle(task.run_id, files),
-        steps.swap_files(task.run_id, files),
+        data_steps.fetch_bundle(task.run_id, bundle_nodes),
+        steps.swap_files(task.run_id, bundle_nodes),
         member_steps.swap(task.run_id, nodes),
-        steps.start_kubelet(files),
+        steps.start_kubelet(bundle_nodes),
     ]
 
 
@@ -100,23 +100,23 @@ def _restart_control_plane(
 def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
     """Replace one member while the others keep running. The API server that depends on it is stopped first."""
     target = [task.node]
-    before, removed, promoted = task.tallies
+    quorum_before, quorum_after_removal, quorum_after_promotion = task.tallies
     layout = task.node.member
-    files = [task.node] if task.node.bundle else []
+    bundle_nodes = [task.node] if task.node.bundle else []
     return _without_none(
         [
             *_shutdown(task.run_id, target),
-            data_steps.fetch_bundle(task.run_id, files),
-            steps.swap_files(task.run_id, files),
-            remove_member(task.helper, layout.name if layout else "", task.member_id, before)
+            data_steps.fetch_bundle(task.run_id, bundle_nodes),
+            steps.swap_files(task.run_id, bundle_nodes),
+            remove_member(task.helper, layout.name if layout else "", task.member_id, quorum_before)
             if task.member_id
             else None,
             data_steps.put_aside(task.run_id, target),
-            steps.start_kubelet(files),
-            add_learner(task.helper, task.node, removed, name="add-learner"),
+            steps.start_kubelet(bundle_nodes),
+            add_learner(task.helper, task.node, quorum_after_removal, name="add-learner"),
             join_files(task.run_id, task.node, task.initial_cluster, name="join-files"),
             *steps.start_etcd(task.run_id, target),
-            promote(task.helper, task.node, task.raw_size, promoted, name="promote"),
+            promote(task.helper, task.node, task.raw_size, quorum_after_promotion, name="promote"),
             member_steps.etcd_ready([*task.others, task.node], voters=task.voters, at=0),
             steps.start_api(task.run_id, target),
             steps.start_controllers(task.run_id, target),

@@ -68,10 +68,10 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
 
 
 def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
-    def command(each: TaskNode) -> NodeCommand:
-        moved = values.pods(run_id, each, {file.container for file in each.wanted}, wanted=True)
-        folder = {"manifests": each.manifests, "aside": moved["aside"], "pods": moved["pods"]}
-        return node_command(each, data_paths(run_id, each), folder)
+    def command(node: TaskNode) -> NodeCommand:
+        pod_values = values.pods(run_id, node, {file.container for file in node.wanted}, wanted=True)
+        manifest_values = {"manifests": node.manifests, "aside": pod_values["aside"], "pods": pod_values["pods"]}
+        return node_command(node, data_paths(run_id, node), manifest_values)
 
     return unless_empty(
         RestoreStep(
@@ -79,7 +79,7 @@ def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
             phase="Restore",
             title="Move certificates, keys and manifests into place; keep the old ones",
             script="swap_files",
-            commands=tuple(command(each) for each in nodes if each.bundle),
+            commands=tuple(command(node) for node in nodes if node.bundle),
             timeout_s=2 * SLACK_S,
             done_when=(
                 "the bundle's files are in place, with the control plane's manifests next to the static pod folder"

@@ -34,7 +34,7 @@ check_health() {
 	warn "the cluster was not healthy: $output"
 }
 
-lacked_memory() { # STATUS FILE: whether gkectl was OOM-killed or failed to allocate
+ran_out_of_memory() { # STATUS FILE: whether gkectl was OOM-killed or failed to allocate
 	[ "$1" -eq 137 ] || grep -qiE 'out of memory|cannot allocate memory' "$2"
 }
 
@@ -48,7 +48,7 @@ save() {
 	set -- backup "$@" --backup-file "$kept/backup.tar.gz" --kubeconfig "$kubeconfig"
 	run_gkectl work "$@" >work/saved 2>&1 9>&-
 	status=$?
-	if [ $status -ne 0 ] && lacked_memory $status work/saved; then
+	if [ $status -ne 0 ] && ran_out_of_memory $status work/saved; then
 		say "gkectl ran out of memory; retrying with --use-disk"
 		run_gkectl work "$@" --use-disk >work/saved 2>&1 9>&-
 		status=$?

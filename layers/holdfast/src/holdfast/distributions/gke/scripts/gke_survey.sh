@@ -2,15 +2,15 @@
 # Survey an admin workstation. Read-only.
 #
 # Variables: kubeconfig, user_cluster, tool_names.
-kubelet="" kubeconfig_here=no there=""
-[ ! -r "$root$kubeconfig" ] || kubeconfig_here=yes
+kubelet="" kubeconfig_readable=no there=""
+[ ! -r "$root$kubeconfig" ] || kubeconfig_readable=yes
 
 {
 	{
 		about_host
 		echo "gkectl=$(within 20 gkectl version 2>/dev/null | head -n 1)"
 		echo "kubeconfig=$kubeconfig"
-		echo "readable=$kubeconfig_here"
+		echo "readable=$kubeconfig_readable"
 		echo "user_cluster=$user_cluster"
 	} 2>/dev/null | section about
 	tools | section tools

@@ -8,7 +8,7 @@ clean() {
 	remove_work
 }
 
-found_certificates() { # extract each certificate in secrets.yaml to its own file
+extract_certificates() { # extract each certificate in secrets.yaml to its own file
 	mkdir work/values
 	sed -n 's/^ *\([A-Za-z0-9._-]*\): *\(LS0tLS1CRUdJTiBDRVJ[A-Za-z0-9+\/=]*\)$/\1 \2/p' work/tree/secrets.yaml | sort -u |
 		while read -r name value; do
@@ -30,7 +30,7 @@ for kind in $kinds; do
 done
 tar -cf work/plain -C work/tree . 2>work/tool || failed $? work/tool node_tool_failed tar
 (squeeze) <work/plain >work/bundle 2>work/tool || failed $? work/tool node_tool_failed "$compression"
-found_certificates >work/certificates.pem || give_up node_disk_full "cannot write to $PWD"
+extract_certificates >work/certificates.pem || give_up node_disk_full "cannot write to $PWD"
 files=$(find work/tree -type f | wc -l)
 rm -rf work/tree work/values
 size=$(size_of work/bundle)

@@ -50,7 +50,7 @@ check_member() {
 		"this server has member $(printf %x "$found"), but the plan chose $(printf %x "$member_id")"
 }
 
-taken() { # set $file once the snapshot is complete; releases before April 2024 may use the default folder
+find_snapshot() { # set $file once the snapshot is complete; releases before April 2024 may use the default folder
 	for each in "$folder/$name"-* "$data/server/db/snapshots/$name"-*; do
 		case $each in *-[0-9]*[0-9]) [ ! -f "$each" ] || { file=$each && return; } ;; esac
 	done
@@ -61,14 +61,14 @@ save() {
 	aloud work/native native save --name "$name" --etcd-snapshot-compress=false
 	status=$?
 	cat work/native
-	if taken; then
+	if find_snapshot; then
 		: # regardless of the command's output
 	elif grep -q 'already in progress' work/native; then
 		give_up native_snapshot_busy "the server is saving another snapshot"
 	elif grep -q 'deadline exceeded' work/native; then
 		say "the server is still saving"
 		waited=0
-		until taken; do
+		until find_snapshot; do
 			[ $waited -lt "$native_s" ] || give_up native_snapshot_missing "the server did not finish $name within $native_s s"
 			sleep 5
 			waited=$((waited + 5))

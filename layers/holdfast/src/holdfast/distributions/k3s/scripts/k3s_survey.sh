@@ -56,7 +56,7 @@ rancher_url() { # the file also has the agent's token, so print nothing else
 		sed -n 's/server: *//p' | head -n 1
 }
 
-made_at() { # print the creation times of the server's own snapshots, taken from their file names
+snapshot_times() { # print the creation times of the server's own snapshots, taken from their file names
 	for each in "$root$folder"/*; do
 		case ${each##*/} in holdfast-*) ;; *) echo "${each%.zip}" | sed -n 's/.*-\([0-9]\{10\}\)$/\1/p' ;; esac
 	done | sort -n
@@ -68,7 +68,7 @@ about() {
 	echo "server=${server:+runs}"
 	echo "data=$data"
 	echo "datastore=$(datastore)"
-	snapshots=$(made_at)
+	snapshots=$(snapshot_times)
 	echo "kept=$(printf '%s\n' "$snapshots" | grep -c .)"
 	echo "newest=$(printf '%s\n' "$snapshots" | tail -n 1)"
 	schedule=$(configured etcd-snapshot-schedule-cron)

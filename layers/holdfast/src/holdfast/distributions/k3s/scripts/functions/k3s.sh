@@ -21,19 +21,19 @@ etcd_http() {
 	tls=$data/server/tls/etcd url=$(etcd_url 2>/dev/null) body='{}'
 	[ $# -lt 2 ] || body=$2
 	[ -n "$url" ] || { echo "$data/server/db/etcd/config has no https client URL" >&2 && return 1; }
-	answered=$(curl -q --silent --show-error --noproxy '*' --max-time "${query_timeout_s:-8}" --cacert "$tls/server-ca.crt" \
+	http_response=$(curl -q --silent --show-error --noproxy '*' --max-time "${query_timeout_s:-8}" --cacert "$tls/server-ca.crt" \
 		--cert "$tls/client.crt" --key "$tls/client.key" --request POST --data "$body" --write-out '\n%{http_code}' \
 		"$url/v3/$1" 2>&1)
 	code=$?
-	case $code:${answered##*
+	case $code:${http_response##*
 } in
-	0:200) printf '%s\n' "$answered" | sed '$d' && return ;;
+	0:200) printf '%s\n' "$http_response" | sed '$d' && return ;;
 	7:*) why="connection refused" ;;
 	28:*) why="deadline exceeded" ;;
 	35:* | 51:* | 58:* | 60:* | 77:*) why="x509" ;;
 	*) why="" ;;
 	esac
-	printf '%s%s: %s\n' "${why:+$why: }" "$url" "$(printf '%s' "$answered" | tr '\n' ' ')" >&2
+	printf '%s%s: %s\n' "${why:+$why: }" "$url" "$(printf '%s' "$http_response" | tr '\n' ' ')" >&2
 	return 1
 }
 

@@ -50,9 +50,9 @@ run_server() (
 	set -f
 	IFS='
 '
-	agents=$(agent_token)
+	agent_secret=$(agent_token)
 	for each in $(service_variables); do export "${each?}"; done
-	[ -z "$agents" ] || export K3S_AGENT_TOKEN="$agents" RKE2_AGENT_TOKEN="$agents"
+	[ -z "$agent_secret" ] || export K3S_AGENT_TOKEN="$agent_secret" RKE2_AGENT_TOKEN="$agent_secret"
 	# shellcheck disable=SC2046 # one per line
 	set -- $(settings_for_reset) "$@"
 	# Turn off logging to a file, so that the output can be read here.

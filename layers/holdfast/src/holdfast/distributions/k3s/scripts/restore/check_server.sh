@@ -3,7 +3,7 @@
 # Read-only.
 # Variables: product, data, keep, data_dir, unit, release (the backup's, such as "v1.31.3+k3s1"), new (1 on new
 # servers), joins (1 on a new server that must join the first one).
-names_server() { # whether the backed-up config file, service arguments or environment specify a server to join
+has_join_url() { # whether the backed-up config file, service arguments or environment specify a server to join
 	tree=$keep/files/tree
 	grep -qsE "(^|[^A-Za-z0-9_-])server[\"']?[[:space:]]*:[[:space:]]*[\"']?https?:" \
 		"$tree/etc/rancher/$product/config.yaml" "$tree/etc/rancher/$product/config.yaml.d"/* ||
@@ -15,19 +15,19 @@ minor_of() { # RELEASE
 }
 command -v "$product" >/dev/null ||
 	give_up server_program_missing "$product is not installed; install $release without starting it"
-have=$("$product" --version 2>/dev/null | sed -n 's/.* \(v[0-9][^ ]*\).*/\1/p' | head -n 1)
-least=$(minor_of "$release")
-[ "$(minor_of "$have")" -ge "${least:-0}" ] 2>/dev/null ||
-	give_up server_release_older "the backup is from $release, which is too new for ${have:-this $product}"
+installed_release=$("$product" --version 2>/dev/null | sed -n 's/.* \(v[0-9][^ ]*\).*/\1/p' | head -n 1)
+min_minor=$(minor_of "$release")
+[ "$(minor_of "$installed_release")" -ge "${min_minor:-0}" ] 2>/dev/null ||
+	give_up server_release_older "the backup is from $release, which is too new for ${installed_release:-this $product}"
 if [ -e "$data_dir" ] || [ -L "$data_dir" ]; then
 	! apart "$data_dir" || give_up restore_layout_unsupported "$data_dir is a mount point or a link, and $product has to rename \
 it. Stop $unit, make it a plain folder with the same content, and mount or link ${data_dir%/*} instead"
 	check_place
 fi
-starts=$(sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$keep/files/tree/etc/systemd/system/$unit.service" 2>/dev/null | tail -n 1)
-[ -z "$new$starts" ] || [ -z "$starts" ] || [ -x "$starts" ] ||
-	give_up server_program_missing "the backed-up service runs $starts, which does not exist"
-[ -z "${joins:-}" ] || names_server || give_up server_joins "this server's configuration in the backup names no server to join: \
+service_binary=$(sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$keep/files/tree/etc/systemd/system/$unit.service" 2>/dev/null | tail -n 1)
+[ -z "$new$service_binary" ] || [ -z "$service_binary" ] || [ -x "$service_binary" ] ||
+	give_up server_program_missing "the backed-up service runs $service_binary, which does not exist"
+[ -z "${joins:-}" ] || has_join_url || give_up server_joins "this server's configuration in the backup names no server to join: \
 it initialized the cluster"
 if [ -f "$keep/snapshot.db" ]; then
 	brought=$(token_hash "$(brought_token)") ||

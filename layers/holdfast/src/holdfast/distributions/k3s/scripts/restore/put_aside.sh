@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Move etcd's folder to $keep/old. If key files differ from the keys in the database, the server replaces them if they
-# are older, but refuses to start if they are newer. So save a copy of the key files, and backdate the originals. Their
-# folders cannot simply be moved, because they also hold unrelated files.
+# Move etcd's folder to $keep/old. When a key file differs from the key in the database, the server replaces the file
+# if it is older, but refuses to start if it is newer. So save a copy of the key files, and backdate the originals.
+# Their folders cannot simply be moved, because they also hold unrelated files.
 # Variables: product, data, keep, data_dir.
 make_keep
 if [ -e "$data_dir" ]; then

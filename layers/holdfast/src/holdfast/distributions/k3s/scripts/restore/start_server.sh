@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Start the server, and wait until etcd has the expected number of voters, including this member.
 # Variables: product, data, unit, voters, at (the revision to hash, or 0), limit_s.
-member_is_there() {
+member_is_ready() {
 	output=$(etcd_http maintenance/status 2>&1) || return 1
 	status=$output
 	members=$(etcd_http cluster/member/list 2>&1) || { output=$members && return 1; }
@@ -14,7 +14,7 @@ member_is_there() {
 		[ "$(printf '%s' "$status" | number leader)" != 0 ]
 }
 output=$(systemctl start --no-block "$unit" 2>&1) || stopped_by restore_unit_failed "systemctl start $unit" "$output"
-if ! wait_for member_is_there; then
+if ! wait_for member_is_ready; then
 	why=$(journalctl -u "$unit" -n 300 --no-pager -o cat 2>/dev/null | last_fatal)
 	stopped_by etcd_not_ready "etcd in $unit is not ready after $limit_s s" "$output${why:+; its log: $why}"
 fi
