@@ -35,25 +35,25 @@ class Decoder:
         if depth > MAX_DEPTH:
             raise damaged(f"messages are nested more than {MAX_DEPTH} levels deep")
         message = self._messages.get(name) or {}
-        found: dict[str, Any] = {}
+        decoded: dict[str, Any] = {}
         for number, value in fields(data):
             if only and number not in only:
                 continue
             field = message.get(number)
             if field is None:
-                self._keep_unknown(found, number, value, path)
+                self._keep_unknown(decoded, number, value, path)
             elif not field.name:
-                found |= self.decode(field.type, _bytes(value, field), path=path, depth=depth)
+                decoded |= self.decode(field.type, _bytes(value, field), path=path, depth=depth)
             else:
-                self._set(found, field, value, f"{path}.{field.name}".lstrip("."), depth + 1)
-        return found if only else _with_null_defaults(found, message)
+                self._set(decoded, field, value, f"{path}.{field.name}".lstrip("."), depth + 1)
+        return decoded if only else _with_null_defaults(decoded, message)
 
-    def _set(self, found: dict[str, Any], field: Field, value: int | bytes, path: str, depth: int) -> None:
+    def _set(self, decoded: dict[str, Any], field: Field, value: int | bytes, path: str, depth: int) -> None:
         if field.many == "{}":
             key, content = self._entry(field, _bytes(value, field), path, depth)
-            found.setdefault(field.name, {})[key] = content
+            decoded.setdefault(field.name, {})[key] = content
         elif field.many:
-            array = found.setdefault(field.name, [])
+            array = decoded.setdefault(field.name, [])
             if field.type in ("int", "bool") and isinstance(value, bytes):
                 array += _packed(field, value)
             else:
@@ -61,7 +61,7 @@ class Decoder:
         else:
             content = self._value(field, value, path, depth)
             if field.keeps_empty or content not in (None, "", 0):
-                found[field.name] = content
+                decoded[field.name] = content
 
     def _entry(self, field: Field, data: bytes, path: str, depth: int) -> tuple[str, Any]:
         """Decode a map entry: field 1 is the key and field 2 is the value."""
@@ -94,30 +94,30 @@ class Decoder:
                 return _int_or_string(data, path)
         return self.decode(field.type, data, path=path, depth=depth)
 
-    def _keep_unknown(self, found: dict[str, Any], number: int, value: int | bytes, path: str) -> None:
+    def _keep_unknown(self, decoded: dict[str, Any], number: int, value: int | bytes, path: str) -> None:
         """Record an unknown field under its number. If it is repeated, its values become an array."""
         name = str(number)
         self.unknown.append(f"{path}.{name}".lstrip("."))
         content = value if isinstance(value, int) else base64.b64encode(value).decode()
-        if name not in found:
-            found[name] = content
-        elif isinstance(found[name], list):
-            found[name].append(content)
+        if name not in decoded:
+            decoded[name] = content
+        elif isinstance(decoded[name], list):
+            decoded[name].append(content)
         else:
-            found[name] = [found[name], content]
+            decoded[name] = [decoded[name], content]
 
 
 def read_json(data: bytes, path: str) -> Any:
     try:
-        found = json.loads(data)
+        document = json.loads(data)
     except (ValueError, RecursionError) as error:
         raise damaged(f"{path or 'the value'} is not valid JSON") from error
-    if data.count(b"{") + data.count(b"[") > MAX_JSON_DEPTH and _is_deeper(found, MAX_JSON_DEPTH):
+    if data.count(b"{") + data.count(b"[") > MAX_JSON_DEPTH and _exceeds_depth(document, MAX_JSON_DEPTH):
         raise damaged(f"{path or 'the value'} is nested more than {MAX_JSON_DEPTH} levels deep")
-    return found
+    return document
 
 
-def _is_deeper(value: Any, max_depth: int) -> bool:
+def _exceeds_depth(value: Any, max_depth: int) -> bool:
     level = [value]
     for _ in range(max_depth):
         inner = (each.values() if isinstance(each, dict) else each for each in level)
@@ -127,11 +127,11 @@ def _is_deeper(value: Any, max_depth: int) -> bool:
     return True
 
 
-def _with_null_defaults(found: dict[str, Any], message: Message) -> dict[str, Any]:
+def _with_null_defaults(decoded: dict[str, Any], message: Message) -> dict[str, Any]:
     absent = (field for field in message.values() if field.null_when_absent)
     for field in absent:
-        found.setdefault(field.name, None)
-    return found
+        decoded.setdefault(field.name, None)
+    return decoded
 
 
 def _bytes(value: int | bytes, field: Field) -> bytes:

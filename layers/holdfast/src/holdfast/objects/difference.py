@@ -18,7 +18,7 @@ class Manager:
 
 
 def changed_fields(old: Any, new: Any, path: str = "") -> Iterator[str]:
-    """Return the paths that differ, such as spec.template.spec.containers[0].image, ignoring bookkeeping."""
+    """Yield the paths that differ, such as spec.template.spec.containers[0].image, ignoring bookkeeping."""
     if old == new or path in _BOOKKEEPING:
         return
     if isinstance(old, dict) and isinstance(new, dict):
@@ -40,17 +40,17 @@ def managers(old: Mapping[str, Any], new: Mapping[str, Any], *, status: bool = F
     return tuple(sorted(written, key=lambda each: (each.time or "", each.name), reverse=True))
 
 
-def _managers(found: Mapping[str, Any], *, status: bool) -> set[Manager]:
+def _managers(obj: Mapping[str, Any], *, status: bool) -> set[Manager]:
     """Return the object's managers. Field sets are omitted, because they can change without a new timestamp."""
-    entries = found.get("metadata", {}).get("managedFields")
+    entries = obj.get("metadata", {}).get("managedFields")
     return {
         Manager(
-            str(each.get("manager", "")),
-            str(each.get("operation", "")),
-            str(each["time"]) if each.get("time") else None,
+            str(entry.get("manager", "")),
+            str(entry.get("operation", "")),
+            str(entry["time"]) if entry.get("time") else None,
         )
-        for each in (entries if isinstance(entries, list) else ())
-        if isinstance(each, dict) and (each.get("subresource") == "status") is status
+        for entry in (entries if isinstance(entries, list) else ())
+        if isinstance(entry, dict) and (entry.get("subresource") == "status") is status
     }
 
 

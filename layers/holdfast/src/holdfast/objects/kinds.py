@@ -114,5 +114,5 @@ class KindName:
         plural, _, group = resource.partition(".")
         if api_version:
             group = api_version.rpartition("/")[0]
-        named = kind.lower() == self._kind or plural in (self._name, _plural(self._name))
-        return named and self._group in ("", group)
+        name_matches = kind.lower() == self._kind or plural in (self._name, _plural(self._name))
+        return name_matches and self._group in ("", group)

@@ -40,7 +40,7 @@ def _masked(name: str, value: Any, values: frozenset[str]) -> Any:
     annotations = value.get("annotations")
     if not annotations:
         return value
-    return value | {"annotations": {each: _masked_annotation(text, values) for each, text in annotations.items()}}
+    return value | {"annotations": {key: _masked_annotation(text, values) for key, text in annotations.items()}}
 
 
 def _masked_annotation(text: str, values: frozenset[str]) -> str:

@@ -34,31 +34,31 @@ class Selector:
 
 def _matches(requirement: _Requirement, labels: Mapping[str, str]) -> bool:
     key, values, negated = requirement
-    found = key in labels and (values is None or labels[key] in values)
-    return found is not negated
+    selected = key in labels and (values is None or labels[key] in values)
+    return selected is not negated
 
 
 def _parse(text: str) -> list[_Requirement]:
-    found, offset = [], 0
+    requirements, offset = [], 0
     while offset < len(text):
-        part = _REQUIREMENT.match(text, offset)
-        if part is None:
+        match = _REQUIREMENT.match(text, offset)
+        if match is None:
             hint = (
                 "Use kubectl's syntax: 'tier=web', 'tier!=web', 'tier in (web,db)', 'tier' or '!tier'. Separate "
                 "several requirements with commas."
             )
             raise InvalidInputError("selector_invalid", f"{text!r} is not a valid label selector", hint=hint)
-        found.append(_requirement(part))
-        offset = part.end()
-    return found
+        requirements.append(_requirement(match))
+        offset = match.end()
+    return requirements
 
 
-def _requirement(part: re.Match[str]) -> _Requirement:
-    if part["absent"]:
-        return _Requirement(part["absent"], None, negated=True)
-    if part["set"]:
-        values = frozenset(value.strip() for value in part["values"].split(","))
-        return _Requirement(part["key"], values, part["set"] == "notin")
-    if part["sign"]:
-        return _Requirement(part["key"], frozenset((part["value"],)), part["sign"] == "!=")
-    return _Requirement(part["key"], None, negated=False)
+def _requirement(match: re.Match[str]) -> _Requirement:
+    if match["absent"]:
+        return _Requirement(match["absent"], None, negated=True)
+    if match["set"]:
+        values = frozenset(value.strip() for value in match["values"].split(","))
+        return _Requirement(match["key"], values, match["set"] == "notin")
+    if match["sign"]:
+        return _Requirement(match["key"], frozenset((match["value"],)), match["sign"] == "!=")
+    return _Requirement(match["key"], None, negated=False)

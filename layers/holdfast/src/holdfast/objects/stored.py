@@ -30,7 +30,7 @@ PLAINTEXT_PREFIXES = (_PROTOBUF, b'{"', SELF_DESCRIBED)
 # A colon ends the key's name, except within a timestamp: rotated keys often have a timestamp in their name.
 _ENCRYPTION = re.compile(rb"k8s:enc:([a-z0-9]{1,32}):v[0-9]{1,2}:([ -9;-~]{1,253}(?::\d\d:\d\d(?:Z|[+-]\d\d:\d\d))?):")
 # The metadata fields that a listing shows: name, namespace, uid, creation and deletion timestamps, labels.
-_LISTED = frozenset((1, 3, 5, 8, 9, 11))
+_LISTING_FIELDS = frozenset((1, 3, 5, 8, 9, 11))
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,8 +59,8 @@ def encryption_of(value: bytes) -> str | None:
     """Return "provider:key name" of an encrypted value, otherwise None."""
     if not value.startswith(_ENCRYPTED):
         return None
-    found = _ENCRYPTION.match(value)
-    return ":".join(part.decode() for part in found.groups()) if found else "unknown"
+    match = _ENCRYPTION.match(value)
+    return ":".join(part.decode() for part in match.groups()) if match else "unknown"
 
 
 class StoredObject:
@@ -81,11 +81,11 @@ class StoredObject:
 
     def listed(self) -> Listed | None:
         """Return the object's listing entry, or None if it is not an API object, such as a port allocation range."""
-        place = self.place
-        if place is None:
+        parsed_key = self.place
+        if parsed_key is None:
             return None
         if self.encryption:
-            api_version, kind, meta = "", kind_of(place.resource), dict[str, Any]()
+            api_version, kind, meta = "", kind_of(parsed_key.resource), dict[str, Any]()
         else:
             api_version, kind, meta = self._identity()
             if not meta.get("name"):
@@ -93,9 +93,9 @@ class StoredObject:
         return Listed(
             kind=intern(kind),
             api_version=intern(api_version),
-            resource=intern(place.resource),
-            namespace=intern(meta.get("namespace") or "" if meta else place.namespace),
-            name=meta.get("name", place.name),
+            resource=intern(parsed_key.resource),
+            namespace=intern(meta.get("namespace") or "" if meta else parsed_key.namespace),
+            name=meta.get("name", parsed_key.name),
             created_at=meta.get("creationTimestamp"),
             deleted_at=meta.get("deletionTimestamp"),
             labels={intern(name): intern(value) for name, value in (meta.get("labels") or {}).items()},
@@ -126,16 +126,16 @@ class StoredObject:
         if self._value.startswith(_PROTOBUF):
             api_version, kind, raw = self._envelope
             decoder = Decoder(messages_of(api_version))
-            found = {"apiVersion": api_version, "kind": kind} | decoder.decode_object(kind, raw)
+            obj = {"apiVersion": api_version, "kind": kind} | decoder.decode_object(kind, raw)
             unknown = decoder.unknown
         else:
-            found = self._document
+            obj = self._document
         try:
-            found = as_served(found)
+            obj = as_served(obj)
         except (AttributeError, TypeError) as error:
-            raise damaged(f"the fields do not match the kind {found['kind']}") from error
-        found["metadata"] = found.get("metadata", {}) | {"resourceVersion": str(self._revision)}
-        return found, unknown
+            raise damaged(f"the fields do not match the kind {obj['kind']}") from error
+        obj["metadata"] = obj.get("metadata", {}) | {"resourceVersion": str(self._revision)}
+        return obj, unknown
 
     def _identity(self) -> tuple[str, str, dict[str, Any]]:
         if not self._value.startswith(_PROTOBUF):
@@ -145,28 +145,28 @@ class StoredObject:
         meta = next((value for number, value in fields(raw) if number == 1), b"")
         if isinstance(meta, int):
             raise damaged("the metadata is a number, but should be a message")
-        return api_version, kind, Decoder(messages_of("meta/v1")).decode("ObjectMeta", meta, only=_LISTED)
+        return api_version, kind, Decoder(messages_of("meta/v1")).decode("ObjectMeta", meta, only=_LISTING_FIELDS)
 
     @cached_property
     def _envelope(self) -> tuple[str, str, bytes]:
         parts = dict(fields(self._value[len(_PROTOBUF) :]))
-        names, raw = parts.get(1, b""), parts.get(2, b"")
-        if isinstance(names, int) or isinstance(raw, int) or parts.get(3):
+        raw_type_meta, raw = parts.get(1, b""), parts.get(2, b"")
+        if isinstance(raw_type_meta, int) or isinstance(raw, int) or parts.get(3):
             raise damaged("invalid object envelope")
-        kind = {number: value for number, value in fields(names) if isinstance(value, bytes)}
-        return kind.get(1, b"").decode(errors="replace"), kind.get(2, b"").decode(errors="replace"), raw
+        type_meta = {number: value for number, value in fields(raw_type_meta) if isinstance(value, bytes)}
+        return type_meta.get(1, b"").decode(errors="replace"), type_meta.get(2, b"").decode(errors="replace"), raw
 
     @cached_property
     def _document(self) -> dict[str, Any]:
         if self._value.startswith(SELF_DESCRIBED):
-            found = read_cbor(self._value)
+            document = read_cbor(self._value)
         elif self._value.startswith(b"{"):
-            found = read_json(self._value, "")
+            document = read_json(self._value, "")
         else:
             raise damaged("the value is not Kubernetes protobuf, JSON or CBOR")
-        match found:
+        match document:
             case {"apiVersion": str(), "kind": str(), "metadata": {"name": str()} as meta} if _is_metadata(meta):
-                return dict(found)
+                return dict(document)
         raise damaged("the value lacks a valid apiVersion, kind or metadata")
 
 

@@ -1,4 +1,4 @@
-"""The versions of one key over a series of backups, stored as the points at which it changed."""
+"""The versions of one key over a series of backups, stored as the points at which the key changed."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,9 +11,9 @@ def spans(points: Sequence[Point], backups: Sequence[bytes]) -> Iterator[tuple[i
     """Yield (start, end, version) for each slice of the sorted `backups` in which the key exists unchanged."""
     current = Timelines(backups, ()).merge(points, {})
     bounds = [*(bisect_left(backups, backup) for backup, _ in current), len(backups)]
-    for number, (_, version) in enumerate(current):
+    for index, (_, version) in enumerate(current):
         if version:
-            yield bounds[number], bounds[number + 1], version
+            yield bounds[index], bounds[index + 1], version
 
 
 class Timelines:
@@ -27,12 +27,14 @@ class Timelines:
         self._kept = kept
         self._absent = dict.fromkeys(added, b"")
         # The first kept backup after each added one. From there on, a key's existing timeline applies again.
-        self._resumed = {kept[at] for backup in added if (at := bisect_left(kept, backup)) < len(kept)}
+        self._resumed = {kept[index] for backup in added if (index := bisect_left(kept, backup)) < len(kept)}
 
     def merge(self, points: Sequence[Point], versions: Mapping[bytes, bytes]) -> list[Point]:
         """Return a key's new points, given its versions in the added backups. Empty if no backup has the key."""
         kept = self._kept
-        states = {kept[at]: version for backup, version in points if (at := bisect_left(kept, backup)) < len(kept)}
+        states = {
+            kept[index]: version for backup, version in points if (index := bisect_left(kept, backup)) < len(kept)
+        }
         for backup in self._resumed:
             before = bisect_right(points, backup, key=lambda point: point[0])
             states[backup] = points[before - 1][1] if before else b""

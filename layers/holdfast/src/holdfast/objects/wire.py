@@ -33,26 +33,26 @@ def read_varint(data: bytes, at: int) -> tuple[int, int]:
 
 def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     """Yield each field's number and value in wire order: bytes for wire type 2, otherwise an unsigned integer."""
-    at, end = 0, len(data)
-    while at < end:
-        tag, at = read_varint(data, at)
-        number, wire = tag >> 3, tag & 7
+    offset, end = 0, len(data)
+    while offset < end:
+        tag, offset = read_varint(data, offset)
+        number, wire_type = tag >> 3, tag & 7
         if not 0 < number < 1 << 29:
             raise damaged(f"{number} is not a valid field number")
-        if wire == VARINT:
-            value, at = read_varint(data, at)
+        if wire_type == VARINT:
+            value, offset = read_varint(data, offset)
             yield number, value
-        elif wire == BYTES:
-            length, at = read_varint(data, at)
-            if length > end - at:
-                raise damaged(f"field {number} has {length} bytes, but only {end - at} remain")
-            yield number, data[at : at + length]
-            at += length
-        elif wire in _FIXED:
-            form = _FIXED[wire]
-            if form.size > end - at:
+        elif wire_type == BYTES:
+            length, offset = read_varint(data, offset)
+            if length > end - offset:
+                raise damaged(f"field {number} has {length} bytes, but only {end - offset} remain")
+            yield number, data[offset : offset + length]
+            offset += length
+        elif wire_type in _FIXED:
+            layout = _FIXED[wire_type]
+            if layout.size > end - offset:
                 raise damaged(f"field {number} is truncated")
-            yield number, form.unpack_from(data, at)[0]
-            at += form.size
+            yield number, layout.unpack_from(data, offset)[0]
+            offset += layout.size
         else:
-            raise damaged(f"field {number} has the unknown wire type {wire}")
+            raise damaged(f"field {number} has the unknown wire type {wire_type}")

@@ -28,7 +28,7 @@ _CONTROLS = (
 )
 _UNKNOWN = "not recorded"
 _LEVELS = ("stored", "verified", "restored", "served", "damaged")
-_NO_WRAP_LENGTH = 25  # cells up to the length of a backup id stay on one line
+_MAX_NO_WRAP_LENGTH = 25  # cells up to the length of a backup id stay on one line
 
 
 def evidence_page(report: EvidenceReport) -> str:
@@ -85,8 +85,8 @@ def _scope(facts: Facts) -> Iterator[Markup]:
             schedule = "paused" if span.paused else span.expression or _problem("none")
             yield max(span.start, facts.period.start), span.end, schedule, span.expression and span.timezone
 
-    which = "Only the selected clusters" if facts.selection else "All clusters registered at any time in the period"
-    yield _note(f"{which}. Persistent volumes are not part of an etcd backup.")
+    scope = "Only the selected clusters" if facts.selection else "All clusters registered at any time in the period"
+    yield _note(f"{scope}. Persistent volumes are not part of an etcd backup.")
     yield _by_cluster(facts, "Distribution|Registered|Removed|Backed up in the period", rows)
     yield element("h3", "Schedules")
     yield _by_cluster(facts, "From|Until|Schedule|Time zone", schedules)
@@ -247,8 +247,8 @@ def _access(facts: Facts) -> Iterator[Markup]:
 def _changes(facts: Facts) -> Iterator[Markup]:
     def rows() -> Iterator[Row]:
         for change in facts.changes:
-            by = "detected afterwards" if change.observed else change.by or _UNKNOWN
-            yield change.at, change.subject.lstrip("_"), change.setting, change.before, change.after, by
+            author = "detected afterwards" if change.observed else change.by or _UNKNOWN
+            yield change.at, change.subject.lstrip("_"), change.setting, change.before, change.after, author
 
     yield _table("Time|Subject|Change|Before|After|By", rows())
 
@@ -289,7 +289,7 @@ def _signature(report: EvidenceReport) -> Iterator[Markup]:
 
 def _appendix(facts: Facts) -> Iterator[Markup]:
     for cluster in facts.clusters:
-        expected = ((slot.due_at, _local(slot), slot.state, slot.backup_id) for slot in cluster.expected)
+        expected = ((slot.due_at, _local_due_time(slot), slot.state, slot.backup_id) for slot in cluster.expected)
         removals = ((each.at, each.backup_id, each.reason, each.by or _UNKNOWN) for each in cluster.removals)
         drill_columns = "Drill|Backup|Chosen as|Backup age|Size|etcd|Result|Level|Restore time|Started by"
         tables: dict[str, tuple[str, list[Row]]] = {
@@ -306,9 +306,9 @@ def _appendix(facts: Facts) -> Iterator[Markup]:
 
 def _backup_rows(cluster: ClusterEvidence) -> Iterator[Row]:
     for backup in cluster.backups:
-        now = _problem("removed without a record") if backup.presence == "unaccounted" else backup.presence
+        presence = _problem("removed without a record") if backup.presence == "unaccounted" else backup.presence
         yield (
-            *(backup.backup_id, human_bytes(backup.size), backup.level, "on hold" if backup.held else now),
+            *(backup.backup_id, human_bytes(backup.size), backup.level, "on hold" if backup.held else presence),
             *(backup.lock_mode, backup.locked_until, {True: "yes", False: "no", None: None}[backup.copied]),
         )
 
@@ -340,7 +340,7 @@ def _cell(value: Cell) -> Markup:
     if isinstance(value, datetime):
         value = _time(value)
     text = f"{value:,}" if isinstance(value, int) else value or "-"
-    return element("td", text, class_=len(text) > _NO_WRAP_LENGTH and not isinstance(text, Markup) and "text")
+    return element("td", text, class_=len(text) > _MAX_NO_WRAP_LENGTH and not isinstance(text, Markup) and "text")
 
 
 def _note(text: str) -> Markup:
@@ -355,5 +355,5 @@ def _time(moment: datetime) -> str:
     return f"{moment:%Y-%m-%d %H:%M}"
 
 
-def _local(slot: ExpectedBackup) -> str:
+def _local_due_time(slot: ExpectedBackup) -> str:
     return f"{_time(slot.due_at.astimezone(ZoneInfo(slot.timezone)))} {slot.timezone}"

@@ -18,14 +18,14 @@ openTarget();
 const rows = [...document.querySelectorAll("[aria-labelledby=overview] tbody tr")];
 const details = [...document.querySelectorAll("[aria-labelledby=details] > details")];
 function filter() {
-  const wanted = byId("filter").value.trim().toLowerCase();
+  const query = byId("filter").value.trim().toLowerCase();
   let shown = 0;
-  rows.forEach((row, at) => {
-    const hidden = !row.textContent.toLowerCase().includes(wanted);
-    row.hidden = details[at].hidden = hidden;
+  rows.forEach((row, index) => {
+    const hidden = !row.textContent.toLowerCase().includes(query);
+    row.hidden = details[index].hidden = hidden;
     shown += !hidden;
   });
-  document.querySelector("output").value = wanted ? `${shown} of ${rows.length}` : "";
+  document.querySelector("output").value = query ? `${shown} of ${rows.length}` : "";
 }
 if (rows.length > 1) {
   byId("filtering").hidden = false;

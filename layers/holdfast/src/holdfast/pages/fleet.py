@@ -1,7 +1,7 @@
 """Render the fleet page as one self-contained file.
 
-`fleet.css` and `fleet.js` are inlined, and the content security policy allows only them. The script expands linked
-clusters, filters rows and shows the page's age. The page is readable without it.
+`fleet.css` and `fleet.js` are inlined, and the content security policy allows nothing else. The script expands
+linked clusters, filters rows and shows the page's age. The page is readable without the script.
 """
 
 from base64 import b64encode
@@ -70,7 +70,7 @@ _UNPROVEN: dict[DrillResult | None, str] = {
     "failed": "older backup failed",
     "inconclusive": "drill inconclusive",
 }
-_LEVELS = {"refuse": "", "warn": "Warning: ", "info": "Note: "}
+_LEVEL_PREFIXES = {"refuse": "", "warn": "Warning: ", "info": "Note: "}
 
 
 def fleet_page(report: FleetReport) -> str:
@@ -80,7 +80,7 @@ def fleet_page(report: FleetReport) -> str:
 
 def content_policy() -> str:
     """Return the content security policy, which allows only the page's own style and script."""
-    style, script = _hash(_file("fleet.css")), _hash(_file("fleet.js"))
+    style, script = _hash(_asset("fleet.css")), _hash(_asset("fleet.js"))
     return f"default-src 'none'; style-src '{style}'; script-src '{script}'; base-uri 'none'; form-action 'none'"
 
 
@@ -92,13 +92,13 @@ def _head(report: FleetReport) -> Markup:
         element("meta", name="viewport", content="width=device-width, initial-scale=1"),
         element("meta", name="referrer", content="no-referrer"),
         element("title", f"{tested(report)} - Holdfast"),
-        element("style", _file("fleet.css")),
-        element("script", _file("fleet.js"), type="module"),
+        element("style", _asset("fleet.css")),
+        element("script", _asset("fleet.js"), type="module"),
     )
 
 
 @cache
-def _file(name: str) -> Markup:
+def _asset(name: str) -> Markup:
     return Markup(files(__package__).joinpath(name).read_text(encoding="utf-8"))
 
 
@@ -140,10 +140,10 @@ def _overview(report: FleetReport) -> Iterator[Markup]:
     count = element("output", for_="filter")
     yield element("p", element("label", "Show only ", field), " ", count, id="filtering", hidden=True)
     # Narrow screens show each row as a block (fleet.css). The roles keep it a table for screen readers.
-    names = [element("th", name, role="columnheader", scope="col") for name in _COLUMNS.values()]
+    headings = [element("th", name, role="columnheader", scope="col") for name in _COLUMNS.values()]
     yield element(
         "table",
-        element("thead", element("tr", *names, role="row"), role="rowgroup"),
+        element("thead", element("tr", *headings, role="row"), role="rowgroup"),
         element("tbody", *map(_row, report.clusters), role="rowgroup"),
         role="table",
         aria_labelledby="overview",
@@ -167,15 +167,18 @@ _COLUMNS = {
 
 def _row(cluster: ClusterReport) -> Markup:
     cells = status_cells(cluster.status)
-    shown: dict[str, str | Markup] = dict(cells._asdict())
-    shown["cluster"] = fragment(
+    contents: dict[str, str | Markup] = dict(cells._asdict())
+    contents["cluster"] = fragment(
         (element("a", user_text(cells.cluster), href=f"#{_anchor(cells)}"), *_subtitle(cluster))
     )
-    shown["state"] = _state(cluster)
-    shown["restore"] = _restore_cell(cluster)
-    shown["days"] = day_squares(cluster.days, _describe_days(cluster.days)) if cluster.days else "-"
-    others = (element("td", shown[name], class_=_class(name, shown[name]), role="cell") for name in [*_COLUMNS][1:])
-    return element("tr", element("th", shown["cluster"], role="rowheader", scope="row"), *others, role="row")
+    contents["state"] = _state(cluster)
+    contents["restore"] = _restore_cell(cluster)
+    contents["days"] = day_squares(cluster.days, _describe_days(cluster.days)) if cluster.days else "-"
+    data_cells = (
+        element("td", contents[name], class_=_cell_classes(name, contents[name]), role="cell")
+        for name in [*_COLUMNS][1:]
+    )
+    return element("tr", element("th", contents["cluster"], role="rowheader", scope="row"), *data_cells, role="row")
 
 
 def _restore_cell(cluster: ClusterReport) -> Markup:
@@ -198,7 +201,7 @@ def _subtitle(cluster: ClusterReport) -> Iterator[Markup]:
         yield element("span", user_text(caption), class_="about")
 
 
-def _class(column: str, cell: str) -> str:
+def _cell_classes(column: str, cell: str) -> str:
     """Return a cell's CSS classes. Narrow screens hide empty cells."""
     return column.replace("_", "-") + (" nothing" if cell == "-" else "")
 
@@ -217,13 +220,13 @@ def _state(cluster: ClusterReport) -> Markup:
 def _describe_days(days: Sequence[Day]) -> str:
     """Summarize how many days have a verified backup, and which days have a problem."""
     good = sum(day.state in ("verified", "removed") for day in days)
-    gaps = [f"{word}: {_spans(days, state)}" for state, word in _GAPS.items() if any(d.state == state for d in days)]
+    gaps = [f"{label}: {_spans(days, state)}" for state, label in _GAPS.items() if any(d.state == state for d in days)]
     return "; ".join((f"verified backups on {good} of {len(days)} days", *gaps))
 
 
 def _spans(days: Sequence[Day], state: DayState) -> str:
     """Format the days that have the given state as ranges: `3 Nov, 12 Nov to 14 Nov`."""
-    groups = [list(group) for found, group in groupby(days, key=lambda day: day.state) if found == state]
+    groups = [list(group) for group_state, group in groupby(days, key=lambda day: day.state) if group_state == state]
     return ", ".join(
         _day(group[0].date) if len(group) == 1 else f"{_day(group[0].date)} to {_day(group[-1].date)}"
         for group in groups
@@ -270,10 +273,10 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
     if findings:
         yield element("ul", *findings, class_="findings")
     if status.backup_id and status.at:
-        newest, at = element("code", status.backup_id), element("time", moment(status.at))
+        newest, backup_time = element("code", status.backup_id), element("time", moment(status.at))
         command = element("code", f"holdfast restore plan {status.cluster_id} latest")
-        following = () if cluster.refusal else (" To preview a restore: ", command)
-        yield element("p", "Last verified backup: ", newest, " from ", at, ".", *following)
+        restore_hint = () if cluster.refusal else (" To preview a restore: ", command)
+        yield element("p", "Last verified backup: ", newest, " from ", backup_time, ".", *restore_hint)
     yield element("p", *_last_restored(status))
     yield element("p", *_last_restore(cluster))
     cells = status_cells(status)
@@ -288,7 +291,7 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         yield element("h4", "Recent runs")
         yield element("ol", *map(_run, cluster.runs), class_="runs")
     if cluster.backups:
-        yield element("details", element("summary", "All figures"), _figures(cluster.backups))
+        yield element("details", element("summary", "All figures"), _backup_stats_list(cluster.backups))
 
 
 def _deletion(cluster_id: str, deletion: Deletion) -> Markup:
@@ -330,7 +333,7 @@ def _last_restore(cluster: ClusterReport) -> Iterator[Part]:
 
 
 def _finding(finding: Finding) -> Markup:
-    return _note(f"{_LEVELS[finding.level]}{finding.text} ({finding.code})", finding.hint, finding.level)
+    return _note(f"{_LEVEL_PREFIXES[finding.level]}{finding.text} ({finding.code})", finding.hint, finding.level)
 
 
 def _note(text: str, hint: str, level: str = "info") -> Markup:
@@ -342,8 +345,8 @@ def _graphs(cluster: ClusterReport) -> Iterator[Markup]:
     days = cluster.days
     caption = _describe_days(days)
     yield _figure("Last 30 days", day_squares(days, caption), caption)
-    shown = {day.date for day in days}
-    backups = [each for each in cluster.backups if each.taken_at.date() in shown]
+    dates = {day.date for day in days}
+    backups = [each for each in cluster.backups if each.taken_at.date() in dates]
     sizes = {each.taken_at.date(): float(each.raw_size) for each in backups}
     times = {each.taken_at.date(): each.took_s for each in backups if each.took_s is not None}
     if sizes:
@@ -355,8 +358,8 @@ def _graphs(cluster: ClusterReport) -> Iterator[Markup]:
 
 
 def _range(values: Sequence[float], formatter: Callable[[float], str]) -> str:
-    least, most, last = map(formatter, (min(values), max(values), values[-1]))
-    return f"latest {last}" if least == most else f"latest {last}, range {least} to {most}"
+    lowest, highest, last = map(formatter, (min(values), max(values), values[-1]))
+    return f"latest {last}" if lowest == highest else f"latest {last}, range {lowest} to {highest}"
 
 
 def _figure(name: str, graph: Markup, caption: str) -> Markup:
@@ -379,9 +382,9 @@ def _run(run: RunReport) -> Markup:
     return element("li", *parts)
 
 
-def _error(before: str, error: ErrorInfo) -> Markup:
+def _error(prefix: str, error: ErrorInfo) -> Markup:
     hint = element("span", user_text(error.hint), class_="hint") if error.hint else ""
-    return element("p", user_text(f"{before}{error.message} ({error.shown})"), " ", hint)
+    return element("p", user_text(f"{prefix}{error.message} ({error.shown})"), " ", hint)
 
 
 def _run_class(run: RunReport) -> str:
@@ -395,9 +398,9 @@ def _phase(phase: PhaseReport) -> Part:
 
 
 def _steps(steps: Sequence[StepReport]) -> Markup:
-    names = (element("th", name, scope="col") for name in ("Step", "What it does", "State", "Nodes"))
+    headings = (element("th", name, scope="col") for name in ("Step", "What it does", "State", "Nodes"))
     return element(
-        "table", element("thead", element("tr", *names)), element("tbody", *map(_step, steps)), class_="steps"
+        "table", element("thead", element("tr", *headings)), element("tbody", *map(_step, steps)), class_="steps"
     )
 
 
@@ -423,12 +426,14 @@ def _describe_state(state: str) -> str:
     return f"{_MARKS.get(state, '')} {_STATE_LABELS.get(state, state)}"
 
 
-def _figures(backups: Sequence[BackupFigures]) -> Markup:
+def _backup_stats_list(backups: Sequence[BackupFigures]) -> Markup:
     """List each backup's statistics. This is not a table: a browser takes many seconds to render 1,000 tables."""
-    return element("ol", *(element("li", ", ".join(_figures_of(each))) for each in reversed(backups)), class_="figures")
+    return element(
+        "ol", *(element("li", ", ".join(_backup_stats(each))) for each in reversed(backups)), class_="figures"
+    )
 
 
-def _figures_of(backup: BackupFigures) -> Iterator[str]:
+def _backup_stats(backup: BackupFigures) -> Iterator[str]:
     yield f"{backup.taken_at:%Y-%m-%d %H:%MZ}: {human_bytes(backup.raw_size)}"
     yield f"stored {human_bytes(backup.size)}"
     if backup.live_keys:

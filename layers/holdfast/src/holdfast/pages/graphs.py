@@ -21,9 +21,9 @@ _SHAPES: dict[DayState, str] = {
 def day_squares(days: Sequence[Day], title: str) -> Markup:
     """Draw the days with one path per state, which keeps a page of 1,000 clusters small."""
     paths: dict[DayState, str] = {}
-    for at, day in enumerate(days):
+    for index, day in enumerate(days):
         if outline := _SHAPES.get(day.state):
-            paths[day.state] = paths.get(day.state, "") + outline.format(at * _SLOT + 1)
+            paths[day.state] = paths.get(day.state, "") + outline.format(index * _SLOT + 1)
     return _svg(len(days), _ROW, title, *(_path(state, path) for state, path in paths.items()))
 
 
@@ -37,10 +37,10 @@ def day_bars(days: Sequence[Day], values: Mapping[date, float], title: str) -> M
     """Draw one bar per day, on a scale that starts at zero."""
     largest = max(values.values(), default=0) or 1
     path = ""
-    for at, day in enumerate(days):
+    for index, day in enumerate(days):
         if day.date in values:
             height = max(1, round(values[day.date] / largest * (_HEIGHT - 2)))
-            path += f"M{at * _SLOT + 1} {_HEIGHT}v-{height}h{_WIDTH}v{height}z"
+            path += f"M{index * _SLOT + 1} {_HEIGHT}v-{height}h{_WIDTH}v{height}z"
     return _svg(len(days), _HEIGHT, title, element("path", d=path))
 
 

@@ -24,9 +24,9 @@ type Part = str | Markup
 
 def element(tag: str, /, *inside: Part, **attributes: str | bool) -> Markup:
     """Build an element. `class_` becomes `class`, and `aria_label` becomes `aria-label`. False omits an attribute."""
-    begin = "".join(_attribute(key, value) for key, value in attributes.items() if value is not False)
+    attribute_text = "".join(_attribute(key, value) for key, value in attributes.items() if value is not False)
     end = "" if tag in _VOID or tag in _OPTIONAL_END else f"</{tag}>"
-    return Markup(f"<{tag}{begin}>{fragment(inside)}{end}")
+    return Markup(f"<{tag}{attribute_text}>{fragment(inside)}{end}")
 
 
 def fragment(parts: Iterable[Part]) -> Markup:

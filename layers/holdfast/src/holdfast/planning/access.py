@@ -31,17 +31,17 @@ def decide(access: AccessSpec | None, caller: Caller, action: Action) -> Decisio
     if not roles:
         subject = "the channel (the file has no channel field)" if caller.kind == "channel" else text_of(caller)
         return Decision(allowed=False, person=person, reason=f"the access file does not name {subject}")
-    has = " and ".join(role for role in ACTIONS if role in roles)
-    needed = " or ".join(role for role, actions in ACTIONS.items() if action in actions)
-    reason = f"{person} has only {has} access; the action {action!r} needs {needed}"
+    held_roles = " and ".join(role for role in ACTIONS if role in roles)
+    required_roles = " or ".join(role for role, actions in ACTIONS.items() if action in actions)
+    reason = f"{person} has only {held_roles} access; the action {action!r} needs {required_roles}"
     return Decision(allowed=False, person=person, reason=reason)
 
 
 def _roles(access: AccessSpec, caller: Caller) -> set[Role]:
     if caller.kind == "channel":
         return set(access.channel.roles) if access.channel else set()
-    listed = _person(access, caller)
-    roles = set(listed.roles) if listed else set()
+    person = _person(access, caller)
+    roles = set(person.roles) if person else set()
     for group in access.groups:
         if caller.kind == "iam" and any(_matches(caller, arn) for arn in group.iam):
             roles |= set(group.roles)
@@ -67,9 +67,9 @@ def person_of(access: AccessSpec | None, caller: Caller) -> str:
 
     Falls back to the lowercase IAM user or role session name, "root", the Slack id, or "channel" for Amazon Q.
     """
-    listed = _person(access, caller)
-    if listed:
-        return listed.name
+    person = _person(access, caller)
+    if person:
+        return person.name
     if caller.kind != "iam":
         return caller.id.lower()
     return (caller.name or caller.id.rpartition("/")[2].rpartition(":")[2]).strip().lower()
@@ -93,7 +93,7 @@ def is_named(access: AccessSpec | None, caller: Caller) -> bool:
 
 
 def caller_of(text: str) -> Caller:
-    """Parse an identity from a plan, approval or access file: an ARN, slack:TEAM/USER, or channel."""
+    """Parse an identity from a plan, approval or access file: an ARN, "slack:TEAM/USER" or "channel"."""
     if text == _CHANNEL:
         return Caller(kind="channel", id=_CHANNEL)
     if text.startswith(_SLACK):
@@ -148,9 +148,9 @@ def validation_errors(access: AccessSpec) -> Iterator[tuple[Path, str]]:
             for index, identity in enumerate(identities):
                 if owners.setdefault(identity, person.name) != person.name:
                     yield ("people", number, field, index), f"{identity} already belongs to {owners[identity]}"
-    listed = {each.name: each for each in access.people}
+    people = {each.name: each for each in access.people}
     for index, name in enumerate(access.break_glass.people if access.break_glass else ()):
-        if name not in listed:
+        if name not in people:
             yield ("break_glass", "people", index), f"there is no person {name} in this file"
-        elif not any("approve" in ACTIONS[role] for role in listed[name].roles):
+        elif not any("approve" in ACTIONS[role] for role in people[name].roles):
             yield ("break_glass", "people", index), f"{name} cannot approve: add approver to their roles"

@@ -42,21 +42,21 @@ FLAWS = (
 
 
 def flaws_of(version: str) -> tuple[Flaw, ...]:
-    found = _parse_version(version)
-    return tuple(flaw for flaw in FLAWS if found and found[2] < flaw.fixed.get(found[:2], 0))
+    parsed = _parse_version(version)
+    return tuple(flaw for flaw in FLAWS if parsed and parsed[2] < flaw.fixed.get(parsed[:2], 0))
 
 
 def fixed_in(version: str, flaw: Flaw) -> str:
-    found = _parse_version(version)
-    return f"{found[0]}.{found[1]}.{flaw.fixed[found[:2]]}" if found else ""
+    parsed = _parse_version(version)
+    return f"{parsed[0]}.{parsed[1]}.{flaw.fixed[parsed[:2]]}" if parsed else ""
 
 
 def before_upgrade(version: str) -> str:
     """Describe the patch release that is required before the next minor upgrade, or return ""."""
-    found = _parse_version(version)
-    if not found or found[2] >= _UPGRADABLE_FROM.get(found[:2], 0):
+    parsed = _parse_version(version)
+    if not parsed or parsed[2] >= _UPGRADABLE_FROM.get(parsed[:2], 0):
         return ""
-    major, minor, _ = found
+    major, minor, _ = parsed
     return f"An upgrade to {major}.{minor + 1} needs {major}.{minor}.{_UPGRADABLE_FROM[major, minor]} or later first."
 
 
@@ -66,33 +66,33 @@ def same_minor(one: str, other: str) -> bool:
 
 def can_read_data(version: str, data: str) -> bool:
     """Return whether etcd `version` can start on data written by version `data`."""
-    reader, written = _parse_version(version), _parse_version(data)
-    if not reader or not written:
+    reader, writer = _parse_version(version), _parse_version(data)
+    if not reader or not writer:
         return version == data
-    return reader[:2] == written[:2] or reader[:2] in _READABLE_BY.get(written[:2], ())
+    return reader[:2] == writer[:2] or reader[:2] in _READABLE_BY.get(writer[:2], ())
 
 
 def refuses_experimental(version: str) -> bool:
     """Return whether this etcd version rejects --experimental-* flags."""
-    found = _parse_version(version)
-    return found is not None and found[:2] >= (3, 7)
+    parsed = _parse_version(version)
+    return parsed is not None and parsed[:2] >= (3, 7)
 
 
 def _minor(version: str) -> Minor | str:
-    found = _parse_version(version)
-    return found[:2] if found else version
+    parsed = _parse_version(version)
+    return parsed[:2] if parsed else version
 
 
 def _parse_version(version: str) -> tuple[int, int, int] | None:
-    found = re.match(r"v?(\d+)\.(\d+)(?:\.(\d+))?", version, re.ASCII)
-    return (int(found[1]), int(found[2]), int(found[3] or 0)) if found else None
+    match = re.match(r"v?(\d+)\.(\d+)(?:\.(\d+))?", version, re.ASCII)
+    return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else None
 
 
 def can_bump(version: str) -> bool:
     """Return whether the tools have --bump-revision, which was added in 3.4.27, 3.5.10 and 3.6."""
-    found = re.match(r"v?(\d+)\.(\d+)\.(\d+)", version)
-    if not found:
+    match = re.match(r"v?(\d+)\.(\d+)\.(\d+)", version)
+    if not match:
         return False
-    major, minor, patch = map(int, found.groups())
+    major, minor, patch = map(int, match.groups())
     first_patch = {(3, 4): 27, (3, 5): 10}.get((major, minor))
     return patch >= first_patch if first_patch is not None else (major, minor) > (3, 5)

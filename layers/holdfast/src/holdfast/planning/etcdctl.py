@@ -102,8 +102,8 @@ def read_facts(where: str, result: CommandResult, layout: EtcdLayout) -> NodeEtc
     Raises PermanentError `etcd_tool_missing` or `etcd_data_owner`, TransientError `node_etcd_not_running`, and the
     same errors as `read_query_results` and `sections`.
     """
-    found = sections(f"{where}: etcd_facts", FORMAT, result)
-    kind, _, problem = found.get("problem", "").strip().partition(" ")
+    output = sections(f"{where}: etcd_facts", FORMAT, result)
+    kind, _, problem = output.get("problem", "").strip().partition(" ")
     if kind == "tool":
         raise PermanentError(
             "etcd_tool_missing",
@@ -122,15 +122,15 @@ def read_facts(where: str, result: CommandResult, layout: EtcdLayout) -> NodeEtc
             f"{where}: {problem[:400]}",
             hint="Check `crictl ps -a` on the node: etcd may be restarting.",
         )
-    answers = {
+    results = {
         name: CommandResult(
-            exit_code=_exit_code(found.get(f"{name} code", "")),
-            stdout=found.get(f"{name} out", ""),
-            stderr=found.get(f"{name} err", ""),
+            exit_code=_exit_code(output.get(f"{name} code", "")),
+            stdout=output.get(f"{name} out", ""),
+            stderr=output.get(f"{name} err", ""),
         )
         for name in _QUERIES
     }
-    return read_query_results(where, answers, layout)
+    return read_query_results(where, results, layout)
 
 
 def read_query_results(where: str, answers: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:
@@ -154,8 +154,8 @@ def read_query_results(where: str, answers: dict[str, CommandResult], layout: Et
     )
 
 
-def _stdout(answers: dict[str, CommandResult], name: str) -> str:
-    result = answers.get(name)
+def _stdout(results: dict[str, CommandResult], name: str) -> str:
+    result = results.get(name)
     return result.stdout if result and result.exit_code == 0 else ""
 
 
@@ -171,9 +171,9 @@ def _error_text(result: CommandResult) -> str:
     )
 
 
-def _failure(where: str, result: CommandResult) -> HoldfastError:
+def _failure(node_name: str, result: CommandResult) -> HoldfastError:
     output = f"{result.stderr}\n{result.stdout}"
-    text = f"{where}: etcdctl endpoint status: {_error_text(result)}"
+    text = f"{node_name}: etcdctl endpoint status: {_error_text(result)}"
     for known in _KNOWN_ERRORS:
         if known.fragment in output:
             return known.family(known.code, text, hint=known.hint)

@@ -10,7 +10,7 @@ from holdfast.models.backup import Compression, Kind
 from holdfast.models.base import BackupId
 from holdfast.models.schedule import Purpose
 
-_LETTERS: dict[str, Kind] = {"r": "recurring", "m": "manual"}
+_KIND_BY_LETTER: dict[str, Kind] = {"r": "recurring", "m": "manual"}
 _BACKUP_ID: TypeAdapter[str] = TypeAdapter(BackupId)
 _BACKUP_ID_LENGTH = len("20261120T154300Z-r-1a2b3c")
 
@@ -34,7 +34,7 @@ TOKEN_BUNDLE = "server-token"  # noqa: S105 - the name of a folder
 
 def backup_id(moment: datetime, kind: Kind, seed: str) -> str:
     """Return an id such as `20261120T154300Z-r-1a2b3c`. It is deterministic, so a retry gets the same id."""
-    letter = next(letter for letter, name in _LETTERS.items() if name == kind)
+    letter = next(letter for letter, name in _KIND_BY_LETTER.items() if name == kind)
     return f"{moment.astimezone(UTC):%Y%m%dT%H%M%SZ}-{letter}-{hashlib.sha256(seed.encode()).hexdigest()[:6]}"
 
 
@@ -42,7 +42,7 @@ def parse_backup_id(text: str) -> tuple[datetime, Kind]:
     """Return an id's time and kind. Raises InvalidInputError `backup_id_invalid`."""
     try:
         stamp, letter, _ = _BACKUP_ID.validate_python(text).split("-")
-        return datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC), _LETTERS[letter]
+        return datetime.strptime(stamp, "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC), _KIND_BY_LETTER[letter]
     except ValueError as error:
         raise InvalidInputError(
             "backup_id_invalid",
@@ -78,7 +78,7 @@ def backup_of_fleet(name: str) -> str | None:
 
 
 def retention_owner(cluster_id: str, seed: str) -> str:
-    """Return the lease owner for retention on the command line. It cannot collide with a run id."""
+    """Return the lease owner for retention that is run from the command line. It cannot collide with a run id."""
     return f"{cluster_id}-retention-{hashlib.sha256(seed.encode()).hexdigest()[:6]}"
 
 

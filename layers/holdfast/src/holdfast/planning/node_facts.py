@@ -36,7 +36,7 @@ def assemble(
         statuses=tuple(statuses.values()),
         failures=failures,
         members=_members(etcds),
-        alarms=tuple(sorted(alarms, key=_order)),
+        alarms=tuple(sorted(alarms, key=_alarm_sort_key)),
     )
 
 
@@ -58,5 +58,5 @@ def _members(etcds: tuple[NodeEtcd, ...]) -> tuple[Member, ...]:
     return best.members if best else ()
 
 
-def _order(alarm: Alarm) -> tuple[str, str]:
+def _alarm_sort_key(alarm: Alarm) -> tuple[str, str]:
     return alarm.member_id, alarm.kind

@@ -33,8 +33,8 @@ def next_wait(elapsed_s: float, *, speaks: bool = False, looks: int = 0) -> int:
 
 def wait_in_restore(elapsed_s: float, looks: int = 0) -> int:
     """Return the capped wait for a restore step. After many polls, the cap is 50% higher, to save history events."""
-    longest = RESTORING_S if looks < MANY_POLLS else RESTORING_S * 3 // 2
-    return min(next_wait(elapsed_s, looks=looks), longest)
+    cap = RESTORING_S if looks < MANY_POLLS else RESTORING_S * 3 // 2
+    return min(next_wait(elapsed_s, looks=looks), cap)
 
 
 def _bounded(seconds: float) -> int:

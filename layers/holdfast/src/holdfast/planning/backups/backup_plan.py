@@ -60,7 +60,7 @@ def plan_backup(
 
 
 def forced(findings: tuple[Finding, ...], codes: frozenset[str]) -> tuple[Finding, ...]:
-    """Apply --force: downgrade findings to warnings. `codes` selects those that report a changing cluster."""
+    """Apply --force: downgrade the findings in `codes`, which report that the cluster is changing, to warnings."""
     return tuple(
         finding.model_copy(update={"level": "warn"}) if finding.code in codes else finding for finding in findings
     )

@@ -42,9 +42,9 @@ def difference_warnings(cluster_id: str, comparison: Comparison) -> tuple[str, .
 def _conflict(snapshot: HashKV, members: Iterable[MemberHash]) -> dict[int, list[str]]:
     """Group member names by hash. Returns {} unless the hashes differ at the same compact revision."""
     groups: dict[int, dict[int, list[str]]] = defaultdict(lambda: defaultdict(list))
-    for each in (MemberHash(member="this backup", hash_kv=snapshot), *members):
-        if each.hash_kv:
-            groups[each.hash_kv.compact_revision][each.hash_kv.hash].append(each.member)
+    for member in (MemberHash(member="this backup", hash_kv=snapshot), *members):
+        if member.hash_kv:
+            groups[member.hash_kv.compact_revision][member.hash_kv.hash].append(member.member)
     return next((names for names in groups.values() if len(names) > 1), {})
 
 
@@ -61,11 +61,11 @@ def hash_arguments(revision: int) -> tuple[str, ...]:
 
 def read_script_hash(node: str, result: CommandResult, revision: int) -> MemberHash:
     """Parse the output of `hash_command`. Raises the same errors as `sections` and `read_hash_kv`."""
-    found = sections(f"{node}: HashKV", FORMAT, result)
+    output = sections(f"{node}: HashKV", FORMAT, result)
     query = CommandResult(
-        exit_code=0 if found.get("hash code", "").strip() == "0" else 1,
-        stdout=found.get("hash out", ""),
-        stderr=found.get("hash err") or found.get("problem", "").partition(" ")[2],
+        exit_code=0 if output.get("hash code", "").strip() == "0" else 1,
+        stdout=output.get("hash out", ""),
+        stderr=output.get("hash err") or output.get("problem", "").partition(" ")[2],
     )
     return read_etcdctl_hash(node, query, revision)
 

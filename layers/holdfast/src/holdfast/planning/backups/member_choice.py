@@ -25,13 +25,13 @@ def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -
     candidates = _usable(_candidates(facts), facts, unusable)
     if quorum_lost(facts):
         chosen = min(candidates, key=lambda status: (_lag(facts, status), *_tie_breaker(facts, status)))
-        why = "the most advanced voting member that responds; quorum is lost"
+        description = "the most advanced voting member that responds; quorum is lost"
     else:
         chosen = min(candidates, key=lambda status: _preference(facts, status))
-        why = _describe_choice(facts, chosen, alone=len(facts.statuses) + len(facts.failures) == 1)
+        description = _describe_choice(facts, chosen, single_endpoint=len(facts.statuses) + len(facts.failures) == 1)
     skipped = [_describe_skipped(facts, status, unusable) for status in facts.statuses if status is not chosen]
     skipped += [f"{failure.endpoint} ({failure.code})" for failure in facts.failures]
-    reason = f"{_label(facts, chosen)} is {why}" + (f"; passed over: {', '.join(skipped)}" if skipped else "")
+    reason = f"{_label(facts, chosen)} is {description}" + (f"; passed over: {', '.join(skipped)}" if skipped else "")
     return MemberChoice(
         endpoint=chosen.endpoint,
         member_id=chosen.member_id,
@@ -111,8 +111,8 @@ def _label(facts: EtcdFacts, status: MemberStatus) -> str:
     return _name(facts, status) or f"member {status.member_id}"
 
 
-def _describe_choice(facts: EtcdFacts, chosen: MemberStatus, *, alone: bool) -> str:
-    if alone:
+def _describe_choice(facts: EtcdFacts, chosen: MemberStatus, *, single_endpoint: bool) -> str:
+    if single_endpoint:
         return "the only member" if len(facts.members) <= 1 else "the only member that was queried"
     role = "the leader (no follower is up to date)" if chosen.is_leader else "a follower"
     lag = _lag(facts, chosen)

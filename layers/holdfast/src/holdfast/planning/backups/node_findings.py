@@ -39,11 +39,11 @@ def check_member_nodes(
     `why` returns the reason that a node fails, or "". The finding is a refusal if every member node fails, and a
     warning otherwise.
     """
-    found = members(surveys)
-    reasons = {survey.node: reason for survey in found if (reason := why(survey))}
+    member_nodes = members(surveys)
+    reasons = {survey.node: reason for survey in member_nodes if (reason := why(survey))}
     if reasons:
         yield Finding(
-            level="refuse" if len(reasons) == len(found) else "warn",
+            level="refuse" if len(reasons) == len(member_nodes) else "warn",
             code=code,
             text="; ".join(f"{node}: {reason}" for node, reason in reasons.items()),
             hint=hint,

@@ -14,7 +14,7 @@ def lacks_room(survey: NodeSurvey, expected_bytes: int, *, beside_data: bool = T
     """Return why there is not enough disk space, or "".
 
     The work directory needs twice the database size. `beside_data` means that a containerized etcdctl first saves the
-    snapshot next to etcd's data. If that data is on a separate disk, that disk then needs space for one copy.
+    snapshot next to etcd's data. If the data is on a separate disk, that disk also needs space for one copy.
     """
     if survey.work_free < 2 * expected_bytes:
         return f"{survey.work_free} bytes are free in the work directory, {2 * expected_bytes} are needed"

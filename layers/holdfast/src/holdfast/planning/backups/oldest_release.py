@@ -22,5 +22,5 @@ def outdated(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
 
 
 def _is_outdated(release: str) -> bool:
-    found = re.match(r"v?1\.(\d{1,3})(?!\d)", release)
-    return found is not None and int(found[1]) < _OLDEST_MINOR
+    match = re.match(r"v?1\.(\d{1,3})(?!\d)", release)
+    return match is not None and int(match[1]) < _OLDEST_MINOR

@@ -81,10 +81,10 @@ def choose(cluster_id: str, found: Sequence[OwnSnapshot], name: str | None, now:
             hint=f"Run the command again after {ready_at:%H:%M:%S} UTC.",
         )
     if chosen is None:
-        what = f"no snapshot of its own named {name}" if name else "no snapshots of its own"
+        missing = f"no snapshot of its own named {name}" if name else "no snapshots of its own"
         raise RefusedError(
             "own_snapshot_missing",
-            f"{cluster_id} has {what}",
+            f"{cluster_id} has {missing}",
             hint=f"List the snapshots: holdfast backup adopt {cluster_id} --list",
         )
     return chosen
@@ -123,7 +123,7 @@ def plan_adoption(
         part_bytes=node_part_size(expected) if snapshot.node else part_size(expected),
         surveys=surveys,
         adopted=snapshot,
-        members=() if snapshot.node or named else _names(surveys, etcd),
+        members=() if snapshot.node or named else _member_names(surveys, etcd),
         findings=findings,
         phases=(),
     )
@@ -136,8 +136,8 @@ def _source(
 
     For a snapshot in a bucket, use the node that appears in the snapshot's name, or else any node.
     """
-    where = f"from {snapshot.node}" if snapshot.node else "from the cluster's bucket"
-    reason = f"the cluster's own snapshot {snapshot.name} was adopted {where}"
+    origin = f"from {snapshot.node}" if snapshot.node else "from the cluster's bucket"
+    reason = f"the cluster's own snapshot {snapshot.name} was adopted {origin}"
     members = [each for each in surveys if each.etcd]
     node = snapshot.node or next((each.node for each in members if each.node in snapshot.name), "")
     node = node or next((each.node for each in (*members, *surveys)), "")
@@ -153,7 +153,7 @@ def _source(
     )
 
 
-def _names(surveys: tuple[NodeSurvey, ...], etcd: EtcdFacts) -> tuple[str, ...]:
+def _member_names(surveys: tuple[NodeSurvey, ...], etcd: EtcdFacts) -> tuple[str, ...]:
     names = {each.name for each in etcd.members} | {each.etcd.name for each in surveys if each.etcd}
     return tuple(sorted(name for name in names if name))
 

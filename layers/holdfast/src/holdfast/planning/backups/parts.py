@@ -19,7 +19,7 @@ def part_size(expected_bytes: int) -> int:
 def node_part_size(expected_bytes: int) -> int:
     """Return the part size for uploads from a node.
 
-    Parts are larger there, because each one needs its own presigned URL and is stored in a file rather than in memory.
+    These parts are larger, because each one needs its own presigned URL and is stored in a file, not in memory.
     """
     return max(2 * SMALLEST_PART, part_size(expected_bytes))
 

@@ -19,7 +19,7 @@ NEAR_QUOTA = 0.8
 SMALL_DATABASE_BYTES = 64 * 1024**2
 
 # Warn this long before Holdfast's client certificate expires, in case the operator is on holiday. Unlike kubeadm's
-# certificates, it is not renewed automatically.
+# certificates, this one is not renewed automatically.
 EXPIRES_SOON = timedelta(days=14)
 
 
@@ -44,13 +44,13 @@ def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[F
         _members_without_endpoint,
         _unstarted_members,
     )
-    found = [
+    findings = [
         finding
         for check in checks
         for finding in check(facts)
         if not (through_nodes and check is _members_without_endpoint)
     ]
-    return in_order(found)
+    return in_order(findings)
 
 
 def _quorum(facts: EtcdFacts) -> Iterator[Finding]:
@@ -120,29 +120,29 @@ def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
 def _flawed_versions(facts: EtcdFacts) -> Iterator[Finding]:
     """Warn about serious etcd bugs. Minor bugs are listed only for members that have no serious one."""
     flaws = {status.member_id: flaws_of(status.version) for status in facts.statuses}
-    grave = [status for status in facts.statuses if any(flaw.grave for flaw in flaws[status.member_id])]
-    others = [status for status in facts.statuses if flaws[status.member_id] and status not in grave]
-    if grave:
+    serious = [status for status in facts.statuses if any(flaw.grave for flaw in flaws[status.member_id])]
+    others = [status for status in facts.statuses if flaws[status.member_id] and status not in serious]
+    if serious:
         yield warn(
             "etcd_version_flawed",
-            _describe_flaws(facts, grave, grave=True),
+            _describe_flaws(facts, serious, serious=True),
             f"Upgrade etcd. Until then, check that `etcdctl endpoint hashkv --cluster` shows equal hashes."
-            f"{_upgrade_prerequisites(grave)}",
+            f"{_upgrade_prerequisites(serious)}",
         )
     if others:
         yield info(
             "etcd_version_flawed",
-            _describe_flaws(facts, others, grave=False),
+            _describe_flaws(facts, others, serious=False),
             f"Upgrade when you can.{_upgrade_prerequisites(others)}",
         )
 
 
-def _describe_flaws(facts: EtcdFacts, statuses: list[MemberStatus], *, grave: bool) -> str:
+def _describe_flaws(facts: EtcdFacts, statuses: list[MemberStatus], *, serious: bool) -> str:
     descriptions = {
         f"{flaw.text} (fixed in {fixed_in(status.version, flaw)})": None
         for status in statuses
         for flaw in flaws_of(status.version)
-        if flaw.grave == grave
+        if flaw.grave == serious
     }
     return f"etcd {_versions(statuses)} on {_labels(facts, statuses)}: {'; '.join(descriptions)}"
 
@@ -156,10 +156,10 @@ def _quota(facts: EtcdFacts) -> Iterator[Finding]:
     full = [status for status in facts.statuses if status.db_size > NEAR_QUOTA * status.db_size_quota > 0]
     if full and not any(alarm.kind == "NOSPACE" for alarm in facts.alarms):
         worst = max(full, key=lambda status: status.db_size / status.db_size_quota)
-        share = 100 * worst.db_size // worst.db_size_quota
+        percent = 100 * worst.db_size // worst.db_size_quota
         yield warn(
             "database_near_quota",
-            f"the database file uses {share} % of its {_gib(worst.db_size_quota)} quota ({_labels(facts, full)}); at "
+            f"the database file uses {percent} % of its {_gib(worst.db_size_quota)} quota ({_labels(facts, full)}); at "
             "100 % the cluster rejects writes",
             "Compact, then defragment each member, the leader last; or raise --quota-backend-bytes.",
         )

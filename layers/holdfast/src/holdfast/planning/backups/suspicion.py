@@ -64,26 +64,26 @@ def suspicions(entries: Sequence[BackupEntry]) -> tuple[Finding, ...]:
 
 def to_compare(entries: Sequence[BackupEntry]) -> tuple[BackupEntry, BackupEntry] | None:
     """Return the (earlier, newest) backups whose `verified.json` should be compared, or None if all digests match."""
-    window, _ = _baseline_and_findings(entries)
+    baseline, _ = _baseline_and_findings(entries)
     comparable = _comparable(entries)
     if not comparable or comparable[-1].accepted or not comparable[-1].resources:
         return None
     newest = comparable[-1]
-    others = [each for each in window if each.resources and each.resources != newest.resources]
-    return (others[-1], newest) if others else None
+    differing = [each for each in baseline if each.resources and each.resources != newest.resources]
+    return (differing[-1], newest) if differing else None
 
 
 def vanished(before: DatabaseSummary, now: DatabaseSummary) -> tuple[str, ...]:
     """Return the resources that had keys and now have none, except for `SHORT_LIVED` ones."""
-    return tuple(sorted(_present(before) - _present(now) - SHORT_LIVED.keys()))
+    return tuple(sorted(_nonempty_resources(before) - _nonempty_resources(now) - SHORT_LIVED.keys()))
 
 
 def vanished_findings(before: BackupEntry, now: BackupEntry, names: Sequence[str]) -> tuple[Finding, ...]:
     """Turn the result of `vanished` into findings: `refuse` for essential resources, `warn` for the rest."""
     essential = [name for name in names if name in ESSENTIAL]
     others = [name for name in names if name not in ESSENTIAL]
-    found = (_vanished_finding(before, now, essential), _vanished_finding(before, now, others, level="warn"))
-    return tuple(finding for finding in found if finding)
+    findings = (_vanished_finding(before, now, essential), _vanished_finding(before, now, others, level="warn"))
+    return tuple(finding for finding in findings if finding)
 
 
 def resources_digest(names: Iterable[str]) -> str:
@@ -99,8 +99,8 @@ def resources_digest(names: Iterable[str]) -> str:
     return f"{bits:02x}{hashlib.sha256(text.encode()).hexdigest()[:4]}"
 
 
-def _present(summary: DatabaseSummary) -> set[str]:
-    return {name for name, found in summary.resources.items() if found.count}
+def _nonempty_resources(summary: DatabaseSummary) -> set[str]:
+    return {name for name, stats in summary.resources.items() if stats.count}
 
 
 def _comparable(entries: Sequence[BackupEntry]) -> list[BackupEntry]:
@@ -124,36 +124,38 @@ def _has_statistics(entry: BackupEntry) -> bool:
 
 def _baseline_and_findings(entries: Sequence[BackupEntry]) -> tuple[list[BackupEntry], tuple[Finding, ...]]:
     """Return the newest backup's baseline, oldest first, and its findings."""
-    window: list[BackupEntry] = []
-    compared: list[BackupEntry] = []
+    baseline: list[BackupEntry] = []
+    previous_baseline: list[BackupEntry] = []
     findings: tuple[Finding, ...] = ()
     for entry in _comparable(entries):
-        compared = window
-        findings = _anomalies(entry, window) if window else ()
-        if _joins_baseline(entry, window, findings):
-            window = [*window, entry][-BASELINE_SIZE:]
-    return compared, findings
+        previous_baseline = baseline
+        findings = _anomalies(entry, baseline) if baseline else ()
+        if _joins_baseline(entry, baseline, findings):
+            baseline = [*baseline, entry][-BASELINE_SIZE:]
+    return previous_baseline, findings
 
 
-def _joins_baseline(entry: BackupEntry, window: Sequence[BackupEntry], findings: Sequence[Finding]) -> bool:
-    return not findings or ([each.code for each in findings] == ["backup_size_fell"] and _kept_its_keys(entry, window))
+def _joins_baseline(entry: BackupEntry, baseline: Sequence[BackupEntry], findings: Sequence[Finding]) -> bool:
+    return not findings or (
+        [each.code for each in findings] == ["backup_size_fell"] and _kept_its_keys(entry, baseline)
+    )
 
 
-def _kept_its_keys(entry: BackupEntry, window: Sequence[BackupEntry]) -> bool:
-    return entry.live_keys >= _usual_keys(window) * KEYS_KEPT_ABOVE
+def _kept_its_keys(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> bool:
+    return entry.live_keys >= _usual_keys(baseline) * KEYS_KEPT_ABOVE
 
 
-def _usual_keys(window: Sequence[BackupEntry]) -> int:
-    return int(median(each.live_keys for each in window))
+def _usual_keys(baseline: Sequence[BackupEntry]) -> int:
+    return int(median(each.live_keys for each in baseline))
 
 
-def _anomalies(entry: BackupEntry, window: Sequence[BackupEntry]) -> tuple[Finding, ...]:
-    found = (_keys(entry, window), _size(entry, window), _essentials(entry, window))
-    return tuple(finding for finding in found if finding)
+def _anomalies(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> tuple[Finding, ...]:
+    findings = (_check_key_count(entry, baseline), _check_size(entry, baseline), _check_essentials(entry, baseline))
+    return tuple(finding for finding in findings if finding)
 
 
-def _keys(entry: BackupEntry, window: Sequence[BackupEntry]) -> Finding | None:
-    usual = _usual_keys(window)
+def _check_key_count(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
+    usual = _usual_keys(baseline)
     if usual and not entry.live_keys:
         return _finding(entry, "backup_empty", f"the database has no keys; it usually has {usual}")
     if entry.live_keys < usual * KEYS_FELL_BELOW:
@@ -161,26 +163,26 @@ def _keys(entry: BackupEntry, window: Sequence[BackupEntry]) -> Finding | None:
     return None
 
 
-def _size(entry: BackupEntry, window: Sequence[BackupEntry]) -> Finding | None:
-    usual = int(median(each.raw_size for each in window))
+def _check_size(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
+    usual = int(median(each.raw_size for each in baseline))
     if entry.raw_size >= usual * SIZE_FELL_BELOW:
         return None
     text = f"the database shrank to {entry.raw_size} bytes from the usual {usual}"
-    why = " but kept its keys, as after a defragmentation" if _kept_its_keys(entry, window) else ""
-    return _finding(entry, "backup_size_fell", text + why)
+    caveat = " but kept its keys, as after a defragmentation" if _kept_its_keys(entry, baseline) else ""
+    return _finding(entry, "backup_size_fell", text + caveat)
 
 
-def _essentials(entry: BackupEntry, window: Sequence[BackupEntry]) -> Finding | None:
-    with_digest = [each for each in window if each.resources]
+def _check_essentials(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
+    with_digest = [each for each in baseline if each.resources]
     if not with_digest or not entry.resources:
         return None
-    gone = _bits(with_digest[-1]) & ~_bits(entry)
+    gone = _essential_bits(with_digest[-1]) & ~_essential_bits(entry)
     return _vanished_finding(
         with_digest[-1], entry, [name for index, name in enumerate(ESSENTIAL) if gone >> index & 1]
     )
 
 
-def _bits(entry: BackupEntry) -> int:
+def _essential_bits(entry: BackupEntry) -> int:
     return int(entry.resources[:2], 16)
 
 

@@ -17,7 +17,7 @@ from holdfast.planning.text.figures import human_seconds, minute
 OVERDUE_AFTER = timedelta(days=2)
 # If drills stop, retention must not keep the last restored backup forever.
 KEEP_RESTORED_FOR = timedelta(days=30)
-_CAUSE_LENGTH = 300
+_MAX_CAUSE_LENGTH = 300
 
 
 @dataclass(frozen=True)
@@ -128,7 +128,7 @@ def _explain(drill: DrillEntry, outcome: str) -> tuple[str, str]:
     error = drill.error if isinstance(drill, DrillRecord) else None
     if error is None:
         return text, details
-    return f"{text}: {plain(error.message, _CAUSE_LENGTH)} [{error.shown}]", error.hint or details
+    return f"{text}: {plain(error.message, _MAX_CAUSE_LENGTH)} [{error.shown}]", error.hint or details
 
 
 def _taken_at(drill: DrillEntry) -> datetime:

@@ -1,4 +1,4 @@
-"""Decide which drill of a cluster is due.
+"""Decide which drill is due for a cluster.
 
 Each cluster is checked once an hour, in a five-minute slot derived from its id, which spreads a fleet's drills evenly.
 A check starts at most one drill. Which drill is due depends only on the drill records, so if a check is missed, the

@@ -10,10 +10,10 @@ from holdfast.planning.etcd_versions import same_minor
 
 TOOLS_PREFIX = "_tools/"  # no cluster id begins with an underscore
 FUNCTION_ARCH = "amd64"
-_NUMBER = r"[0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4}"
+_VERSION = r"[0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4}"
 # The pattern is strict, so that an object written by a backup or restore role is never mistaken for a program.
 _KEY = re.compile(
-    rf"{TOOLS_PREFIX}(?P<name>etcd|kube-apiserver)/(?P<version>{_NUMBER})/linux-(?P<arch>amd64|arm64)"
+    rf"{TOOLS_PREFIX}(?P<name>etcd|kube-apiserver)/(?P<version>{_VERSION})/linux-(?P<arch>amd64|arm64)"
     r"/(?P<sha256>[0-9a-f]{64})"
 )
 _CHECKSUM_LINE = re.compile(r"(?:sha256:)?([0-9a-f]{64})(?:\s+\*?(\S+))?")
@@ -45,8 +45,8 @@ class Release:
 
 def upstream_version(text: str) -> str:
     """Return "1.31.4" for "v1.31.4+vendor1", or "" if the text is not a version."""
-    found = re.fullmatch(rf"[vV]?({_NUMBER})(?:[-+_].*)?", text.strip())
-    return found[1] if found else ""
+    match = re.fullmatch(rf"[vV]?({_VERSION})(?:[-+_].*)?", text.strip())
+    return match[1] if match else ""
 
 
 def version_order(version: str) -> tuple[int, ...]:
@@ -69,9 +69,9 @@ def programs_of(name: ToolName, version: str) -> tuple[str, ...]:
 def parse_checksum(text: str, file_name: str) -> str:
     """Return a file's SHA-256 from a bare checksum or from `sha256sum` output. Raises `drill_tool_invalid`."""
     for line in text.lower().splitlines():
-        found = _CHECKSUM_LINE.fullmatch(line.strip())
-        if found and (found[2] or file_name).rpartition("/")[2] == file_name:
-            return found[1]
+        match = _CHECKSUM_LINE.fullmatch(line.strip())
+        if match and (match[2] or file_name).rpartition("/")[2] == file_name:
+            return match[1]
     raise InvalidInputError(
         "drill_tool_invalid",
         f"found no SHA-256 checksum for {file_name}",
@@ -89,8 +89,8 @@ def tool_key(tool: StoredTool) -> str:
 
 
 def parse_tool_key(key: str, size: int) -> StoredTool | None:
-    found = _KEY.fullmatch(key)
-    return StoredTool.model_validate({**found.groupdict(), "size": size}) if found else None
+    match = _KEY.fullmatch(key)
+    return StoredTool.model_validate({**match.groupdict(), "size": size}) if match else None
 
 
 def add_command(name: ToolName, version: str, arch: str = FUNCTION_ARCH) -> str:

@@ -59,13 +59,15 @@ class History:
         return tuple(span for span in spans if span.end > period.start)
 
     def _schedule_record(self, cluster_id: str, leaders: list[str], moment: datetime) -> Configuration | None:
-        own = self.at(cluster_id, moment)
-        if own is None or own.settings is None:
+        own_record = self.at(cluster_id, moment)
+        if own_record is None or own_record.settings is None:
             return None
-        if "schedule" in own.settings or "group" not in own.settings:
-            return own
+        if "schedule" in own_record.settings or "group" not in own_record.settings:
+            return own_record
         candidates = (self.at(leader, moment) for leader in leaders)
-        return next((each for each in candidates if each and _group_led_by(each) == own.settings["group"]), own)
+        return next(
+            (each for each in candidates if each and _group_led_by(each) == own_record.settings["group"]), own_record
+        )
 
     def grants(self, period: Period) -> tuple[Grant, ...]:
         """Return who had which roles in the access file during the period."""

@@ -32,9 +32,9 @@ def elapsed(period: Period, now: datetime) -> Period:
     return Period(start=period.start, end=min(period.end, now))
 
 
-def _bounds(typed: str) -> tuple[datetime, datetime]:
-    text = typed.strip().upper().replace(" UTC", "Z")
-    invalid = InvalidInputError("period_invalid", f"{typed[:60]!r} is not a valid date", hint=_HINT)
+def _bounds(raw: str) -> tuple[datetime, datetime]:
+    text = raw.strip().upper().replace(" UTC", "Z")
+    invalid = InvalidInputError("period_invalid", f"{raw[:60]!r} is not a valid date", hint=_HINT)
     try:
         start = datetime.fromisoformat(f"{text}-01" if _MONTH.fullmatch(text) else text)
     except ValueError:

@@ -62,11 +62,11 @@ def attempts_of(
                 notified=run.error is not None,
             )
         )
-    attempts += map(_without_run, unmatched.values())
+    attempts += map(_attempt_from_backup, unmatched.values())
     return sorted(attempts, key=lambda each: (each.at, each.run_id))
 
 
-def _without_run(backup: BackupEvidence) -> Attempt:
+def _attempt_from_backup(backup: BackupEvidence) -> Attempt:
     scheduled = parse_backup_id(backup.backup_id)[1] == "recurring"
     return Attempt(
         at=backup.taken_at,

@@ -119,7 +119,10 @@ def _registration(audit: Audit, cluster_id: str) -> tuple[datetime | None, datet
 
 def _backups(store: StoreRecords, removals: Sequence[Removal]) -> Iterator[BackupEvidence]:
     """Yield every known backup, oldest first. Stored backups take precedence over removal records and run reports."""
-    known = {each.backup_id: each for each in (*_reported(store.runs), *_removed(removals), *store.backups)}
+    known = {
+        each.backup_id: each
+        for each in (*_backups_from_runs(store.runs), *_backups_from_removals(removals), *store.backups)
+    }
     proven = _proven_levels(store.drills)
     for backup_id, backup in sorted(known.items()):
         level = proven.get(backup_id)
@@ -137,7 +140,7 @@ def _proven_levels(drills: Sequence[DrillRecord]) -> dict[str | None, DrillLevel
     return levels
 
 
-def _reported(runs: Sequence[Outcome]) -> Iterator[BackupEvidence]:
+def _backups_from_runs(runs: Sequence[Outcome]) -> Iterator[BackupEvidence]:
     for run in runs:
         if run.backup_id and run.figures:
             yield BackupEvidence(
@@ -149,7 +152,7 @@ def _reported(runs: Sequence[Outcome]) -> Iterator[BackupEvidence]:
             )
 
 
-def _removed(removals: Sequence[Removal]) -> Iterator[BackupEvidence]:
+def _backups_from_removals(removals: Sequence[Removal]) -> Iterator[BackupEvidence]:
     # Prefer a backup's first removal record, because a retry lists only what the first attempt left behind. Later
     # entries win in the caller, so yield the newest first.
     for removal in reversed(removals):

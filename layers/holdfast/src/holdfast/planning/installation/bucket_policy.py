@@ -132,9 +132,13 @@ def _resources_of(action: str, bucket: str) -> set[str]:
 
 
 def _same_conditions(actual: Mapping[str, Mapping[str, Any]], expected: Mapping[str, Mapping[str, str]]) -> bool:
-    found = {(operator, key): _as_list(value) for operator, keys in actual.items() for key, value in keys.items()}
-    wanted = {(operator, key): value for operator, keys in expected.items() for key, value in keys.items()}
-    return set(found) == set(wanted) and all(found[each] == [value] for each, value in wanted.items() if value != OWN)
+    actual_values = {
+        (operator, key): _as_list(value) for operator, keys in actual.items() for key, value in keys.items()
+    }
+    expected_values = {(operator, key): value for operator, keys in expected.items() for key, value in keys.items()}
+    return set(actual_values) == set(expected_values) and all(
+        actual_values[pair] == [value] for pair, value in expected_values.items() if value != OWN
+    )
 
 
 def _exempted(actual: Mapping[str, Any]) -> list[str]:

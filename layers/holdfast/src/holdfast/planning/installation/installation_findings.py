@@ -33,11 +33,11 @@ def installation_findings(
     `specs` are the registered clusters, or None if they could not be listed. `unreadable` are the ids of invalid specs,
     and `release` is the CLI's version.
     """
-    found = [*_clock(facts), *stack_findings(facts, release)]
-    found += resource_findings(facts, specs or (), now)
-    found += schedule_findings(facts, specs, unreadable, now=now)
-    found += _skipped_checks(facts)
-    return in_order(found)
+    findings = [*_clock(facts), *stack_findings(facts, release)]
+    findings += resource_findings(facts, specs or (), now)
+    findings += schedule_findings(facts, specs, unreadable, now=now)
+    findings += _skipped_checks(facts)
+    return in_order(findings)
 
 
 def _clock(facts: InstallationFacts) -> Iterator[Finding]:
@@ -53,7 +53,7 @@ def _clock(facts: InstallationFacts) -> Iterator[Finding]:
 
 def _skipped_checks(facts: InstallationFacts) -> Iterator[Finding]:
     """Report the checks that could not run. An inaccessible stack has its own finding."""
-    by_reason = {why: [each for each in facts.unseen if each.why == why] for why in ("denied", "absent")}
+    by_reason = {reason: [each for each in facts.unseen if each.why == reason] for reason in ("denied", "absent")}
     if denied := [each for each in by_reason["denied"] if each.what != "stack"]:
         yield info(
             "looks_denied",
