@@ -70,12 +70,12 @@ def _host_and_port(authority: str) -> tuple[str, str]:
             raise ValueError("has an invalid IPv6 address in brackets")
         return host, rest.removeprefix(":")
     if authority.count(":") > 1:
-        raise ValueError(f"put the IPv6 address in brackets: {_in_brackets(authority)}")
+        raise ValueError(f"put the IPv6 address in brackets: {_suggest_ipv6_url(authority)}")
     host, _, port = authority.partition(":")
     return host, port
 
 
-def _in_brackets(authority: str) -> str:
+def _suggest_ipv6_url(authority: str) -> str:
     """Suggest the URL for a bare IPv6 address, treating a final group of four or five digits as the port."""
     host, _, port = authority.rpartition(":")
     if _ip(host) and re.fullmatch("[0-9]{4,5}", port):
@@ -100,11 +100,11 @@ def ssh_host(text: str, info: ValidationInfo) -> str:
     if "@" in host:
         raise ValueError("must be a host name or address: move the part before @ to the user field")
     bracketed = re.fullmatch(r"\[([^\]]*)\](?::([0-9]+))?", host)
-    named = re.fullmatch(r"([^:]+):([0-9]+)", host)
-    if found := bracketed or named:
-        if found[2]:
-            raise ValueError(f"must not include a port: write port: {found[2]} as a separate field")
-        host = found[1]
+    with_port = re.fullmatch(r"([^:]+):([0-9]+)", host)
+    if match := bracketed or with_port:
+        if match[2]:
+            raise ValueError(f"must not include a port: write port: {match[2]} as a separate field")
+        host = match[1]
     return checked_host(host)
 
 

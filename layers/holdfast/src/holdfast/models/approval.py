@@ -31,7 +31,7 @@ class Approval(StoredModel):
 
 
 class RunDecision(StoredModel):
-    """A person's decision about a restore. `announce` means that they intend to approve their own request."""
+    """A person's decision about a restore. "announce" declares that they intend to approve their own request."""
 
     what: Literal["start", "announce", "approve", "abort", "resume"]
     at: Utc

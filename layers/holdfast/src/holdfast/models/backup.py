@@ -44,7 +44,7 @@ class SnapshotSource(StoredModel):
     reason: str
     # The distribution's version; "" if the nodes did not report it or it was changing.
     platform_version: str = ""
-    # The snapshot's name, if the cluster took it and Holdfast imported (adopted) it; "" if Holdfast took it.
+    # The name of an adopted snapshot, which the cluster took and Holdfast imported; "" if Holdfast took the snapshot.
     own_snapshot: str = ""
 
 
@@ -63,7 +63,7 @@ class SecretsBundle(StoredModel):
 
 
 class Manifest(StoredModel):
-    """`manifest.json`: a backup exists only if it has one. It is written after the data, and never overwritten."""
+    """`manifest.json`, without which a backup does not exist. It is written after the data, and never overwritten."""
 
     schema_version: Literal[1] = 1
     cluster_id: ClusterId

@@ -35,12 +35,12 @@ class ExecutionInput(Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _normalize(cls, given: Any) -> Any:
-        if not isinstance(given, dict):
-            return given
+    def _normalize(cls, data: Any) -> Any:
+        if not isinstance(data, dict):
+            return data
         return {
             name: value.strip() if isinstance(value, str) else value
-            for name, value in given.items()
+            for name, value in data.items()
             if not str(name).startswith("AWS_STEP_FUNCTIONS")
         }
 

@@ -343,19 +343,20 @@ class ClusterSpec(Model):
         return self
 
     @property
-    def _on_hosts(self) -> bool:
+    def _runs_on_hosts(self) -> bool:
         """Whether the transport runs commands on hosts. `kubernetes` does so only with `via: pod`."""
         return self.transport.kind in ("ssh", "ssm") or getattr(self.transport, "via", "") == "pod"
 
     @property
     def can_adopt(self) -> bool:
         """Whether Holdfast can locate the cluster's own snapshots."""
-        return self.own_snapshots is not None or (self.driver in ("k3s", "rke2", "rke1") and self._on_hosts)
+        return self.own_snapshots is not None or (self.driver in ("k3s", "rke2", "rke1") and self._runs_on_hosts)
 
     @property
     def watched(self) -> VersionWatchSpec | None:
-        """The version watch, or None.
+        """The effective version watch, or None.
 
-        An OpenShift backup can be restored only into the same version, so those clusters are watched hourly by default.
+        An OpenShift backup can be restored only into the same version, so OpenShift clusters are watched hourly by
+        default.
         """
-        return self.version_watch or VersionWatchSpec() if self.driver == "openshift" and self._on_hosts else None
+        return self.version_watch or VersionWatchSpec() if self.driver == "openshift" and self._runs_on_hosts else None

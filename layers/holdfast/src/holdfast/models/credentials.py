@@ -32,7 +32,7 @@ def _leaf_certificate(pem: SecretStr) -> "Certificate":
         raise ValueError("cert is not a valid X.509 certificate") from error
 
 
-def _check_authorities(pem: SecretStr) -> None:
+def _check_ca_bundle(pem: SecretStr) -> None:
     """Validate the CAs with OpenSSL, the library that later uses them for TLS.
 
     The `cryptography` package would not do: it rejects serial number 0, which kubeadm's etcd CA has (seen in 1.20).
@@ -80,7 +80,7 @@ class EtcdTls(Model):
 
     @model_validator(mode="after")
     def _key_belongs_to_certificate(self) -> Self:
-        _check_authorities(self.ca)
+        _check_ca_bundle(self.ca)
         _check_pair(self.cert, self.key)
         return self
 
@@ -136,7 +136,7 @@ class Webhook(Model):
     @model_validator(mode="after")
     def _check_ca(self) -> Self:
         if self.ca is not None:
-            _check_authorities(self.ca)
+            _check_ca_bundle(self.ca)
         return self
 
 
@@ -155,9 +155,9 @@ class KubernetesAccess(Model):
     server_name: str | None = None
 
     @model_validator(mode="after")
-    def _one_identity(self) -> Self:
+    def _require_one_identity(self) -> Self:
         if self.ca is not None:
-            _check_authorities(self.ca)
+            _check_ca_bundle(self.ca)
         if (self.cert is None) != (self.key is None):
             raise ValueError("a client certificate and its key must be given together")
         if (self.token is None) == (self.cert is None):
@@ -184,5 +184,5 @@ class RancherKey(Model):
     @model_validator(mode="after")
     def _check_ca(self) -> Self:
         if self.ca is not None:
-            _check_authorities(self.ca)
+            _check_ca_bundle(self.ca)
         return self

@@ -72,8 +72,8 @@ class SigningRequest(BaseModel):
     username: str = ""
     groups: tuple[str, ...] = ()
     usages: tuple[str, ...] = ()
-    decided: tuple[str, ...] = ()  # the request's conditions
-    asked: RequestContents
+    decided: tuple[str, ...] = ()  # the types of the request's conditions
+    asked: RequestContents  # the requested subject, DNS names and IP addresses
 
 
 class Verdict(Model):

@@ -27,7 +27,7 @@ class DrillRequest(ExecutionInput):
 
     cluster: ClusterId
     backup: BackupId | None = None  # default: the newest verified backup
-    reason: DrillReason | None = None  # default: "named" with a backup, otherwise "newest"
+    reason: DrillReason | None = None  # default: "named" if `backup` is set, otherwise "newest"
     started_by: SafeText = ""  # as reported by the caller: an ARN, a chat user, or "schedule"
 
     @property

@@ -18,9 +18,9 @@ class DrillSpec(Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _expand_shorthand(cls, given: Any) -> Any:
+    def _expand_shorthand(cls, data: Any) -> Any:
         """Accept `drill: true`, `drill: false` and an empty section."""
-        return {"paused": given is False} if given is None or isinstance(given, bool) else given
+        return {"paused": data is False} if data is None or isinstance(data, bool) else data
 
 
 class DrillTick(StoredModel):

@@ -24,7 +24,7 @@ class FleetRequest(ExecutionInput):
     """
 
     clusters: tuple[ClusterId, ...] = Field(min_length=1, max_length=MAX_CLUSTERS)
-    at_once: AtOnce = AT_ONCE
+    at_once: AtOnce = AT_ONCE  # the maximum number of concurrent backups
     kind: Kind = "manual"
     suffix: BackupId | None = None
 

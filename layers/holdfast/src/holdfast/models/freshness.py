@@ -77,7 +77,7 @@ class FreshnessChange(Model):
     """The clusters whose findings changed or cleared since the last report."""
 
     checked_at: Utc
-    worse: tuple[Freshness, ...] = ()
+    worse: tuple[Freshness, ...] = ()  # clusters with findings that differ from those last reported
     cleared: tuple[ClusterId, ...] = ()
 
 

@@ -6,7 +6,7 @@ import re
 from base64 import b64decode, b64encode
 
 _FINGERPRINT = re.compile(r"(?i:sha256):([A-Za-z0-9+/]{43})(?![A-Za-z0-9+/])")
-_PUBLIC = re.compile(r"(?:^|\s)(?:ssh|ecdsa|sk-ssh|sk-ecdsa)-\S{1,60}\s+(AAAA[A-Za-z0-9+/]{16,4000}={0,2})(?:\s|$)")
+_PUBLIC_KEY = re.compile(r"(?:^|\s)(?:ssh|ecdsa|sk-ssh|sk-ecdsa)-\S{1,60}\s+(AAAA[A-Za-z0-9+/]{16,4000}={0,2})(?:\s|$)")
 
 
 def as_fingerprint(value: object) -> object:
@@ -16,9 +16,9 @@ def as_fingerprint(value: object) -> object:
     """
     if not isinstance(value, str):
         return value
-    if printed := _FINGERPRINT.search(value):
-        return f"SHA256:{printed[1]}"
-    public = _PUBLIC.search(value)
+    if fingerprint := _FINGERPRINT.search(value):
+        return f"SHA256:{fingerprint[1]}"
+    public = _PUBLIC_KEY.search(value)
     if public is None:
         return value
     try:

@@ -80,7 +80,7 @@ class SandboxSlot:
         return self._sandbox.log if self._sandbox else ""
 
     def start(self, env_vars: dict[str, Any]) -> None:
-        """Start the sandbox. Raises NotInitialisedError, as does `invoke`."""
+        """Start the sandbox. Like `invoke`, raises NotInitialisedError if the function fails to initialise."""
         self._env = _environment(env_vars)
         self._new_sandbox()
 
@@ -160,7 +160,7 @@ def _executor_class() -> type[Any]:
 
         @classmethod
         def prepare_version(cls, function_version: Any) -> None:
-            _refuse_other_runtimes(function_version.config.runtime)
+            _check_runtime(function_version.config.runtime)
             _function_code(function_version)
 
         @classmethod
@@ -170,6 +170,6 @@ def _executor_class() -> type[Any]:
     return ProcessRuntimeExecutor
 
 
-def _refuse_other_runtimes(runtime: str) -> None:
+def _check_runtime(runtime: str) -> None:
     if runtime != RUNTIME:
         raise ValueError(f"the embedded stack runs {RUNTIME} only, not {json.dumps(runtime)}")

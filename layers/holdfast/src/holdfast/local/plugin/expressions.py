@@ -46,8 +46,8 @@ def next_due(expression: str, zone: ZoneInfo, created: datetime, after: datetime
     kind, _, body = expression.rstrip(")").partition("(")
     if kind == "rate":
         step = _interval(body)
-        passed = max(-1, (after - created) // step)
-        return created + (passed + 1) * step
+        elapsed_steps = max(-1, (after - created) // step)
+        return created + (elapsed_steps + 1) * step
     if kind == "at":
         moment = datetime.fromisoformat(body).replace(tzinfo=zone).astimezone(UTC)
         return moment if moment > after else None
@@ -57,10 +57,10 @@ def next_due(expression: str, zone: ZoneInfo, created: datetime, after: datetime
 
 
 def _interval(body: str) -> timedelta:
-    found = re.fullmatch(r"(\d+) (minute|hour|day)s?", body)
-    if found is None or int(found[1]) == 0:
+    match = re.fullmatch(r"(\d+) (minute|hour|day)s?", body)
+    if match is None or int(match[1]) == 0:
         raise UnsupportedExpressionError(f"rate({body})")
-    return int(found[1]) * UNITS[found[2]]
+    return int(match[1]) * UNITS[match[2]]
 
 
 def _cron_moments(cron: Cron, zone: ZoneInfo, after: datetime) -> Iterator[datetime]:
@@ -102,12 +102,12 @@ def _numbers(field: str, low: int, high: int, names: dict[str, int] | None = Non
         first, _, last = ("*", "", "") if span == "*" else span.partition("-")
         begin = low if first == "*" else _number(first, names)
         end = _number(last, names) if last else (high if first == "*" or step else begin)
-        width = _number(step, {}) if step else 1
-        if width < 1:
+        stride = _number(step, {}) if step else 1
+        if stride < 1:
             raise UnsupportedExpressionError(f"step of 0 in {field!r}")
         # FRI-MON and 22-2 wrap around, as on AWS.
         wrapped = [*range(begin, high + 1), *range(low, end + 1)] if end < begin else [*range(begin, end + 1)]
-        chosen.update(wrapped[::width])
+        chosen.update(wrapped[::stride])
     if not all(low <= number <= high or number in names.values() for number in chosen):
         raise UnsupportedExpressionError(f"{field!r} is not within {low}-{high}")
     return frozenset(chosen)

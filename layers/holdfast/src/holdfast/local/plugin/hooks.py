@@ -36,10 +36,10 @@ def install() -> None:
     lambda_limits.install()
     stack_updates.install()
     iam_gate.install(config.iam_mode, config.iam_log, config.nodes)
-    _announce(config.stack_id)
+    _serve_stack_id(config.stack_id)
 
 
-def _announce(stack_id: str) -> None:
+def _serve_stack_id(stack_id: str) -> None:
     """Serve the stack's id, so that `holdfast local` never mistakes another stack on the port for its own."""
     from localstack.services.edge import ROUTER
     from werkzeug import Response

@@ -128,27 +128,27 @@ def _s3(call: Call) -> list[Check]:
             for name in (action, *(f"s3:{each}" for each in extra))
         ]
     resource = f"{bucket}/{p['Key']}" if p.get("Key") else bucket
-    found = [Check(f"s3:{action}", resource, context) for action in actions]
+    required = [Check(f"s3:{action}", resource, context) for action in actions]
     if source := p.get("CopySource"):
         source = f"{source['Bucket']}/{source['Key']}" if isinstance(source, dict) else str(source).lstrip("/")
-        found.append(Check("s3:GetObject", f"arn:aws:s3:::{source.partition('?')[0]}"))
-    return found
+        required.append(Check("s3:GetObject", f"arn:aws:s3:::{source.partition('?')[0]}"))
+    return required
 
 
 def _s3_context(call: Call, actions: list[str]) -> dict[str, str]:
     p = call.parameters
-    found = {name: str(p[parameter]) for parameter, name in S3_CONTEXT.items() if p.get(parameter)}
+    context = {name: str(p[parameter]) for parameter, name in S3_CONTEXT.items() if p.get(parameter)}
     if "ListBucket" in actions or "ListBucketVersions" in actions:
-        found["s3:prefix"] = p.get("Prefix") or ""
+        context["s3:prefix"] = p.get("Prefix") or ""
     hold, lock = p.get("LegalHold") or {}, p.get("Retention") or {}
     if hold.get("Status"):
-        found["s3:object-lock-legal-hold"] = str(hold["Status"])
+        context["s3:object-lock-legal-hold"] = str(hold["Status"])
     if lock.get("Mode"):
-        found["s3:object-lock-mode"] = str(lock["Mode"])
+        context["s3:object-lock-mode"] = str(lock["Mode"])
     until = lock.get("RetainUntilDate") or p.get("ObjectLockRetainUntilDate")
     if until is not None:
-        found["s3:object-lock-remaining-retention-days"] = str(call.days_left(until))
-    return found
+        context["s3:object-lock-remaining-retention-days"] = str(call.days_left(until))
+    return context
 
 
 def _dynamodb(call: Call) -> list[Check]:
@@ -206,21 +206,21 @@ def _secretsmanager(call: Call) -> list[Check]:
 
 def _kms(call: Call) -> list[Check]:
     p = call.parameters
-    named = {"SigningAlgorithm": "kms:SigningAlgorithm", "MessageType": "kms:MessageType"}
-    context = {key: str(p[name]) for name, key in named.items() if p.get(name)}
+    condition_keys = {"SigningAlgorithm": "kms:SigningAlgorithm", "MessageType": "kms:MessageType"}
+    context = {key: str(p[name]) for name, key in condition_keys.items() if p.get(name)}
     return [Check(f"kms:{call.operation}", call.arns("kms", p["KeyId"]) if p.get("KeyId") else "*", context)]
 
 
 def _events(call: Call) -> list[Check]:
     if call.operation != "PutEvents":
         return [Check(f"events:{call.operation}", "*")]
-    found = []
+    required = []
     for entry in call.parameters["Entries"]:
         bus = entry.get("EventBusName") or "default"
         resource = bus if bus.startswith("arn:") else call.arn("events", f"event-bus/{bus}")
         context = {"events:source": entry.get("Source", ""), "events:detail-type": entry.get("DetailType", "")}
-        found.append(Check("events:PutEvents", resource, context))
-    return found
+        required.append(Check("events:PutEvents", resource, context))
+    return required
 
 
 def _sns(call: Call) -> list[Check]:
@@ -231,11 +231,11 @@ def _scheduler(call: Call) -> list[Check]:
     p = call.parameters
     group = p.get("GroupName") or "default"
     resource = call.arn("scheduler", f"schedule/{group}/{p['Name']}") if p.get("Name") else "*"
-    found = [Check(f"scheduler:{call.operation}", resource)]
+    required = [Check(f"scheduler:{call.operation}", resource)]
     role = (p.get("Target") or {}).get("RoleArn")
     if role:
-        found.append(Check("iam:PassRole", role, {"iam:PassedToService": "scheduler.amazonaws.com"}))
-    return found
+        required.append(Check("iam:PassRole", role, {"iam:PassedToService": "scheduler.amazonaws.com"}))
+    return required
 
 
 def _cloudformation(call: Call) -> list[Check]:
@@ -251,13 +251,13 @@ def _ssm(call: Call) -> list[Check]:
         return [Check(f"ssm:{call.operation}", resource)]
     name = p["DocumentName"]
     document = f"arn:aws:ssm:{call.region}::document/{name}" if name.startswith("AWS-") else name
-    found = [Check("ssm:SendCommand", document)]
+    required = [Check("ssm:SendCommand", document)]
     for instance in p.get("InstanceIds") or ():
         hybrid = instance.startswith("mi-")
         arn = call.arn("ssm", f"managed-instance/{instance}") if hybrid else call.arn("ec2", f"instance/{instance}")
         context = {f"ssm:resourceTag/{tag}": value for tag, value in call.tags(instance).items()}
-        found.append(Check("ssm:SendCommand", arn, context))
-    return found
+        required.append(Check("ssm:SendCommand", arn, context))
+    return required
 
 
 TABLE: dict[str, Callable[[Call], list[Check]]] = {

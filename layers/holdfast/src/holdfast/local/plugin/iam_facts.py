@@ -32,10 +32,10 @@ def session_of(context: Any) -> Session | None:
     credential = query.get("X-Amz-Credential") or query.get("AWSAccessKeyId")
     key = credential.partition("/")[0] if credential else key
     sessions = sts_backends[context.account_id]["aws"].assumed_roles
-    found = next((session for session in sessions if session.access_key_id == key), None)
-    if found is None:
+    assumed = next((session for session in sessions if session.access_key_id == key), None)
+    if assumed is None:
         return None
-    return Session(Principal(found.role_arn, context.account_id), found.session_name, found.secret_access_key)
+    return Session(Principal(assumed.role_arn, context.account_id), assumed.session_name, assumed.secret_access_key)
 
 
 def role_statements(role: Principal) -> list[Mapping[str, Any]]:
@@ -44,14 +44,14 @@ def role_statements(role: Principal) -> list[Mapping[str, Any]]:
 
     backend = iam_backends[role.account]["aws"]
     name = role.arn.rpartition("/")[2]
-    found = next((each for each in list(backend.roles.values()) if each.name == name), None)
-    if found is None:
+    iam_role = next((each for each in list(backend.roles.values()) if each.name == name), None)
+    if iam_role is None:
         LOG.warning("role %s does not exist", role.arn)
         return []
     attached = [
-        version for policy in found.managed_policies.values() for version in policy.versions if version.is_default
+        version for policy in iam_role.managed_policies.values() for version in policy.versions if version.is_default
     ]
-    documents = [*found.policies.values(), *(version.document for version in attached)]
+    documents = [*iam_role.policies.values(), *(version.document for version in attached)]
     return [statement for document in documents for statement in _statements(document)]
 
 
@@ -65,8 +65,8 @@ def bucket_owner(bucket: str) -> str | None:
 
 
 def bucket_statements(bucket: str) -> list[Mapping[str, Any]]:
-    found = _bucket(bucket)
-    return _statements(found.policy) if found is not None and found.policy else []
+    stored = _bucket(bucket)
+    return _statements(stored.policy) if stored is not None and stored.policy else []
 
 
 def resolved(service: str, name: str, account: str, region: str) -> str:
@@ -74,7 +74,7 @@ def resolved(service: str, name: str, account: str, region: str) -> str:
     if name.startswith("arn:"):
         return name
     if service == "cloudformation":
-        return _stack(name, account, region)
+        return _stack_arn(name, account, region)
     if service == "secretsmanager":
         secret = _secret(name, account, region)
         return str(secret.arn) if secret else f"arn:aws:secretsmanager:{region}:{account}:secret:{name}"
@@ -138,13 +138,13 @@ def _secret(name: str, account: str, region: str) -> Any:
     return secretsmanager_backends[account][region].secrets.get(name)
 
 
-def _stack(name: str, account: str, region: str) -> str:
+def _stack_arn(name: str, account: str, region: str) -> str:
     from localstack.services.cloudformation.stores import cloudformation_stores
 
     store = cloudformation_stores[account][region]
     stacks = [*store.stacks.values(), *store.stacks_v2.values()]
-    found = (str(stack.stack_id) for stack in stacks if stack.stack_name == name)
-    return next(found, f"arn:aws:cloudformation:{region}:{account}:stack/{name}/")
+    arns = (str(stack.stack_id) for stack in stacks if stack.stack_name == name)
+    return next(arns, f"arn:aws:cloudformation:{region}:{account}:stack/{name}/")
 
 
 def _bucket(name: str) -> Any:

@@ -102,15 +102,15 @@ def _decision(principal: Principal, check: Check, *, secure: bool) -> Decision:
         "aws:PrincipalIsAWSService": "false",
         **check.context,
     }
-    root = principal.arn.endswith(":root")
+    is_root = principal.arn.endswith(":root")
     identity_decision = (
-        "allowed" if root else decide(iam_facts.role_statements(principal), check.action, check.resource, context)
+        "allowed" if is_root else decide(iam_facts.role_statements(principal), check.action, check.resource, context)
     )
     if not check.resource.startswith(BUCKETS):
         return identity_decision
     bucket = check.resource.removeprefix(BUCKETS).partition("/")[0]
-    addressed = addressed_to(iam_facts.bucket_statements(bucket), principal)
-    bucket_decision = decide(addressed, check.action, check.resource, context)
+    statements = addressed_to(iam_facts.bucket_statements(bucket), principal)
+    bucket_decision = decide(statements, check.action, check.resource, context)
     return decide_both(
         identity_decision, bucket_decision, same_account=iam_facts.bucket_owner(bucket) in (None, principal.account)
     )

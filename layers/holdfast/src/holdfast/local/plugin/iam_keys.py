@@ -63,9 +63,9 @@ def _actions(call: Call) -> tuple[str, ...]:
 def key_of_put(bucket: str, default: Mapping[str, Any] | None, request: Mapping[str, Any]) -> KeyUse | None:
     """Return the key that will encrypt a new object: the one in the request, or else the bucket's default."""
     rule = default or {}
-    by_default = rule.get("ApplyServerSideEncryptionByDefault") or {}
-    algorithm = request.get("ServerSideEncryption") or by_default.get("SSEAlgorithm") or ""
-    key = request.get("SSEKMSKeyId") or by_default.get("KMSMasterKeyID")
+    defaults = rule.get("ApplyServerSideEncryptionByDefault") or {}
+    algorithm = request.get("ServerSideEncryption") or defaults.get("SSEAlgorithm") or ""
+    key = request.get("SSEKMSKeyId") or defaults.get("KMSMasterKeyID")
     if not key or not algorithm.startswith("aws:kms"):
         return None
     return key_of_stored(bucket, str(request.get("Key", "")), key, with_bucket_key=bool(rule.get("BucketKeyEnabled")))

@@ -24,7 +24,7 @@ POPULATED_KEYS = re.compile(
 
 @dataclass(frozen=True)
 class Principal:
-    """A principal. For a role session, `arn` is the role's ARN, as in policies and conditions."""
+    """An IAM identity. For a role session, `arn` is the role's ARN, as in policies and conditions."""
 
     arn: str
     account: str
@@ -34,11 +34,11 @@ def decide(statements: Statements, action: str, resource: str, context: Mapping[
     allowed = False
     for statement in statements:
         effect = statement["Effect"]
-        if not _element_matches(statement, "Action", action, fold=True) or not _element_matches(
-            statement, "Resource", resource, fold=False
+        if not _element_matches(statement, "Action", action, ignore_case=True) or not _element_matches(
+            statement, "Resource", resource, ignore_case=False
         ):
             continue
-        if not _conditions_hold(statement.get("Condition") or {}, context, unknown=effect == "Deny"):
+        if not _conditions_hold(statement.get("Condition") or {}, context, if_unknown=effect == "Deny"):
             continue
         if effect == "Deny":
             return "explicitDeny"
@@ -53,8 +53,8 @@ def decide_both(own: Decision, of_resource: Decision, *, same_account: bool) -> 
     """
     if "explicitDeny" in (own, of_resource):
         return "explicitDeny"
-    found = [own == "allowed", of_resource == "allowed"]
-    return "allowed" if (any(found) if same_account else all(found)) else "implicitDeny"
+    allows = [own == "allowed", of_resource == "allowed"]
+    return "allowed" if (any(allows) if same_account else all(allows)) else "implicitDeny"
 
 
 def addressed_to(statements: Statements, principal: Principal) -> list[Mapping[str, Any]]:
@@ -67,10 +67,10 @@ def addressed_to(statements: Statements, principal: Principal) -> list[Mapping[s
 
 def _applies_to(statement: Mapping[str, Any], principal: Principal) -> bool:
     deny = bool(statement["Effect"] == "Deny")
-    named = statement.get("Principal")
-    if named is None:
+    element = statement.get("Principal")
+    if element is None:
         return deny
-    patterns: list[str] = as_list(named if isinstance(named, str) else named.get("AWS", []))
+    patterns: list[str] = as_list(element if isinstance(element, str) else element.get("AWS", []))
     accounts = {principal.account, f"arn:aws:iam::{principal.account}:root"} if deny else set()
     return not {"*", principal.arn, *accounts}.isdisjoint(patterns)
 
@@ -90,12 +90,12 @@ def as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 
-def _element_matches(statement: Mapping[str, Any], element: str, text: str, *, fold: bool) -> bool:
+def _element_matches(statement: Mapping[str, Any], element: str, text: str, *, ignore_case: bool) -> bool:
     """Evaluate Action or NotAction, or Resource or NotResource."""
     negated = f"Not{element}" in statement
     patterns = as_list(statement[f"Not{element}"] if negated else statement.get(element, []))
-    found = any(matches(p.lower(), text.lower()) if fold else matches(p, text) for p in patterns)
-    return found is not negated
+    matched = any(matches(p.lower(), text.lower()) if ignore_case else matches(p, text) for p in patterns)
+    return matched is not negated
 
 
 def _equal(expected: str, actual: str) -> bool:
@@ -121,12 +121,14 @@ OPERATORS: dict[str, Callable[[str, str], bool]] = {
 }
 
 
-def _conditions_hold(conditions: Mapping[str, Mapping[str, Any]], context: Mapping[str, str], *, unknown: bool) -> bool:
+def _conditions_hold(
+    conditions: Mapping[str, Mapping[str, Any]], context: Mapping[str, str], *, if_unknown: bool
+) -> bool:
     for operator, keys in conditions.items():
         for key, expected in keys.items():
-            strict = unknown and not POPULATED_KEYS.fullmatch(key)
+            strict = if_unknown and not POPULATED_KEYS.fullmatch(key)
             texts = [_text(value) for value in as_list(expected)]
-            if not _condition_holds(operator, context.get(key), texts, unknown=unknown, absent=strict):
+            if not _condition_holds(operator, context.get(key), texts, if_unknown=if_unknown, if_absent=strict):
                 return False
     return True
 
@@ -136,10 +138,13 @@ def _text(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _condition_holds(operator: str, actual: str | None, expected: list[str], *, unknown: bool, absent: bool) -> bool:
-    """Evaluate one condition. Returns `unknown` if the operator is unsupported, and `absent` if the key is never set.
+def _condition_holds(
+    operator: str, actual: str | None, expected: list[str], *, if_unknown: bool, if_absent: bool
+) -> bool:
+    """Evaluate one condition.
 
-    Keys have at most one value here, so ForAnyValue and ForAllValues differ only for a missing key.
+    Returns `if_unknown` if the operator is unsupported, and `if_absent` if the key is never set. Keys have at most one
+    value here, so ForAnyValue and ForAllValues differ only for a missing key.
     """
     if operator == "Null":
         return (actual is None) == (expected == ["true"])
@@ -148,9 +153,9 @@ def _condition_holds(operator: str, actual: str | None, expected: list[str], *, 
     negated = name.startswith(("StringNot", "ArnNot", "NumericNot"))
     test = OPERATORS.get(name.replace("Not", "", 1) if negated else name)
     if test is None or quantifier not in ("", "ForAllValues", "ForAnyValue"):
-        return unknown
+        return if_unknown
     if actual is None:
         if quantifier:
             return quantifier == "ForAllValues" or name != plain
-        return negated or name != plain or absent
+        return negated or name != plain or if_absent
     return any(test(value, actual) for value in expected) is not negated

@@ -6,25 +6,25 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
 
-_MARK = '"CloudWatchMetrics"'
+_EMF_MARKER = '"CloudWatchMetrics"'
 
 
 def metrics_in(log: str) -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """Yield each namespace and its data, in PutMetricData's format."""
     for line in log.splitlines():
-        if _MARK not in line:
+        if _EMF_MARKER not in line:
             continue
         try:
             values = json.loads(line)
             directives = values["_aws"]["CloudWatchMetrics"]
-            at = datetime.fromtimestamp(values["_aws"]["Timestamp"] / 1000, UTC)
-            for each in directives:
-                yield each["Namespace"], list(_data(each, values, at))
+            timestamp = datetime.fromtimestamp(values["_aws"]["Timestamp"] / 1000, UTC)
+            for directive in directives:
+                yield directive["Namespace"], list(_data(directive, values, timestamp))
         except (ValueError, KeyError, TypeError):  # CloudWatch also ignores malformed lines
             continue
 
 
-def _data(directive: dict[str, Any], values: dict[str, Any], at: datetime) -> Iterator[dict[str, Any]]:
+def _data(directive: dict[str, Any], values: dict[str, Any], timestamp: datetime) -> Iterator[dict[str, Any]]:
     for names in directive.get("Dimensions") or [[]]:
         dimensions = [{"Name": name, "Value": str(values[name])} for name in names]
         for metric in directive["Metrics"]:
@@ -32,14 +32,14 @@ def _data(directive: dict[str, Any], values: dict[str, Any], at: datetime) -> It
             yield {
                 "MetricName": metric["Name"],
                 "Dimensions": dimensions,
-                "Timestamp": at,
+                "Timestamp": timestamp,
                 "Unit": metric.get("Unit", "None"),
                 "Values": [float(each) for each in (value if isinstance(value, list) else [value])],
             }
 
 
 def publish(log: str, *, account: str, region: str) -> None:
-    if _MARK not in log:
+    if _EMF_MARKER not in log:
         return
     from botocore.exceptions import ClientError
     from localstack.aws.connect import connect_to

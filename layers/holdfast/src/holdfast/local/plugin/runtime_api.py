@@ -64,7 +64,7 @@ def _handler_for(api: RuntimeApi) -> type[BaseHTTPRequestHandler]:
         disable_nagle_algorithm = True
 
         def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - named by the base class
-            """Do nothing, or every poll would log a line."""
+            """Suppress the request log, which would have a line for every poll."""
 
         def do_GET(self) -> None:
             invocation = api.take()

@@ -150,9 +150,9 @@ class Sandbox:
 
     def _read_log(self) -> None:
         """Read continuously, or a function would block once the pipe is full."""
-        waiting = select.poll()
-        waiting.register(self._pipe, select.POLLIN | select.POLLHUP)
-        while waiting.poll() and self._drain():
+        poller = select.poll()
+        poller.register(self._pipe, select.POLLIN | select.POLLHUP)
+        while poller.poll() and self._drain():
             pass
 
     def _drain(self) -> bool:

@@ -49,14 +49,14 @@ class Clock:
 
     def tick(self, schedules: list[tuple[str, Any]], now: datetime) -> list[Firing]:
         """Return the firings that are due at `now`. `schedules` are (region, moto Schedule) pairs."""
-        seen = {schedule.arn: self._watch(schedule, now) for _, schedule in schedules}
+        current = {schedule.arn: self._watch(schedule, now) for _, schedule in schedules}
         firings = []
         for region, schedule in schedules:
-            watched = seen[schedule.arn]
+            watched = current[schedule.arn]
             if watched.due is not None and watched.due <= now:
                 firings.append(Firing(schedule.arn, region, schedule.target, watched.due))
-                seen[schedule.arn] = Watched(watched.version, _due(schedule, after=now))
-        self._watched = seen
+                current[schedule.arn] = Watched(watched.version, _next_due_time(schedule, after=now))
+        self._watched = current
         return firings
 
     def _watch(self, schedule: Any, now: datetime) -> Watched:
@@ -66,10 +66,10 @@ class Clock:
             return previous
         begin = min(now, _parse_date(schedule.last_modified_date))
         # Start one microsecond early, so that a rate schedule is due at the moment of its creation.
-        return Watched(version, _due(schedule, after=begin.replace(microsecond=0) - _MICROSECOND))
+        return Watched(version, _next_due_time(schedule, after=begin.replace(microsecond=0) - _MICROSECOND))
 
 
-def _due(schedule: Any, after: datetime) -> datetime | None:
+def _next_due_time(schedule: Any, after: datetime) -> datetime | None:
     if schedule.state not in ("ENABLED", None):  # moto keeps None after an update without a state; AWS assumes ENABLED
         return None
     start = _parse_date(schedule.start_date or schedule.last_modified_date).replace(microsecond=0)
@@ -110,13 +110,13 @@ def deliver(firing: Firing) -> None:
     """Assume the schedule's role and invoke its target, with retries."""
     execution_id = uuid.uuid4().hex[:16]
     retries = firing.target.get("RetryPolicy", {}).get("MaximumRetryAttempts", 0)
-    last = min(MAX_ATTEMPTS, 1 + retries)
-    for attempt in range(1, last + 1):
+    max_attempts = min(MAX_ATTEMPTS, 1 + retries)
+    for attempt in range(1, max_attempts + 1):
         try:
             _invoke(firing, filled_input(firing.target.get("Input") or "{}", firing, execution_id, attempt))
         except (BotoCoreError, ClientError, ValueError) as error:
-            LOG.warning("schedule %s, attempt %d of %d failed: %s", firing.arn, attempt, last, error)
-            time.sleep(min(8, 2 ** (attempt - 1)) if attempt < last else 0)
+            LOG.warning("schedule %s, attempt %d of %d failed: %s", firing.arn, attempt, max_attempts, error)
+            time.sleep(min(8, 2 ** (attempt - 1)) if attempt < max_attempts else 0)
         else:
             LOG.info("schedule %s fired for %s", firing.arn, firing.due.isoformat())
             return

@@ -28,10 +28,10 @@ class Signature:
 
 def signature_of(authorization: str) -> Signature | None:
     """Parse an Authorization header, or return None if it is not SigV4."""
-    found = _HEADER.fullmatch(authorization.strip())
-    if found is None:
+    match = _HEADER.fullmatch(authorization.strip())
+    if match is None:
         return None
-    return Signature(found["key"], found["scope"], tuple(found["headers"].split(";")), found["signature"])
+    return Signature(match["key"], match["scope"], tuple(match["headers"].split(";")), match["signature"])
 
 
 def is_signed(

@@ -48,8 +48,8 @@ def ssm_on_nodes() -> Any:
         @handler("ListCommandInvocations", expand=False)  # type: ignore[untyped-decorator]
         def list_command_invocations(self, _context: Any, request: Any, **_: Any) -> Any:
             with _service_errors():
-                found = run_commands().invocations(request.get("CommandId"), request.get("InstanceId"))
-            return {"CommandInvocations": found}
+                invocations = run_commands().invocations(request.get("CommandId"), request.get("InstanceId"))
+            return {"CommandInvocations": invocations}
 
         @handler("CancelCommand", expand=False)  # type: ignore[untyped-decorator]
         def cancel_command(self, _context: Any, request: Any, **_: Any) -> Any:

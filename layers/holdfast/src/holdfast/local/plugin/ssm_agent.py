@@ -38,12 +38,12 @@ def deliver(node: ManagedNode, command_id: str, text: str) -> "Script | None":
 def _write_script(node: ManagedNode, path: str, text: str) -> bool:
     command = [*node.enter, "sh", "-c", _WRITE, "sh", path]
     try:
-        done = subprocess.run(  # noqa: S603 - on a registered node only
+        result = subprocess.run(  # noqa: S603 - on a registered node only
             command, input=text.encode(), capture_output=True, timeout=WRITE_TIMEOUT_S, env=_environment(), check=False
         )
     except (OSError, subprocess.TimeoutExpired):
         return False
-    return done.returncode == 0
+    return result.returncode == 0
 
 
 class Script:
@@ -53,9 +53,9 @@ class Script:
     """
 
     def __init__(self, command: list[str]) -> None:
-        with contextlib.ExitStack() as opened:
-            self._out = opened.enter_context(tempfile.TemporaryFile())
-            self._err = opened.enter_context(tempfile.TemporaryFile())
+        with contextlib.ExitStack() as stack:
+            self._out = stack.enter_context(tempfile.TemporaryFile())
+            self._err = stack.enter_context(tempfile.TemporaryFile())
             self._process = subprocess.Popen(  # noqa: S603 - on a registered node only
                 command,
                 stdin=subprocess.DEVNULL,
@@ -64,7 +64,7 @@ class Script:
                 env=_environment(),
                 start_new_session=True,
             )
-            self._files = opened.pop_all()
+            self._files = stack.pop_all()
 
     def outcome(self) -> Outcome | None:
         """Return the result, or None while the script runs.

@@ -77,7 +77,7 @@ class RunCommands:
         command_id, now = str(uuid.uuid4()), time.monotonic()
         delivery_s = float(request.get("TimeoutSeconds") or 3600)
         for instance in instances:
-            sent = Invocation(
+            invocation = Invocation(
                 command_id=command_id,
                 instance=instance,
                 text=text,
@@ -88,8 +88,8 @@ class RunCommands:
                 execution_s=execution_s / self._speed,
             )
             with self._lock:
-                self._invocations[command_id, instance] = sent
-            threading.Thread(target=self._execute, args=(sent,), daemon=True).start()
+                self._invocations[command_id, instance] = invocation
+            threading.Thread(target=self._execute, args=(invocation,), daemon=True).start()
         return {
             "CommandId": command_id,
             "DocumentName": DOCUMENT,
@@ -104,14 +104,14 @@ class RunCommands:
 
     def invocation(self, command_id: str, instance: str) -> dict[str, Any]:
         """GetCommandInvocation."""
-        sent = self._invocations.get((command_id, instance))
-        if sent is None or time.monotonic() < sent.visible:
+        invocation = self._invocations.get((command_id, instance))
+        if invocation is None or time.monotonic() < invocation.visible:
             raise CallRefused("InvocationDoesNotExist", "")
-        state = sent.state
+        state = invocation.state
         return {
             "CommandId": command_id,
             "InstanceId": instance,
-            "Comment": sent.comment,
+            "Comment": invocation.comment,
             "DocumentName": DOCUMENT,
             "PluginName": "aws:runShellScript",
             "ResponseCode": state.outcome.code,
@@ -127,72 +127,72 @@ class RunCommands:
             snapshot = list(self._invocations.values())
         return [
             {
-                "CommandId": sent.command_id,
-                "InstanceId": sent.instance,
-                "Comment": sent.comment,
+                "CommandId": invocation.command_id,
+                "InstanceId": invocation.instance,
+                "Comment": invocation.comment,
                 "DocumentName": DOCUMENT,
-                "RequestedDateTime": sent.requested,
-                "Status": sent.state.status,
-                "StatusDetails": sent.state.details,
+                "RequestedDateTime": invocation.requested,
+                "Status": invocation.state.status,
+                "StatusDetails": invocation.state.details,
                 "CommandPlugins": [],
             }
-            for sent in snapshot
-            if command_id in (None, sent.command_id) and instance in (None, sent.instance)
+            for invocation in snapshot
+            if command_id in (None, invocation.command_id) and instance in (None, invocation.instance)
         ]
 
     def cancel(self, command_id: str, instances: list[str] | None = None) -> None:
         """CancelCommand. Finished invocations are unaffected."""
         with self._lock:
-            found = [sent for (sent_id, _), sent in self._invocations.items() if sent_id == command_id]
-        if not found:
+            matching = [invocation for (sent_id, _), invocation in self._invocations.items() if sent_id == command_id]
+        if not matching:
             raise CallRefused("InvalidCommandId", "")
-        for sent in found:
-            if not instances or sent.instance in instances:
-                sent.cancelled.set()
+        for invocation in matching:
+            if not instances or invocation.instance in instances:
+                invocation.cancelled.set()
 
     def texts(self) -> list[str]:
         """Return all text in the command history, for tests that search it for secrets."""
         with self._lock:
-            return [f"{sent.comment}\n{sent.text}" for sent in self._invocations.values()]
+            return [f"{invocation.comment}\n{invocation.text}" for invocation in self._invocations.values()]
 
-    def _execute(self, sent: Invocation) -> None:
-        script = self._deliver(sent)
+    def _execute(self, invocation: Invocation) -> None:
+        script = self._deliver(invocation)
         if script is not None:
-            sent.state = State("InProgress", "InProgress")
+            invocation.state = State("InProgress", "InProgress")
             with script:
-                sent.state = self._wait(sent, script)
+                invocation.state = self._wait(invocation, script)
 
-    def _deliver(self, sent: Invocation) -> Script | None:
+    def _deliver(self, invocation: Invocation) -> Script | None:
         """Deliver the command, or return None if the invocation ends before an agent accepts it."""
-        while not sent.cancelled.is_set():
-            node = managed_node(self._nodes, sent.instance)
+        while not invocation.cancelled.is_set():
+            node = managed_node(self._nodes, invocation.instance)
             if node is None:
-                sent.state = State("Undeliverable", "Undeliverable")
+                invocation.state = State("Undeliverable", "Undeliverable")
                 return None
-            script = deliver(node, sent.command_id, sent.text) if node.online else None
+            script = deliver(node, invocation.command_id, invocation.text) if node.online else None
             if script is not None:
                 return script
-            if time.monotonic() > sent.deliver_until:
-                sent.state = State("TimedOut", "DeliveryTimedOut")
+            if time.monotonic() > invocation.deliver_until:
+                invocation.state = State("TimedOut", "DeliveryTimedOut")
                 return None
             time.sleep(TICK_S)
-        sent.state = State("Cancelled", "Cancelled")
+        invocation.state = State("Cancelled", "Cancelled")
         return None
 
-    def _wait(self, sent: Invocation, script: Script) -> State:
-        until = time.monotonic() + sent.execution_s
-        while time.monotonic() < until:
-            if sent.cancelled.is_set():
+    def _wait(self, invocation: Invocation, script: Script) -> State:
+        deadline = time.monotonic() + invocation.execution_s
+        while time.monotonic() < deadline:
+            if invocation.cancelled.is_set():
                 return State("Cancelled", "Cancelled")
-            outcome = script.outcome() if self._is_online(sent) else None
+            outcome = script.outcome() if self._is_online(invocation) else None
             if outcome is not None:
                 status = "Success" if outcome.code == 0 else "Failed"
                 return State(status, status, outcome)
             time.sleep(TICK_S)
         return State("TimedOut", "ExecutionTimedOut")
 
-    def _is_online(self, sent: Invocation) -> bool:
-        node = managed_node(self._nodes, sent.instance)
+    def _is_online(self, invocation: Invocation) -> bool:
+        node = managed_node(self._nodes, invocation.instance)
         return node is not None and node.online
 
 

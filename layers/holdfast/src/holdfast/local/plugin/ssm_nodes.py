@@ -11,9 +11,10 @@ _INSTANCE = re.compile(r"m?i-[0-9a-f]{8,17}")
 
 @dataclass(frozen=True)
 class ManagedNode:
-    """A node.
+    """A node that is registered with the emulated Systems Manager.
 
-    `enter` is the argv prefix for running as root on it; `online` is the agent's state, not the machine's.
+    `enter` is the argv prefix that runs a command as root on the node. `online` is the agent's state, not the
+    machine's.
     """
 
     instance: str

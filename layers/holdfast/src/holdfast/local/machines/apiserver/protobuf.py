@@ -19,30 +19,30 @@ def config_map_data(value: bytes) -> dict[str, str]:
 
 def _field_values(message: bytes, number: int) -> list[bytes]:
     """Return the values of a length-delimited field, in order."""
-    found, at = [], 0
-    while at < len(message):
-        tag, at = _varint(message, at)
+    values, offset = [], 0
+    while offset < len(message):
+        tag, offset = _varint(message, offset)
         match tag & 7:
             case 0:
-                _, at = _varint(message, at)
+                _, offset = _varint(message, offset)
             case 2:
-                length, at = _varint(message, at)
+                length, offset = _varint(message, offset)
                 if tag >> 3 == number:
-                    found.append(message[at : at + length])
-                at += length
+                    values.append(message[offset : offset + length])
+                offset += length
             case 1 | 5 as kind:
-                at += 8 if kind == 1 else 4
+                offset += 8 if kind == 1 else 4
             case _:
                 raise ValueError("invalid protobuf")
-    return found
+    return values
 
 
-def _varint(message: bytes, at: int) -> tuple[int, int]:
+def _varint(message: bytes, offset: int) -> tuple[int, int]:
     value = shift = 0
     while True:
-        if at >= len(message):
+        if offset >= len(message):
             raise ValueError("invalid protobuf: unexpected end of data")
-        value |= (message[at] & 127) << shift
-        at, shift = at + 1, shift + 7
-        if message[at - 1] < 128:
-            return value, at
+        value |= (message[offset] & 127) << shift
+        offset, shift = offset + 1, shift + 7
+        if message[offset - 1] < 128:
+            return value, offset

@@ -36,9 +36,9 @@ class Resources:
         return self._read(kind, self._stored(kind, namespace, name))
 
     def list(self, kind: Kind, namespace: str, selection: Selection) -> tuple[list[Object], int]:
-        one = self._single_name(kind, namespace, selection)
-        found, revision = self._store.range(self._key(kind, namespace, one), prefix=not one)
-        return [value for each in found if selection.takes(value := self._read(kind, each))], revision
+        name = self._single_name(kind, namespace, selection)
+        items, revision = self._store.range(self._key(kind, namespace, name), prefix=not name)
+        return [value for each in items if selection.takes(value := self._read(kind, each))], revision
 
     def create(self, kind: Kind, namespace: str, given: Object, user: User, *, dry_run: bool = False) -> Object:
         value = objects.new(kind, namespace, given, user)
@@ -92,21 +92,21 @@ class Resources:
 
         Raises CompactedError if that revision was compacted.
         """
-        one = self._single_name(kind, namespace, selection)
-        key = self._key(kind, namespace, one)
+        name = self._single_name(kind, namespace, selection)
+        key = self._key(kind, namespace, name)
         if not since:
-            found, since = self._store.range(key, prefix=not one)
-            for each in found:
+            items, since = self._store.range(key, prefix=not name)
+            for each in items:
                 if selection.takes(value := self._read(kind, each)):
                     yield "ADDED", value
-        for change in self._store.watch(key, since + 1, prefix=not one, timeout_s=timeout_s):
+        for change in self._store.watch(key, since + 1, prefix=not name, timeout_s=timeout_s):
             if selection.takes(value := self._read(kind, change.stored)):
                 yield change.kind, value
 
-    def _change(self, kind: Kind, subresource: str, given: Callable[[Object], Object]) -> Callable[[Object], Object]:
+    def _change(self, kind: Kind, subresource: str, desired: Callable[[Object], Object]) -> Callable[[Object], Object]:
         if subresource and subresource not in kind.subresources:
             raise NoSuchPathError
-        return lambda before: objects.replaced(kind, before, given(before), subresource)
+        return lambda before: objects.replaced(kind, before, desired(before), subresource)
 
     def _update(
         self, kind: Kind, namespace: str, name: str, change: Callable[[Object], Object], version: str | None

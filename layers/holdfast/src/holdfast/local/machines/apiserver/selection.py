@@ -50,7 +50,7 @@ def _matches_field(requirement: str, value: dict[str, Any]) -> bool:
     if match is None:
         raise bad(f"invalid selector: '{requirement}'; can't understand '{requirement}'")
     path, operator, wanted = match.groups()
-    found: Any = value
+    actual: Any = value
     for part in path.split("."):
-        found = found.get(part, "") if isinstance(found, dict) else ""
-    return bool(found == wanted) != (operator == "!=")
+        actual = actual.get(part, "") if isinstance(actual, dict) else ""
+    return bool(actual == wanted) != (operator == "!=")

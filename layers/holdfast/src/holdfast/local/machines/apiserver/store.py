@@ -58,18 +58,18 @@ class Store:
 
     def create(self, key: str, value: bytes) -> int | None:
         """Create the key and return the revision, or None if it exists."""
-        compare = {"key": _text(key), "target": "CREATE", "result": "EQUAL", "create_revision": "0"}
+        compare = {"key": _b64(key), "target": "CREATE", "result": "EQUAL", "create_revision": "0"}
         return self._put(key, value, [compare])
 
     def update(self, key: str, value: bytes, revision: int) -> int | None:
         """Update the key and return the revision, or None if it changed after `revision`."""
-        compare = {"key": _text(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(revision)}
+        compare = {"key": _b64(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(revision)}
         return self._put(key, value, [compare])
 
     def delete(self, key: str, revision: int) -> bool:
         """Delete the key. Returns False if it is missing or changed after `revision`."""
-        compare = {"key": _text(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(revision)}
-        delete = {"request_delete_range": {"key": _text(key)}}
+        compare = {"key": _b64(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(revision)}
+        delete = {"request_delete_range": {"key": _b64(key)}}
         return bool(self._call("/v3/kv/txn", {"compare": [compare], "success": [delete]}).get("succeeded"))
 
     def watch(self, key: str, since: int, *, prefix: bool, timeout_s: float) -> Iterator[Change]:
@@ -90,7 +90,7 @@ class Store:
             connection.close()
 
     def _put(self, key: str, value: bytes, compare: list[dict[str, str]]) -> int | None:
-        put = {"request_put": {"key": _text(key), "value": base64.b64encode(value).decode()}}
+        put = {"request_put": {"key": _b64(key), "value": base64.b64encode(value).decode()}}
         response = self._call("/v3/kv/txn", {"compare": compare, "success": [put]})
         return int(response["header"]["revision"]) if response.get("succeeded") else None
 
@@ -123,10 +123,10 @@ class Store:
 
 def _range(key: str, prefix: bool) -> dict[str, Any]:
     end = key[:-1] + chr(ord(key[-1]) + 1)
-    return {"key": _text(key)} | ({"range_end": _text(end)} if prefix else {})
+    return {"key": _b64(key)} | ({"range_end": _b64(end)} if prefix else {})
 
 
-def _text(key: str) -> str:
+def _b64(key: str) -> str:
     return base64.b64encode(key.encode()).decode()
 
 
@@ -143,7 +143,7 @@ def _changes(line: dict[str, Any]) -> Iterator[Change]:
         pair = event["kv"]
         if event.get("type") == "DELETE":
             before = base64.b64decode(event.get("prev_kv", {}).get("value", ""))
-            gone = Stored(base64.b64decode(pair["key"]).decode(), before, int(pair["mod_revision"]))
-            yield Change("DELETED", gone)
+            deleted = Stored(base64.b64decode(pair["key"]).decode(), before, int(pair["mod_revision"]))
+            yield Change("DELETED", deleted)
         else:
             yield Change("ADDED" if pair["create_revision"] == pair["mod_revision"] else "MODIFIED", _stored(pair))

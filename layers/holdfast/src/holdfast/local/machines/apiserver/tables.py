@@ -19,8 +19,8 @@ def table(kind: Kind, values: list[dict[str, Any]], revision: int, include: str)
     rows = [
         {"cells": [_cell(each, value) for each in columns], "object": _row_object(value, include)} for value in values
     ]
-    listed = {"metadata": {"resourceVersion": str(revision)}, "columnDefinitions": definitions, "rows": rows}
-    return {"kind": "Table", "apiVersion": "meta.k8s.io/v1", **listed}
+    body = {"metadata": {"resourceVersion": str(revision)}, "columnDefinitions": definitions, "rows": rows}
+    return {"kind": "Table", "apiVersion": "meta.k8s.io/v1", **body}
 
 
 def _row_object(value: dict[str, Any], include: str) -> dict[str, Any] | None:
@@ -49,8 +49,8 @@ def _cell(column: Column, value: dict[str, Any]) -> Any:
             roles = (each.removeprefix(_ROLE) for each in metadata.get("labels", {}) if each.startswith(_ROLE))
             return ",".join(sorted(roles)) or "<none>"
         case "@internal-ip":
-            found = [each["address"] for each in status.get("addresses", []) if each["type"] == "InternalIP"]
-            return next(iter(found), "<none>")
+            addresses = [each["address"] for each in status.get("addresses", []) if each["type"] == "InternalIP"]
+            return next(iter(addresses), "<none>")
         case "@namespace-status":
             return status.get("phase", "Active")
         case "@data":
@@ -62,8 +62,8 @@ def _cell(column: Column, value: dict[str, Any]) -> Any:
 
 
 def _csr_condition(status: dict[str, Any]) -> str:
-    found = [each["type"] for each in status.get("conditions") or []]
-    decisions = [each for each in ("Approved", "Denied", "Failed") if each in found]
+    conditions = [each["type"] for each in status.get("conditions") or []]
+    decisions = [each for each in ("Approved", "Denied", "Failed") if each in conditions]
     return ",".join(decisions or ["Pending"]) + (",Issued" if status.get("certificate") else "")
 
 
@@ -81,8 +81,8 @@ def _pod_cell(path: str, pod: dict[str, Any]) -> Any:
     reasons = [
         state["reason"]
         for each in containers
-        for how in ("waiting", "terminated")
-        if (state := each.get("state", {}).get(how)) and state.get("reason")
+        for state_name in ("waiting", "terminated")
+        if (state := each.get("state", {}).get(state_name)) and state.get("reason")
     ]
     return reasons[0] if reasons else status.get("reason") or status.get("phase", "")
 

@@ -11,7 +11,7 @@ fatal() {
 verb=${1:-}
 shift
 
-options() { # sets quiet and wanted; exits on --help, or if no container has the label
+parse_options() { # sets quiet and wanted; exits on --help, or if no container has the label
 	quiet=0 wanted=
 	while [ $# -gt 0 ]; do
 		case $1 in
@@ -37,7 +37,7 @@ options() { # sets quiet and wanted; exits on --help, or if no container has the
 
 case $verb in
 ps)
-	options "$@"
+	parse_options "$@"
 	[ $quiet = 1 ] || echo "CONTAINER           IMAGE               CREATED             STATE               NAME                ATTEMPT             POD ID"
 	for each in /run/containers/*; do
 		name=${each##*/}
@@ -49,7 +49,7 @@ ps)
 	done
 	;;
 pods)
-	options "$@"
+	parse_options "$@"
 	[ $quiet = 1 ] || echo "POD ID              CREATED             STATE               NAME                NAMESPACE           ATTEMPT"
 	host=$(uname -n)
 	for each in /run/containers/*; do

@@ -19,7 +19,7 @@ done
 subject=${1:-} verb=${2:-}
 [ $# -lt 2 ] || shift 2
 
-running() { # prints "NAME PID ID IMAGE" of each
+list_running() { # prints "NAME PID ID IMAGE" for each running container
 	[ "$namespace" = k8s.io ] || return
 	for each in /run/containers/*; do
 		! runs "${each##*/}" || echo "${each##*/} $pid $id $image"
@@ -41,13 +41,13 @@ containers() { # [-q] [FILTER]
 		esac
 	done
 	[ $quiet = 1 ] || echo "CONTAINER    IMAGE    RUNTIME"
-	running | while read -r called _ number from; do
-		[ -z "$wanted" ] || [ "$called" = "$wanted" ] || continue
-		if [ $quiet = 1 ]; then echo "$number"; else echo "$number    $from    io.containerd.runc.v2"; fi
+	list_running | while read -r container_name _ container_id container_image; do
+		[ -z "$wanted" ] || [ "$container_name" = "$wanted" ] || continue
+		if [ $quiet = 1 ]; then echo "$container_id"; else echo "$container_id    $container_image    io.containerd.runc.v2"; fi
 	done
 }
 
-inside() { # [--exec-id ID] CONTAINER PROGRAM...
+exec_task() { # [--exec-id ID] CONTAINER PROGRAM...
 	case ${1:-} in --exec-id) shift 2 ;; --exec-id=*) shift ;; *) fatal "exec id must not be empty: invalid argument" ;; esac
 	{ [ "$namespace" = k8s.io ] && name_of "$1"; } || fatal "no running task found: task $1 not found: not found"
 	shift
@@ -66,7 +66,7 @@ images() { # [-q] [name==IMAGE]
 	done </var/lib/images
 }
 
-mounted() { # [OPTIONS] IMAGE DIRECTORY: read-only, which is ctr's default
+mount_image() { # [OPTIONS] IMAGE DIRECTORY: read-only, which is ctr's default
 	while :; do case ${1:-} in --snapshotter) shift 2 ;; -*) shift ;; *) break ;; esac done
 	{ [ "$namespace" = k8s.io ] && grep -qxF -- "$1" /var/lib/images; } || fatal "image \"$1\": not found"
 	[ -d "$2" ] || fatal "failed to mount: no such file or directory"
@@ -77,12 +77,12 @@ mounted() { # [OPTIONS] IMAGE DIRECTORY: read-only, which is ctr's default
 case $subject/$verb in
 t/ls | t/list | task*/ls | task*/list)
 	echo "TASK    PID    STATUS"
-	running | while read -r _ process number _; do echo "$number    $process    RUNNING"; done
+	list_running | while read -r _ task_pid container_id _; do echo "$container_id    $task_pid    RUNNING"; done
 	;;
-t/exec | task*/exec) inside "$@" ;;
+t/exec | task*/exec) exec_task "$@" ;;
 c/ls | c/list | container*/ls | container*/list) containers "$@" ;;
 i/ls | i/list | image*/ls | image*/list) images "$@" ;;
-i/mount | image*/mount) mounted "$@" ;;
+i/mount | image*/mount) mount_image "$@" ;;
 i/unmount | image*/unmount)
 	while :; do case ${1:-} in --snapshotter) shift 2 ;; -*) shift ;; *) break ;; esac done
 	umount -R "$1" || fatal "failed to unmount"

@@ -15,7 +15,7 @@ lease() {
 	END
 }
 
-this_node() {
+node_object() {
 	cat <<-END
 		{"apiVersion": "v1", "kind": "Node",
 		"metadata": {"name": "$node", "labels": {"node-role.kubernetes.io/control-plane": ""}},
@@ -33,8 +33,8 @@ renew() { # renews the lease for as long as this kubelet runs
 	node=$(uname -n) node_status="" beats=0
 	while kill -0 $$ 2>/dev/null; do
 		if [ "$node_status" != 200 ]; then
-			node_status=$(store this_node /api/v1/nodes)
-			[ "$node_status" != 200 ] || node_status=$(this_node | api_request PUT "/api/v1/nodes/$node/status")
+			node_status=$(store node_object /api/v1/nodes)
+			[ "$node_status" != 200 ] || node_status=$(node_object | api_request PUT "/api/v1/nodes/$node/status")
 		fi
 		[ "$node_status" = 000 ] || # the API server is down
 			[ "$(store lease /apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases)" = 200 ] || node_status=""

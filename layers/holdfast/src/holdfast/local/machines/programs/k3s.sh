@@ -4,8 +4,8 @@
 #
 # If /run/server.fault contains "reset", a reset fails halfway through. /run/server.token and /run/server.settings
 # record the token and settings that the server was started with.
-# /etc/k3s-stand-in simulates the installation. The database holds a placeholder for the cluster's encrypted keys, under
-# their real name, and the settings that all servers must share.
+# /etc/k3s-stand-in simulates the installation. The database holds the settings that all servers must share. It also
+# holds a placeholder for the cluster's encrypted keys, under the etcd key that the real server uses.
 SHARED=/k3s-stand-in/settings
 
 shared_settings() {
@@ -19,7 +19,7 @@ configure() { # INITIAL_CLUSTER STATE: writes etcd's configuration, as the serve
 	chmod 700 "$etcd"
 }
 
-in_database() { # URL TOKEN: the cluster's keys, which only this token can read
+read_bootstrap_keys() { # URL TOKEN: prints the cluster's keys, which only this token can read
 	etcdctl_at "$1" get "/bootstrap/$(hash_of "$2")" --print-value-only
 }
 
@@ -46,7 +46,7 @@ join() { # URL: joins as a learner, which is promoted once it has caught up
 	first=https://$(getent ahostsv4 "${first%:*}" | sed -n '1s/ .*//p'):2379
 	until shared=$(etcdctl_at "$first" get $SHARED --print-value-only 2>/dev/null) && [ -n "$shared" ] &&
 		etcdctl_at "$first" member list | grep -qF ", $(printf '%s\n' "$shared" | head -n 1), "; do sleep 0.3; done
-	keys=$(in_database "$first" "$token")
+	keys=$(read_bootstrap_keys "$first" "$token")
 	[ -n "$keys" ] || fatal "starting kubernetes: preparing server: failed to validate server configuration: $1/v1-$product/config: 401 Unauthorized"
 	[ "$(printf '%s\n' "$shared" | tail -n +2)" = "$(shared_settings)" ] || fatal "starting kubernetes: preparing server: failed \
 to validate server configuration: critical configuration value mismatch between servers"
@@ -66,19 +66,19 @@ not_a_member() { # the server retries forever
 	without_etcd "$server/token"
 }
 
-given_token() {
+configured_token() {
 	file=$(setting token-file)
 	if [ -n "$file" ]; then cat "$file"; else setting token; fi
 }
 
-without_etcd() { # FILE: runs a server without its own etcd, which keeps FILE open
+without_etcd() { # FILE: runs a server that has no etcd of its own and keeps FILE open
 	[ "$product" = rke2 ] || exec /opt/k3s-stand-in/without-etcd/k3s-server -f "$1"
 	tail -f "$1" &
 	wait
 	exit
 }
 
-kill_pods() { # NAME: the kubelet replaces the running pod
+kill_pods() { # NAME: kills the running pod, as the kubelet does when it replaces one
 	grep -lx "$1" /proc/[0-9]*/comm | while IFS= read -r each; do
 		each=${each#/proc/}
 		kill -KILL "${each%/comm}"
@@ -86,7 +86,7 @@ kill_pods() { # NAME: the kubelet replaces the running pod
 }
 
 run() {
-	token=$(given_token) joins=$(setting server)
+	token=$(configured_token) join_url=$(setting server)
 	mkdir -p "$server/db"
 	rm -f "$server/db/reset-flag"
 	own="$(etcd_setting name)=$(etcd_setting listen-peer-urls)"
@@ -98,13 +98,13 @@ run() {
 		configure "$(cat "$installation/initial" 2>/dev/null || echo "$own")" existing
 	elif [ "$(setting disable-etcd)" = true ]; then
 		without_etcd "$server/token"
-	elif [ -n "$joins" ] && [ -n "$token" ]; then
-		join "$joins"
+	elif [ -n "$join_url" ] && [ -n "$token" ]; then
+		join "$join_url"
 	elif [ "$product" = k3s ] && [ "$(setting cluster-init)" != true ]; then
 		: >"$server/db/state.db"
 		without_etcd "$server/db/state.db"
 	else
-		[ -z "$joins" ] || fatal "starting kubernetes: preparing server: RKE2_TOKEN is required to join a cluster"
+		[ -z "$join_url" ] || fatal "starting kubernetes: preparing server: RKE2_TOKEN is required to join a cluster"
 		token=${token:-$(cat /proc/sys/kernel/random/uuid)}
 		configure "$own" new
 	fi
@@ -130,7 +130,7 @@ panic() { # REASON: prints it with a 60-line stack trace
 }
 
 reset() {
-	path=$(setting cluster-reset-restore-path) token=$(given_token)
+	path=$(setting cluster-reset-restore-path) token=$(configured_token)
 	[ -z "$(setting server)" ] ||
 		fatal "cannot perform cluster-reset while server URL is set - remove server from configuration before resetting"
 	[ -n "$token" ] || token=$(cat "$server/token" 2>/dev/null) ||
@@ -152,7 +152,7 @@ reset() {
 	setting node-ip >"$etcd/node-ip" # the address at which other members reach this one
 	/opt/etcd/etcd --config-file="$etcd/config" >/dev/null 2>&1 &
 	until local_etcdctl endpoint health >/dev/null 2>&1; do sleep 0.1; done
-	keys=$(in_database "$(etcd_setting listen-client-urls)" "$token")
+	keys=$(read_bootstrap_keys "$(etcd_setting listen-client-urls)" "$token")
 	[ "$product" = rke2 ] || { kill $! && wait $!; } # a static pod keeps running
 	[ -n "$keys" ] || panic "bootstrap data already found and encrypted with different token"
 	reconcile "$keys" reset

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154 # k3s_settings.sh and k3s.sh set the variables
-# etcd-snapshot save, ls and delete, across releases. From 1.30, the command calls the server; earlier ones do the work
-# themselves and do not report what they saved. Up to 1.21, some options are missing.
+# etcd-snapshot save, ls and delete, across releases. From 1.30, the command calls the server. Earlier releases do the
+# work in the command itself, and do not report what they saved. Up to 1.21, some options are missing.
 #
 # /run/server.fault injects real failure modes. For saves: "learner" and "failed" (no output, exit 0), "busy", "refused"
 # (a server error), "late" (the command times out, the server continues), "silent" (output, but no file). "s3": the

@@ -13,7 +13,7 @@ for each in "$@"; do
 done
 mkdir -p /run/containers /run/rootfs /run/pods /run/names
 
-prepare() { # NAME MANIFEST: repeated for every container, since directories may have been swapped
+prepare() { # NAME MANIFEST: rebuilds the root directory at every start, since directories may have been swapped
 	! mountpoint -q "/run/rootfs/$1" || umount -R -l "/run/rootfs/$1"
 	mkdir -p "/run/rootfs/$1"
 	fill "$image" "/run/rootfs/$1"
@@ -23,7 +23,7 @@ prepare() { # NAME MANIFEST: repeated for every container, since directories may
 	done
 }
 
-linked() { # NAME PROGRAM: links the program under the container's name
+link_program() { # NAME PROGRAM: links the program under the container's name
 	mkdir -p "/run/rootfs/$1"
 	ln -sfn "$2" "/run/rootfs/$1/$1"
 }
@@ -52,12 +52,12 @@ start() { # NAME MANIFEST ATTEMPT
 		;;
 	kube-apiserver)
 		shift
-		linked "$name" "$(echo /opt/python/bin/python3.[0-9]*[0-9])"
+		link_program "$name" "$(echo /opt/python/bin/python3.[0-9]*[0-9])"
 		set -- PYTHONHOME=/opt/python PYTHONPATH=/opt/holdfast LD_LIBRARY_PATH=/opt/python/lib \
 			"/run/rootfs/$name/$name" -S -B -m holdfast.local.machines.apiserver "$@"
 		;;
 	*)
-		linked "$name" "$(command -v sleep)"
+		link_program "$name" "$(command -v sleep)"
 		set -- "/run/rootfs/$name/$name" infinity
 		;;
 	esac
@@ -69,11 +69,11 @@ start() { # NAME MANIFEST ATTEMPT
 	mv "/run/containers/$name.new" "/run/containers/$name"
 }
 
-ended() { # NAME...: succeeds if none of the containers is running
+none_running() { # NAME...: succeeds if none of the containers is running
 	for each in "$@"; do ! runs "$each" || return; done
 }
 
-stop() { # MANIFEST'S NAME...: in parallel, so that a slow container does not delay others; the grace period is 0.3 s
+stop() { # MANIFEST_NAME...: stops containers in parallel, so a slow one does not delay others (grace period: 0.3 s)
 	names=""
 	for base in "$@"; do
 		read -r name _ <"/run/names/$base"
@@ -82,7 +82,7 @@ stop() { # MANIFEST'S NAME...: in parallel, so that a slow container does not de
 	done
 	tries=0
 	# shellcheck disable=SC2086 # split into names on purpose
-	until ended $names; do
+	until none_running $names; do
 		tries=$((tries + 1))
 		[ $tries -lt 6 ] || for name in $names; do ! runs "$name" || kill -KILL "$pid"; done
 		sleep 0.05

@@ -8,7 +8,7 @@ fatal() {
 	exit "${2:-1}"
 }
 
-process() { # UNIT: succeeds if it is running; sets pid
+unit_is_running() { # UNIT: succeeds if it is running; sets pid
 	{ read -r pid <"/run/units/$1"; } 2>/dev/null && kill -0 "$pid" 2>/dev/null
 }
 
@@ -24,7 +24,7 @@ require_unit() { # UNIT
 		fatal "Failed to $verb $1.service: Unit $1.service not found." "${2:-5}"
 }
 
-with_drop_ins() { # UNIT: paths
+with_drop_ins() { # UNIT: prints the paths of the unit file and its drop-ins
 	unit_file "$1"
 	ls "/etc/systemd/system/$1.service.d"/*.conf 2>/dev/null
 }
@@ -43,8 +43,8 @@ load() { # UNIT: reads its command from its files; only daemon-reload rereads th
 	chmod 755 "/run/loaded/$1"
 }
 
-start() { # UNIT; like systemd, waits for a pending stop, even if that systemctl was killed
-	if process "$1"; then
+start() { # UNIT: like systemd, waits for a pending stop, even if the systemctl that requested it was killed
+	if unit_is_running "$1"; then
 		[ -e "/run/$1.stops" ] || return 0
 		wait_for_exit
 	fi
@@ -61,7 +61,7 @@ start() { # UNIT; like systemd, waits for a pending stop, even if that systemctl
 }
 
 stop() { # UNIT
-	process "$1" || return 0
+	unit_is_running "$1" || return 0
 	: >"/run/$1.stops"
 	kill -TERM "$pid"
 	wait_for_exit
@@ -119,7 +119,7 @@ is-enabled)
 is-active)
 	status=3
 	for unit in $units; do
-		if process "$unit"; then unit_state=active status=0; else unit_state=inactive; fi
+		if unit_is_running "$unit"; then unit_state=active status=0; else unit_state=inactive; fi
 		[ $quiet = 1 ] || echo $unit_state
 	done
 	exit $status
