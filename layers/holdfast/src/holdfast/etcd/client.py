@@ -63,8 +63,8 @@ class GrpcEtcdCluster:
         failures = [EndpointFailure.of(endpoint, error) for endpoint, error in failed.items()]
         members = self._first_result(statuses, self._members, failures)
         with_leader = tuple(status for status in statuses if status.leader_id != "0")
-        listed = self._first_result(with_leader, self._alarms, failures)
-        alarms = alarms_in_statuses(statuses) | set(listed)
+        listed_alarms = self._first_result(with_leader, self._alarms, failures)
+        alarms = alarms_in_statuses(statuses) | set(listed_alarms)
         return EtcdFacts(
             cluster_id=cluster_ids.pop(),
             statuses=statuses,

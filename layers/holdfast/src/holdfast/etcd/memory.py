@@ -96,8 +96,8 @@ class FakeEtcdCluster:
         if isinstance(fault, FailsBefore):
             raise fault.error
         if isinstance(fault, FlippedBit):
-            at = fault.offset % len(data)
-            data = data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
+            offset = fault.offset % len(data)
+            data = data[:offset] + bytes([data[offset] ^ 1]) + data[offset + 1 :]
         # Like a real server, send the hash in a separate message.
         body, trailer = data[:-TRAILER_BYTES], data[-TRAILER_BYTES:]
         if isinstance(fault, CutBeforeHash):

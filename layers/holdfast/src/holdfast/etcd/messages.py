@@ -59,7 +59,8 @@ def alarms_in_statuses(statuses: Iterable[MemberStatus]) -> set[Alarm]:
 
     Unlike the Alarm call, this works without quorum. Requires etcd 3.4 or later.
     """
-    found = (match for status in statuses for error in status.errors for match in _ALARM_TEXT.finditer(error))
+    matches = (match for status in statuses for error in status.errors for match in _ALARM_TEXT.finditer(error))
     return {
-        Alarm(member_id=f"{int(match[1]):x}", kind="NOSPACE" if match[2] == "NOSPACE" else "CORRUPT") for match in found
+        Alarm(member_id=f"{int(match[1]):x}", kind="NOSPACE" if match[2] == "NOSPACE" else "CORRUPT")
+        for match in matches
     }

@@ -54,19 +54,19 @@ class StepFunctionsExecutions:
     def view(self, name: str) -> ExecutionView:
         with _ERRORS.translate(f"describe the execution {name}"):
             try:
-                found = self._client.describe_execution(executionArn=self._arn(name))
-                entered = tuple(self._entered(name))
+                description = self._client.describe_execution(executionArn=self._arn(name))
+                entered = tuple(self._entered_states(name))
             except self._client.exceptions.ExecutionDoesNotExist:
                 raise run_unknown(name) from None
         return ExecutionView(
             name=name,
-            status=_status(found["status"]),
+            status=_status(description["status"]),
             phases=tuple(phase for phase, _ in entered),
             times=tuple(at for _, at in entered),
-            error=found.get("error") or "",
-            cause=found.get("cause") or "",
-            input=found.get("input") or "",
-            output=found.get("output") or "",
+            error=description.get("error") or "",
+            cause=description.get("cause") or "",
+            input=description.get("input") or "",
+            output=description.get("output") or "",
         )
 
     def stop(self, name: str, cause: str) -> None:
@@ -101,7 +101,7 @@ class StepFunctionsExecutions:
                 return False
         return True
 
-    def _entered(self, name: str) -> Iterator[tuple[str, datetime]]:
+    def _entered_states(self, name: str) -> Iterator[tuple[str, datetime]]:
         pages = self._client.get_paginator("get_execution_history").paginate(
             executionArn=self._arn(name), includeExecutionData=False
         )

@@ -25,11 +25,11 @@ def read_certificates(text: str) -> tuple[Certificate, ...]:
     Invalid blocks are skipped: the secrets bundle still contains their files, and a restore uses the parsed
     certificates only for their expiry dates.
     """
-    found: list[Certificate] = []
+    certificates: list[Certificate] = []
     for section in re.split(r"^# ", text[:LIMIT_BYTES], flags=re.MULTILINE)[1:]:
         path, _, body = section.partition("\n")
-        found += [each for block in _BLOCK.findall(body) if (each := _certificate(path.strip(), block))]
-    return tuple(found)
+        certificates += [each for block in _BLOCK.findall(body) if (each := _certificate(path.strip(), block))]
+    return tuple(certificates)
 
 
 def node_of_kubelet(text: str) -> str:

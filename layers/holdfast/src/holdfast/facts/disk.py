@@ -21,7 +21,7 @@ class FileSystem:
 
 def read_df(what: str, line: str) -> FileSystem:
     """Parse one line of df output. Raises PermanentError `node_output_unreadable`."""
-    found = _LINE.fullmatch(line.strip())
-    if not found:
+    match = _LINE.fullmatch(line.strip())
+    if not match:
         raise unreadable(what, "unexpected df output")
-    return FileSystem(device=found["device"], mount=found["mount"], free=max(0, int(found["free"])) * 1024)
+    return FileSystem(device=match["device"], mount=match["mount"], free=max(0, int(match["free"])) * 1024)

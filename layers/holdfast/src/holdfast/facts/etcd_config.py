@@ -13,9 +13,9 @@ _SECURITY = {
 
 def read_etcd_config(what: str, text: str) -> dict[str, str]:
     """Return the member's name, data directory, URLs and TLS flags. Raises PermanentError `node_output_unreadable`."""
-    found = read_yaml(what, text)
-    client, peer = mapping(found.get("client-transport-security")), mapping(found.get("peer-transport-security"))
-    settings = {name: text_of(found.get(name)) for name in _NAMES}
+    config = read_yaml(what, text)
+    client, peer = mapping(config.get("client-transport-security")), mapping(config.get("peer-transport-security"))
+    settings = {name: text_of(config.get(name)) for name in _NAMES}
     settings |= {flag: text_of(client.get(name)) for name, flag in _SECURITY.items()}
     settings |= {f"peer-{flag}": text_of(peer.get(name)) for name, flag in _SECURITY.items()}
     return {name: value for name, value in settings.items() if value}

@@ -59,11 +59,11 @@ def read_status(what: str, text: str, endpoint: str) -> tuple[str, MemberStatus]
 def read_hash_kv(what: str, text: str, revision: int) -> HashKV:
     """Parse the single row of `endpoint hashkv -w json`. Raises PermanentError `node_output_unreadable`."""
     rows = items(_json(what, text))
-    found = mapping(mapping(rows[0]).get("HashKV")) if len(rows) == 1 else {}
-    if "hash" not in found:
+    row = mapping(mapping(rows[0]).get("HashKV")) if len(rows) == 1 else {}
+    if "hash" not in row:
         raise unreadable(what, "expected one row with a hash")
-    compacted = -1 if found.get("compact_revision") in (-1, "-1") else _number(what, found, "compact_revision")
-    return HashKV(hash=_number(what, found, "hash"), revision=revision, compact_revision=compacted)
+    compacted = -1 if row.get("compact_revision") in (-1, "-1") else _number(what, row, "compact_revision")
+    return HashKV(hash=_number(what, row, "hash"), revision=revision, compact_revision=compacted)
 
 
 def read_members(what: str, text: str) -> tuple[Member, ...]:
@@ -78,11 +78,11 @@ def read_members(what: str, text: str) -> tuple[Member, ...]:
     return tuple(sorted(members, key=lambda member: (member.name, member.member_id)))
 
 
-def _member(what: str, row: dict[str, Any]) -> Member:
+def _member(source: str, row: dict[str, Any]) -> Member:
     return checked(
-        what,
+        source,
         Member,
-        member_id=f"{_number(what, row, 'ID'):x}",
+        member_id=f"{_number(source, row, 'ID'):x}",
         name=text_of(row.get("name")),
         client_urls=tuple(text_of(url) for url in items(row.get("clientURLs"))),
         peer_urls=tuple(text_of(url) for url in items(row.get("peerURLs"))),
@@ -101,12 +101,12 @@ def read_alarms(what: str, text: str) -> tuple[Alarm, ...]:
             raise unreadable(what, "unexpected line in the alarm list")
         return alarms_in(lines)
     rows = [mapping(row) for row in items(mapping(_json(what, text)).get("alarms"))]
-    found = {
+    alarms = {
         Alarm(member_id=f"{_number(what, row, 'memberID'):x}", kind=_ALARM_KINDS[kind])
         for row in rows
         if isinstance(kind := row.get("alarm"), int | str) and kind in _ALARM_KINDS
     }
-    return _sorted(found)
+    return _sorted(alarms)
 
 
 def alarms_in(lines: Iterable[str]) -> tuple[Alarm, ...]:
@@ -117,8 +117,8 @@ def alarms_in(lines: Iterable[str]) -> tuple[Alarm, ...]:
 
 def read_version(text: str) -> str:
     """Return the version in `etcdctl version` output, such as "3.4.23", or "" if there is none."""
-    found = _VERSION.search(text[:4096])
-    return found[1] if found else ""
+    match = _VERSION.search(text[:4096])
+    return match[1] if match else ""
 
 
 def last_error_line(text: str) -> str:
@@ -131,20 +131,20 @@ def _sorted(alarms: set[Alarm]) -> tuple[Alarm, ...]:
     return tuple(sorted(alarms, key=lambda alarm: (alarm.member_id, alarm.kind)))
 
 
-def _json(what: str, text: str) -> Any:
+def _json(source: str, text: str) -> Any:
     if len(text) > LARGEST_CHARACTERS:
-        raise unreadable(what, f"it has more than {LARGEST_CHARACTERS} characters")
+        raise unreadable(source, f"it has more than {LARGEST_CHARACTERS} characters")
     try:
         return json.loads(text)
     except (ValueError, RecursionError):
-        raise unreadable(what, "invalid JSON") from None
+        raise unreadable(source, "invalid JSON") from None
 
 
-def _number(what: str, row: dict[str, Any], name: str) -> int:
+def _number(source: str, row: dict[str, Any], name: str) -> int:
     """Read a uint64, which protobuf's JSON may encode as a string. A missing field is 0."""
     value = row.get(name, 0)
     if isinstance(value, str) and re.fullmatch(r"\d{1,20}", value, re.ASCII):
         value = int(value)
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= _MAX_ID:
-        raise unreadable(what, f"{name} is not an unsigned 64-bit integer")
+        raise unreadable(source, f"{name} is not an unsigned 64-bit integer")
     return value

@@ -27,13 +27,13 @@ class NodeFiles:
 
 def read_paths(text: str) -> NodeFiles:
     """Parse "f PATH" and "d PATH" lines, with " -> TARGET" for symlinks. Other lines are ignored."""
-    found: dict[str, set[str]] = {"f": set(), "d": set()}
+    paths_by_kind: dict[str, set[str]] = {"f": set(), "d": set()}
     for line in text.splitlines():
         kind, _, rest = line.partition(" ")
         path = rest.partition(" -> ")[0]
-        if kind in found and path.startswith("/"):
-            found[kind].add(path)
-    return NodeFiles(files=frozenset(found["f"]), folders=frozenset(found["d"]))
+        if kind in paths_by_kind and path.startswith("/"):
+            paths_by_kind[kind].add(path)
+    return NodeFiles(files=frozenset(paths_by_kind["f"]), folders=frozenset(paths_by_kind["d"]))
 
 
 @dataclass(frozen=True)
@@ -59,16 +59,16 @@ def read_disks(what: str, text: str) -> Disks:
 
     Raises PermanentError `node_output_unreadable` if the "work" line is missing.
     """
-    found: dict[str, FileSystem] = {}
+    file_systems: dict[str, FileSystem] = {}
     for line in text.splitlines():
         path, _, row = line.partition(" ")
         try:
-            found[path] = read_df(what, row)
+            file_systems[path] = read_df(what, row)
         except PermanentError:
             continue
-    if "work" not in found:
+    if "work" not in file_systems:
         raise unreadable(what, "df reported nothing for Holdfast's work directory")
-    return Disks(work=found.pop("work"), folders=found)
+    return Disks(work=file_systems.pop("work"), folders=file_systems)
 
 
 def reported_node_name(found: Mapping[str, str]) -> str:

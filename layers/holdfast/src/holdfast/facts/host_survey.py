@@ -19,13 +19,13 @@ def host_fields(
 
     `data` is the file system of etcd's data. Raises PermanentError `node_output_unreadable`.
     """
-    what = f"{node}: survey"
+    source = f"{node}: survey"
     about = pairs(found.get("about", ""))
     return {
         "hostname": about.get("hostname", ""),
         "boot_id": about.get("boot_id", ""),
         "machine": about.get("machine", ""),
-        "clock_offset_s": clock_offset_s(what, about.get("now", ""), asked_at, read_at),
+        "clock_offset_s": clock_offset_s(source, about.get("now", ""), asked_at, read_at),
         "tools": tool_versions(pairs(found.get("tools", ""))),
         "work_free": disks.work.free,
         "data_free": data.free,

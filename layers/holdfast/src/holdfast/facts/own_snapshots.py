@@ -24,8 +24,8 @@ _LINE = re.compile(r"(\d{1,15}) (\d{1,10}) (/.+)", re.ASCII)
 def read_own_snapshots(node: str, text: str) -> tuple[OwnSnapshot, ...]:
     """Parse "SIZE MTIME PATH" lines, with MTIME in Unix seconds. Other lines are ignored."""
     lines = (_LINE.fullmatch(line) for line in text.splitlines())
-    found = (own_snapshot(line[3], int(line[1]), _from_unix(int(line[2])), node=node) for line in lines if line)
-    return tuple(each for each in found if each)
+    snapshots = (own_snapshot(line[3], int(line[1]), _from_unix(int(line[2])), node=node) for line in lines if line)
+    return tuple(each for each in snapshots if each)
 
 
 def own_snapshot(path: str, size: int, modified: datetime, *, node: str = "") -> OwnSnapshot | None:

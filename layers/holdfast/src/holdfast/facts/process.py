@@ -8,17 +8,17 @@ def flags(arguments: Iterable[str]) -> dict[str, str]:
 
     A flag without a value is "true". As in Go's flag packages, the last value wins and a single dash is accepted.
     """
-    found: dict[str, str] = {}
+    values: dict[str, str] = {}
     pending = ""
     for argument in arguments:
-        name, is_set, value = argument.lstrip("-").partition("=")
+        name, has_value, value = argument.lstrip("-").partition("=")
         if argument.startswith("-") and name:
-            found[name] = value if is_set else "true"
-            pending = "" if is_set else name
+            values[name] = value if has_value else "true"
+            pending = "" if has_value else name
         elif pending:
-            found[pending] = argument
+            values[pending] = argument
             pending = ""
-    return found
+    return values
 
 
 def etcd_settings(

@@ -23,7 +23,7 @@ def sections(what: str, expected: str, result: CommandResult) -> dict[str, str]:
     and `node_output_unreadable` for any other unexpected output.
     """
     if result.exit_code:
-        raise _failed(what, result)
+        raise _command_failed_error(what, result)
     head = _HEAD.match(result.stdout)
     if not head or head["format"] != expected:
         raise unreadable(what, f"the first line is not a {expected} header")
@@ -31,53 +31,53 @@ def sections(what: str, expected: str, result: CommandResult) -> dict[str, str]:
     body = payload if head["packing"] == "plain" else _decompress(what, payload, result.truncated)
     length = int(head["length"])
     if result.truncated or len(body) < length:
-        raise _truncated(what)
+        raise _truncated_error(what)
     return dict(_split(what, body[:length]))
 
 
-def _decompress(what: str, payload: str, truncated: bool) -> str:
-    line, ended, _ = payload.partition("\n")
-    if truncated or not ended:
-        raise _truncated(what)
+def _decompress(source: str, payload: str, truncated: bool) -> str:
+    line, newline, _ = payload.partition("\n")
+    if truncated or not newline:
+        raise _truncated_error(source)
     try:
         decompressor = zlib.decompressobj(_GZIP)
         body = decompressor.decompress(base64.b64decode(line, validate=True), LARGEST_BYTES + 1)
         text = body.decode("ascii")
     except (binascii.Error, ValueError, zlib.error):
-        raise unreadable(what, "the second line is not base64-encoded, gzipped ASCII") from None
+        raise unreadable(source, "the second line is not base64-encoded, gzipped ASCII") from None
     if len(body) > LARGEST_BYTES or not decompressor.eof:
-        raise unreadable(what, "the compressed output is too large or truncated")
+        raise unreadable(source, "the compressed output is too large or truncated")
     return text
 
 
-def _split(what: str, body: str) -> list[tuple[str, str]]:
-    found, offset = [], 0
+def _split(source: str, body: str) -> list[tuple[str, str]]:
+    parsed, offset = [], 0
     while offset < len(body):
         head = _SECTION.match(body, offset)
         if not head:
-            raise unreadable(what, f"expected a section header at byte {offset}")
+            raise unreadable(source, f"expected a section header at byte {offset}")
         end = head.end() + int(head["length"])
         if body[end : end + 1] != "\n":
-            raise unreadable(what, f"the section at byte {offset} does not match its declared length")
-        found.append((head["name"], body[head.end() : end]))
+            raise unreadable(source, f"the section at byte {offset} does not match its declared length")
+        parsed.append((head["name"], body[head.end() : end]))
         offset = end + 1
-    return found
+    return parsed
 
 
-def _failed(what: str, result: CommandResult) -> PermanentError:
+def _command_failed_error(source: str, result: CommandResult) -> PermanentError:
     stderr = " ".join(result.stderr.split())[-300:]
     reason = "timed out" if result.exit_code == 124 else f"exit code {result.exit_code}"
     return PermanentError(
         "node_command_failed",
-        f"{what}: {reason}" + (f": {stderr}" if stderr else ""),
+        f"{source}: {reason}" + (f": {stderr}" if stderr else ""),
         hint="Run the command manually on the node, as root.",
     )
 
 
-def _truncated(what: str) -> PermanentError:
+def _truncated_error(source: str) -> PermanentError:
     return PermanentError(
         "node_output_truncated",
-        f"{what}: the output is truncated",
+        f"{source}: the output is truncated",
         hint="Output is limited to 22,000 bytes. Install gzip and base64 on the node, and check for very large "
         "static pod files.",
     )

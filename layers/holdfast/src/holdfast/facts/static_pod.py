@@ -46,17 +46,17 @@ class StaticPod:
 def read_static_pod(manifest: str, text: str, container: str) -> StaticPod | None:
     """Return the named container, or None if it is absent. Raises PermanentError `node_output_unreadable`."""
     spec = mapping(read_yaml(manifest, text).get("spec"))
-    found = [each for each in map(mapping, items(spec.get("containers"))) if each.get("name") == container]
-    if not found:
+    matching = [each for each in map(mapping, items(spec.get("containers"))) if each.get("name") == container]
+    if not matching:
         return None
-    arguments = [text_of(each) for part in ("command", "args") for each in items(found[0].get(part))]
+    arguments = [text_of(each) for part in ("command", "args") for each in items(matching[0].get(part))]
     return StaticPod(
         manifest=manifest,
         container=container,
-        image=text_of(found[0].get("image")),
+        image=text_of(matching[0].get("image")),
         arguments=tuple(arguments),
-        mounts=_mounts(found[0], spec),
-        runs_as=_runs_as(found[0], spec),
+        mounts=_mounts(matching[0], spec),
+        runs_as=_runs_as(matching[0], spec),
     )
 
 

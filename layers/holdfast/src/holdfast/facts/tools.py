@@ -15,5 +15,5 @@ def tool_versions(lines: Mapping[str, str]) -> dict[str, str]:
 
 def version_in(line: str) -> str:
     """Return the first version number, such as "7.88.1" in "curl 7.88.1 (x86_64-pc-linux-gnu) libcurl/7.88.1"."""
-    found = _VERSION.search(line)
-    return found[0].rstrip(".-+~") if found else ""
+    match = _VERSION.search(line)
+    return match[0].rstrip(".-+~") if match else ""

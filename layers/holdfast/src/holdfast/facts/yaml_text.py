@@ -26,12 +26,12 @@ def read_yaml(what: str, text: str) -> dict[str, Any]:
     if len(text) > LARGEST_CHARACTERS:
         raise unreadable(what, f"it has more than {LARGEST_CHARACTERS} characters")
     try:
-        found = _load(text)
+        document = _load(text)
     except (yaml.YAMLError, ValueError, TypeError, RecursionError, AttributeError, KeyError):
         raise unreadable(what, "expected a single YAML document without aliases") from None
-    if not isinstance(found, dict):
+    if not isinstance(document, dict):
         raise unreadable(what, "expected a mapping")
-    return found
+    return document
 
 
 def _load(text: str) -> Any:

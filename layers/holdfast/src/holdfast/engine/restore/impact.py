@@ -40,7 +40,7 @@ def _downtime(plan: RestorePlan) -> str:
 def _downtime_steps(plan: RestorePlan) -> tuple[RestoreStep, ...]:
     """Return the steps from the first shutdown until an API server starts, or until the restart ends."""
     steps = tuple(step for step in plan.steps if step.phase in ("Shutdown", "Restore", "RestartCluster"))
-    first = next(
+    api_start = next(
         (number for number, step in enumerate(steps, start=1) if step.script.endswith("start_api")), len(steps)
     )
-    return steps[:first]
+    return steps[:api_start]

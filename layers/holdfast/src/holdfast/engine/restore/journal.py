@@ -49,8 +49,8 @@ class Journal:
     def __init__(self, services: Services, run: ChangeRun) -> None:
         self._services, self._run = services, run
         prefix = run_key(run.cluster_id, run.run_id, "steps/")
-        found = (_parse_mark(info.key.removeprefix(prefix)) for info in services.reader.list(prefix))
-        self._marks = {mark for mark in found if mark}
+        parsed = (_parse_mark(info.key.removeprefix(prefix)) for info in services.reader.list(prefix))
+        self._marks = {mark for mark in parsed if mark}
         self._next_values: dict[tuple[str, str, int], dict[str, str]] = {}
 
     @property
@@ -109,16 +109,16 @@ class Journal:
         return any(not mark.undo for mark in self._marks_for(step.name, node))
 
     def last_attempt(self, step: RestoreStep, node: str) -> int:
-        """Return the last attempt to run the step, ignoring rollbacks."""
+        """Return the number of the last attempt to run the step, ignoring rollbacks."""
         return max((mark.attempt for mark in self._marks_for(step.name, node) if not mark.undo), default=1)
 
     def is_undone(self, step: RestoreStep, node: str) -> bool:
         return self._has(step.name, node, undo=True, status="done")
 
     def undo_attempt(self, step: str, node: str) -> int:
-        undone = [mark for mark in self._marks_for(step, node) if mark.undo]
-        last = max((mark.attempt for mark in undone), default=1)
-        failed = any(mark.attempt == last and mark.status == "failed" for mark in undone)
+        undo_marks = [mark for mark in self._marks_for(step, node) if mark.undo]
+        last = max((mark.attempt for mark in undo_marks), default=1)
+        failed = any(mark.attempt == last and mark.status == "failed" for mark in undo_marks)
         return last + 1 if failed else last
 
     @property

@@ -94,7 +94,7 @@ def observe_for_restore(
             )
             steps = tuple(first_step(survey.node, run_id, PHASE, "facts", now) for survey in reports.surveys)
             seen = StartedPoll(wait_s=1, since=now, told=surveyed, steps=steps)
-        surveys = {survey.node: survey for survey in _surveys(surveyed, backup)}
+        surveys = {survey.node: survey for survey in _surveys_with_layout(surveyed, backup)}
 
         def command(node_name: str) -> Command:
             return driver.restore_facts(surveys[node_name])
@@ -122,7 +122,7 @@ def observe_for_restore(
     return _observed_cluster(surveyed, facts, tuple(failures), None if as_it_is else backup)
 
 
-def _surveys(surveyed: Pending, backup: ChosenBackup | None) -> tuple[NodeSurvey, ...]:
+def _surveys_with_layout(surveyed: Pending, backup: ChosenBackup | None) -> tuple[NodeSurvey, ...]:
     """Return the surveys, with the backup's layout for hosts that have no etcd."""
     recorded = {survey.node: survey for survey in (backup.plan.surveys if backup and backup.plan else ())}
     return tuple(
@@ -147,7 +147,7 @@ def _observed_cluster(
     reports = NodeReports(surveyed.surveys, surveyed.etcds, (*surveyed.failures, *failures), ())
     etcd = reports.etcd if reports.etcds else None
     return ObservedCluster(
-        surveys=_surveys(surveyed, backup),
+        surveys=_surveys_with_layout(surveyed, backup),
         facts=facts,
         etcd=etcd,
         members=etcd.members if etcd else (),
@@ -161,17 +161,17 @@ def chosen_backup(services: Services, cluster_id: str, backup_id: str) -> Chosen
 
     Raises PermanentError `backup_unknown`, and the same errors as `load_signed`.
     """
-    backup = _stored(services, load_signed(services, cluster_id, backup_id))
+    backup = _build_chosen_backup(services, load_signed(services, cluster_id, backup_id))
     return replace(backup, failed_drill=failed_drill_of(services.reader, cluster_id, backup_id, services.clock()))
 
 
 def stored_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
     """Load a backup for display, without verifying its signature."""
     manifest, body = load_manifest(services.reader, cluster_id, backup_id)
-    return _stored(services, SignedManifest(manifest, body, "unchecked"))
+    return _build_chosen_backup(services, SignedManifest(manifest, body, "unchecked"))
 
 
-def _stored(services: Services, signed: SignedManifest) -> ChosenBackup:
+def _build_chosen_backup(services: Services, signed: SignedManifest) -> ChosenBackup:
     manifest = signed.manifest
     cluster_id, backup_id = manifest.cluster_id, manifest.backup_id
     entry = find_backup(services.reader, cluster_id, backup_id)
@@ -181,12 +181,12 @@ def _stored(services: Services, signed: SignedManifest) -> ChosenBackup:
             f"cluster {cluster_id} has no backup {backup_id}",
             hint=f"List the backups: holdfast backup list {cluster_id}",
         )
-    verified = find_report(services.reader, cluster_id, backup_id)
+    report = find_report(services.reader, cluster_id, backup_id)
     return ChosenBackup(
         state=entry.state,
         manifest=manifest,
-        # A report counts only for the manifest that it was made for.
-        verified=verified if verified and verified.manifest_sha256 == signed.sha256 else None,
+        # A verification report is valid only for the manifest that was verified.
+        verified=report if report and report.manifest_sha256 == signed.sha256 else None,
         plan=load_backup_plan(services, manifest),
         signature=signed.signature,
         manifest_sha256=signed.sha256,
@@ -195,7 +195,7 @@ def _stored(services: Services, signed: SignedManifest) -> ChosenBackup:
 
 def newest_files(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
     """Return the newest backup that has the node's files, or None. Verified backups are preferred to sealed ones."""
-    # The catalogue may be lost together with the node, so this reads the objects.
+    # The catalogue may be lost together with the node, so scan the bucket instead.
     entries = scan_objects(services.reader, cluster_id)
     for state in ("verified", "sealed"):
         for entry in entries:
@@ -218,15 +218,15 @@ def load_backup_plan(services: Services, manifest: Manifest) -> BackupPlan | Non
     Raises RefusedError `backup_plan_changed` if the plan does not match the manifest. This matters because a restore
     reads the file locations of lost nodes from the plan.
     """
-    found = False
+    has_plan_object = False
     for name, parse in ((PLAN, _parse_backup_plan), (EMERGENCY, _parse_emergency_plan)):
         body = read_or_none(services.reader, run_key(manifest.cluster_id, manifest.run_id, name))
         if body is None:
             continue
-        found = True
+        has_plan_object = True
         if manifest.plan_sha256 in (None, hashlib.sha256(body).hexdigest()) and (plan := parse(body)):
             return plan
-    if found and manifest.plan_sha256:
+    if has_plan_object and manifest.plan_sha256:
         raise RefusedError(
             "backup_plan_changed",
             f"{run_key(manifest.cluster_id, manifest.run_id, PLAN)} does not match the manifest of backup "

@@ -86,11 +86,11 @@ def end(services: Services, event: ChangeEnded) -> Outcome | ChangeState:
     if run:
         pin_run_storage(services, run)
     if run and event.execution.redrives > event.state.decided.redrives:
-        return _redriven(services, run, event.execution)
+        return _continue_redriven(services, run, event.execution)
     return _conclude(services, run, event.execution, event.state)
 
 
-def _redriven(services: Services, run: ChangeRun, execution: ExecutionContext) -> ChangeState:
+def _continue_redriven(services: Services, run: ChangeRun, execution: ExecutionContext) -> ChangeState:
     """Continue a redriven execution. If the execution was aborting the run, the abort continues.
 
     Raises the same errors as `resume_or_abort`.
@@ -148,10 +148,10 @@ def _applies_after_run(finding: Finding) -> bool:
 
 def _round_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
     """Return warnings about work that repeating steps left unfinished, such as unapproved certificate requests."""
-    rounds = {step.name for step in plan.steps if step.rounds} if plan else set()
-    if plan is None or not rounds:
+    repeating_steps = {step.name for step in plan.steps if step.rounds} if plan else set()
+    if plan is None or not repeating_steps:
         return ()
-    return distribution_of(plan.driver).left_by_rounds(Journal(services, run).records_of(rounds))
+    return distribution_of(plan.driver).left_by_rounds(Journal(services, run).records_of(repeating_steps))
 
 
 def _step_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
@@ -176,11 +176,11 @@ def stop(services: Services, event: StatusChangeEvent) -> Outcome | None:
         {"Name": event.detail.name, "StartTime": event.detail.started_at, "Input": failure.input}
     )
     run = find_run(services, execution)
-    run_ids = (run.cluster_id, run.run_id) if run else (_cluster(execution), execution.name)
+    run_ids = (run.cluster_id, run.run_id) if run else (_cluster_id(execution), execution.name)
     record = find_record(services, *run_ids)
     if record and (record.outcome or record.execution != execution.name):
         return record.outcome
-    return _stopped(services, run, execution, failure.error)
+    return _conclude_stopped(services, run, execution, failure.error)
 
 
 def stop_unreported(services: Services, run: ChangeRun, view: ExecutionView | None) -> Outcome:
@@ -193,12 +193,14 @@ def stop_unreported(services: Services, run: ChangeRun, view: ExecutionView | No
     cause = {"error": view.error, "cause": view.cause} if view else {}
     failure = StatusChangeEvent.model_validate({"detail": detail | cause}).as_failure()
     execution = ExecutionContext.model_validate({"Name": run.execution, "StartTime": run.started_at})
-    return _stopped(services, run, execution, failure.error)
+    return _conclude_stopped(services, run, execution, failure.error)
 
 
-def _stopped(services: Services, run: ChangeRun | None, execution: ExecutionContext, error: CaughtError) -> Outcome:
-    decided = decide(services, ChangeFailed(execution=execution, run=run, error=error))
-    without_rollback = decided.model_copy(update={"goes_back": False})
+def _conclude_stopped(
+    services: Services, run: ChangeRun | None, execution: ExecutionContext, error: CaughtError
+) -> Outcome:
+    failure = decide(services, ChangeFailed(execution=execution, run=run, error=error))
+    without_rollback = failure.model_copy(update={"goes_back": False})
     return _conclude(services, run, execution, EndedState(run=run, decided=Decided(told=without_rollback)))
 
 
@@ -216,7 +218,7 @@ def find_run(services: Services, execution: ExecutionContext) -> ChangeRun | Non
         return None
 
 
-def _cluster(execution: ExecutionContext) -> str:
+def _cluster_id(execution: ExecutionContext) -> str:
     try:
         return ChangeRequest.model_validate(execution.input).cluster
     except ValidationError:
@@ -251,7 +253,7 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
     if run and other_execution(services, run):
         return _report_superseded(services, run, state)
     failure = state.decided.told
-    rollback = caught_error(state.rollback) if state.rollback else None
+    rollback_error = caught_error(state.rollback) if state.rollback else None
     plan = plan_if_intact(services, run) if run else None
     journal = Journal(services, run) if run else None
     begun = bool(journal and journal.marks)
@@ -262,15 +264,19 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
         run.run_id if run else execution.name,
         begun=begun,
         past=bool(plan and journal and past_no_return(plan, journal)),
-        taken_back=failure.goes_back and rollback is None,
+        taken_back=failure.goes_back and rollback_error is None,
         half=bool(journal and journal.goes_back),
         again=rerun_command(plan) if plan else "",
     )
-    rollback_warning = f"some steps could not be rolled back: {rollback.code}: {rollback.message}" if rollback else ""
+    rollback_warning = (
+        f"some steps could not be rolled back: {rollback_error.code}: {rollback_error.message}"
+        if rollback_error
+        else ""
+    )
     outcome = Outcome(
         run_id=run.run_id if run else execution.name,
         job=run.job if run else "restore",
-        cluster_id=run.cluster_id if run else _cluster(execution),
+        cluster_id=run.cluster_id if run else _cluster_id(execution),
         backup_id=run.backup_id if run else None,
         status="refused" if error.family == "refused" and not begun else "failed",
         phase=failure.phase or "Started",
@@ -300,14 +306,14 @@ def _clear_urls(services: Services, run: ChangeRun | None) -> tuple[str, ...]:
 def _close(services: Services, run: ChangeRun | None, outcome: Outcome) -> Outcome:
     """Store the report, release the lease, and only then notify, so that recipients find the lease free."""
     if run is not None:
-        outcome = _store(services, run, outcome)
+        outcome = _store_report(services, run, outcome)
     services.runs.close(outcome)
     services.leases.release(outcome.cluster_id, outcome.run_id)
     services.notifier.publish(outcome)
     return outcome
 
 
-def _store(services: Services, run: ChangeRun, outcome: Outcome) -> Outcome:
+def _store_report(services: Services, run: ChangeRun, outcome: Outcome) -> Outcome:
     """Store the report. A storage error is only a warning, because the journal has the same facts."""
     key = run_key(run.cluster_id, run.run_id, REPORT)
     try:

@@ -61,19 +61,19 @@ def advance(services: Services, work: PhaseWork) -> PhaseWork:
         if journal.marks or not _is_backup(services, run.cluster_id, error.owner):
             raise
         return _wait_for_backup(services, work)
-    given_up = work.given_up
+    failed_rollbacks = work.given_up
     if plan.objects:
         pending = ObjectSteps(services, work, plan.objects, journal).advance(spec, steps)
     else:
         with closing(services.nodes(_planned_transport(spec, plan))) as transport:
             phase = _Phase(services, transport, work, plan, journal)
             pending = phase.roll_back(steps) if work.phase == "Rollback" else phase.run_steps(steps)
-        given_up = phase.given_up
+        failed_rollbacks = phase.failed_rollbacks
     after = _with_node_progress(progress, pending)
     if pending and after != before and (after.said or after.away or before.away):
         with suppress(HoldfastError):  # a failed progress update must not fail the step
             services.runs.progress(run.cluster_id, run.run_id, after)
-    return work.model_copy(update={"pending": pending, "looks": work.looks + 1, "given_up": given_up})
+    return work.model_copy(update={"pending": pending, "looks": work.looks + 1, "given_up": failed_rollbacks})
 
 
 def _planned_transport(spec: ClusterSpec, plan: RestorePlan) -> NodeTransport:
@@ -95,10 +95,10 @@ def _with_node_progress(progress: Progress, pending: ChangePending | None) -> Pr
     return progress.model_copy(update=changes)
 
 
-def _is_backup(services: Services, cluster_id: str, run: str) -> bool:
+def _is_backup(services: Services, cluster_id: str, run_id: str) -> bool:
     """Return whether a run is a backup. A run that has no record yet counts as a backup until the next poll."""
     try:
-        return services.runs.get(cluster_id, run).job == "backup"
+        return services.runs.get(cluster_id, run_id).job == "backup"
     except PermanentError as error:
         if error.code != "run_unknown":
             raise
@@ -136,7 +136,7 @@ class _Phase:
         self._services, self._transport, self._work = services, transport, work
         self._plan, self._journal = plan, journal
         self._wait_until = services.clock() + WAIT_WINDOW
-        self.given_up = work.given_up
+        self.failed_rollbacks = work.given_up
 
     def run_steps(self, steps: tuple[RestoreStep, ...]) -> ChangePending | None:
         """Run the steps in order. The first failure ends the phase."""
@@ -158,22 +158,26 @@ class _Phase:
             step_work = self._step(step, undo=True)
             step_work.without = self._skipped_nodes(step)
             pending = step_work.move(self._pending(step))
-            self.given_up += tuple(
+            self.failed_rollbacks += tuple(
                 FailedRollback(step=step.name, node=each.node, error=ErrorInfo.of(each.error))
                 for each in step_work.failed
             )
             if pending:
                 return pending
-        if self.given_up:
-            first = self.given_up[0]
-            failed = [Failed(each.node, _as_exception(each.error)) for each in self.given_up if each.step == first.step]
+        if self.failed_rollbacks:
+            first = self.failed_rollbacks[0]
+            failed = [
+                Failed(each.node, _as_exception(each.error))
+                for each in self.failed_rollbacks
+                if each.step == first.step
+            ]
             raise step_error(self._plan.step(first.step), failed, f"rolling back {STEP_LABEL}")
         return None
 
     def _skipped_nodes(self, step: RestoreStep) -> frozenset[str]:
         """Return the nodes to skip: those that failed to undo this step, and those already found to be unreachable."""
-        unreachable = (each.node for each in self.given_up if each.error.code == "node_unreachable")
-        return frozenset((*unreachable, *(each.node for each in self.given_up if each.step == step.name)))
+        unreachable = (each.node for each in self.failed_rollbacks if each.error.code == "node_unreachable")
+        return frozenset((*unreachable, *(each.node for each in self.failed_rollbacks if each.step == step.name)))
 
     def _step(self, step: RestoreStep, *, undo: bool = False) -> StepWork:
         return StepWork(

@@ -161,14 +161,14 @@ def refuse_lost(services: Services, run: ChangeRun, record: RunRecord | None = N
             hint=f"To see how it ended: holdfast restore status {run.run_id}",
         )
     if name_of(record) != run.execution:
-        raise _superseded(run, name_of(record))
+        raise _superseded_error(run, name_of(record))
 
 
 def refuse_superseded(services: Services, run: ChangeRun) -> None:
     """Raise RefusedError `lease_lost` if another execution owns the run."""
     other = other_execution(services, run)
     if other:
-        raise _superseded(run, other)
+        raise _superseded_error(run, other)
 
 
 def is_over(services: Services, run: ChangeRun) -> bool:
@@ -198,10 +198,10 @@ def run_in_progress(record: RunRecord) -> RefusedError:
     )
 
 
-def _superseded(run: ChangeRun, by: str) -> RefusedError:
+def _superseded_error(run: ChangeRun, new_owner: str) -> RefusedError:
     return RefusedError(
         "lease_lost",
-        f"the execution {by} has taken over the run {run.run_id} from {run.execution}",
+        f"the execution {new_owner} has taken over the run {run.run_id} from {run.execution}",
         hint=f"To follow it: holdfast run watch {run.run_id}",
     )
 
@@ -211,8 +211,8 @@ def resume_or_abort(services: Services, request: ChangeRequest, execution: str) 
 
     Raises RefusedError `nothing_to_resume`, `run_at_work`, `run_taken_back` or `past_no_return`.
     """
-    name = request.resume or request.abort or ""
-    record = services.runs.get(request.cluster, name)
+    run_id = request.resume or request.abort or ""
+    record = services.runs.get(request.cluster, run_id)
     pin_run_storage(services, record)
     run = run_of(record)
     plan = plan_to_resume(services, run, record)

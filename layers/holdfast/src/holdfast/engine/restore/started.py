@@ -36,7 +36,7 @@ def start(
     """
     if request.resume or request.abort:
         return resume_or_abort(services, request, execution)
-    run = _run(request, execution, started_at)
+    run = _new_run(request, execution, started_at)
     now = services.clock()
     if look is None:
         initial_spec = begin_work(services, run.cluster_id, run.run_id, LEASE)
@@ -51,7 +51,7 @@ def start(
     refuse_by_spec(spec, request)
     if look is not None and look.emergency is not None:
         return _poll_emergency_backup(services, spec, run, look, look.emergency)
-    backup = _backup(services, request)
+    backup = _choose_backup(services, request)
     if request.objects and backup:
         plan = plan_objects(services, spec, request, request.objects, backup, run_id=run.run_id)
         refuse_on(plan.findings)
@@ -80,11 +80,11 @@ def findings_of(
     """Return the findings of a run or dry run, refusals first."""
     emergency_id = saved.backup_id if isinstance(saved, BackupPlan) else None
     failure = saved if isinstance(saved, EndpointFailure) else None
-    found = planner_of(spec.driver).findings(spec, seen, backup, request, now)
+    driver_findings = planner_of(spec.driver).findings(spec, seen, backup, request, now)
     data_loss = written_since(seen, backup) if request.backup else ()
     # Approving certificate requests changes nothing in etcd, so it needs no emergency backup.
     emergency_notes = () if request.csrs else emergency_findings(seen, emergency_id, failure, request.allow)
-    return ordered((), (*found, *emergency_notes, *data_loss))
+    return ordered((), (*driver_findings, *emergency_notes, *data_loss))
 
 
 def plan_of(
@@ -125,29 +125,29 @@ def preview(
     """
     refuse_by_spec(spec, request)
     now = services.clock()
-    backup, as_it_is = _backup(services, request), request.backup is None
+    backup, omit_backup_layout = _choose_backup(services, request), request.backup is None
     if request.objects and backup:
         return plan_objects(services, spec, request, request.objects, backup, run_id=run_id, preview=True)
     observed: StartedPoll | ObservedCluster = observe_for_restore(
-        services, spec, run_id, None, backup, as_it_is=as_it_is
+        services, spec, run_id, None, backup, as_it_is=omit_backup_layout
     )
     while isinstance(observed, StartedPoll):
         wait(observed)
-        observed = observe_for_restore(services, spec, run_id, observed, backup, as_it_is=as_it_is)
-    run = _run(request, run_id, now)
+        observed = observe_for_restore(services, spec, run_id, observed, backup, as_it_is=omit_backup_layout)
+    run = _new_run(request, run_id, now)
     emergency_backup = None if request.csrs else emergency.emergency_plan(services, spec, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
     return plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
 
 
-def _backup(services: Services, request: ChangeRequest) -> ChosenBackup | None:
+def _choose_backup(services: Services, request: ChangeRequest) -> ChosenBackup | None:
     """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
     if request.backup:
         return chosen_backup(services, request.cluster, request.backup)
     return newest_files(services, request.cluster, request.replace) if request.replace else None
 
 
-def _run(request: ChangeRequest, execution: str, started_at: datetime) -> ChangeRun:
+def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> ChangeRun:
     return ChangeRun.model_validate(
         {
             "run_id": execution,
@@ -160,7 +160,7 @@ def _run(request: ChangeRequest, execution: str, started_at: datetime) -> Change
     )
 
 
-def _store(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
+def _store_plan(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
     put_bound(services, run, PLAN, plan.model_dump_json(indent=2).encode())
     if plan.objects:
         return  # the manual equivalent is `holdfast object extract`
@@ -194,6 +194,6 @@ def _without_emergency(plan: RestorePlan, error: HoldfastError) -> RestorePlan:
 
 def _ready_for_approval(services: Services, run: ChangeRun, plan: RestorePlan) -> ChangeState:
     """Store the plan and release the lease, so that backups can run while the plan awaits approval."""
-    _store(services, run, plan)
+    _store_plan(services, run, plan)
     services.leases.release(run.cluster_id, run.run_id)
     return ChangeState(run=run)

@@ -35,28 +35,28 @@ class StepState:
     @property
     def state(self) -> State:
         """The overall state: failed or running if any node is, but done only if all nodes are."""
-        found = set(self.nodes.values())
+        states = set(self.nodes.values())
         order: tuple[State, ...] = ("not taken back", "failed", "going back", "at work", "taken back")
         for each in order:
-            if each in found:
+            if each in states:
                 return each
-        if found == {"done"}:
+        if states == {"done"}:
             return "done"
-        return "at work" if "done" in found else "open"
+        return "at work" if "done" in states else "open"
 
 
 def step_states(plan: RestorePlan, noted: Iterable[JournalEntry]) -> tuple[StepState, ...]:
     """Return the state of each step that runs on nodes."""
-    known = list(noted)
+    all_entries = list(noted)
     return tuple(
-        StepState(step, {each.node: _state(known, step.name, each.node) for each in step.commands})
+        StepState(step, {each.node: _state(all_entries, step.name, each.node) for each in step.commands})
         for step in plan.steps
         if step.commands
     )
 
 
-def _state(noted: list[JournalEntry], step: str, node: str) -> State:
-    records = [each for each in noted if each.step == step and each.node == node]
+def _state(entries: list[JournalEntry], step: str, node: str) -> State:
+    records = [each for each in entries if each.step == step and each.node == node]
     rollbacks = [each for each in records if each.undo]
     if rollbacks:
         return _latest_state(rollbacks, {"started": "going back", "done": "taken back", "failed": "not taken back"})
@@ -67,17 +67,17 @@ def _state(noted: list[JournalEntry], step: str, node: str) -> State:
     )
 
 
-def _latest_state(noted: list[JournalEntry], states: dict[str, State]) -> State:
-    """Return the state of the last attempt. Even a finished step is repeated if the nodes' reports disagree."""
-    last = max(each.attempt for each in noted)
-    statuses = {each.status for each in noted if each.attempt == last}
+def _latest_state(entries: list[JournalEntry], states: dict[str, State]) -> State:
+    """Return the state of the last attempt. An earlier "done" may be obsolete because the nodes' reports disagreed."""
+    last = max(each.attempt for each in entries)
+    statuses = {each.status for each in entries if each.attempt == last}
     return next(states[status] for status in ("done", "failed", "again", "started") if status in statuses)
 
 
 def past_no_return(plan: RestorePlan, noted: Iterable[JournalEntry]) -> bool:
     """Return whether an irreversible step may have begun. `noted` may be a Journal."""
-    marked = {step.name for step in plan.steps if step.no_return}
-    return any(each.step in marked and not each.undo for each in noted)
+    irreversible = {step.name for step in plan.steps if step.no_return}
+    return any(each.step in irreversible and not each.undo for each in noted)
 
 
 def lasting_failures(records: Iterable[StepRecord]) -> tuple[StepRecord, ...]:

@@ -64,13 +64,13 @@ class StepWork:
         return self.step.undo if self.undo else self.step.script
 
     def nodes_left(self) -> tuple[str, ...]:
-        """Return the nodes on which the step is not done; for a sequential step, only the next one."""
+        """Return the nodes on which the step is not done. For a sequential step, return only the next node."""
         if self.undo:
             nodes = [each.node for each in self.step.commands]
-            left = [each for each in nodes if self.journal.was_started(self.step, each)]
-            return tuple(each for each in left if not self.journal.is_undone(self.step, each))
-        left = [each.node for each in self.step.commands if not self.journal.is_done(self.step, each.node)]
-        return tuple(left[:1] if self.step.one_by_one else left)
+            remaining = [each for each in nodes if self.journal.was_started(self.step, each)]
+            return tuple(each for each in remaining if not self.journal.is_undone(self.step, each))
+        remaining = [each.node for each in self.step.commands if not self.journal.is_done(self.step, each.node)]
+        return tuple(remaining[:1] if self.step.one_by_one else remaining)
 
     def move(self, pending: ChangePending | None) -> ChangePending | None:
         """Continue from the previous poll's `pending`. Return None when every node is done or in `failed`.
@@ -84,7 +84,7 @@ class StepWork:
             since = pending.since if pending else now
             steps = self._steps(nodes, pending, now)
             may_wait = now < self.stays_until and polled_keys.issuperset(each.key for each in steps)
-            command_of = self._waiting_commands(now) if may_wait else self._command
+            command_of = self._blocking_commands(now) if may_wait else self._command
             polled = poll_steps(self.transport, steps, command_of, now, clock=self.services.clock)
             retries = [
                 step
@@ -111,12 +111,12 @@ class StepWork:
                 return pending
         return None
 
-    def _waiting_commands(self, started_at: datetime) -> Callable[[str], Command]:
+    def _blocking_commands(self, started_at: datetime) -> Callable[[str], Command]:
         """Return commands that wait at most POLL_WAIT_S in total, so that an unreachable node is detected promptly."""
 
         def command(node_name: str) -> Command:
-            spent = int((self.services.clock() - started_at).total_seconds())
-            return replace(self._command(node_name), stay_s=max(0, POLL_WAIT_S - spent))
+            elapsed_s = int((self.services.clock() - started_at).total_seconds())
+            return replace(self._command(node_name), stay_s=max(0, POLL_WAIT_S - elapsed_s))
 
         return command
 
@@ -130,8 +130,8 @@ class StepWork:
         return ChangePending(step=self.step.name, wait_s=wait, since=since, steps=steps, said=progress_lines)
 
     def _steps(self, nodes: tuple[str, ...], pending: ChangePending | None, now: datetime) -> tuple[NodeStep, ...]:
-        known = {each.node: each for each in pending.steps} if pending else {}
-        return tuple(known.get(each) or self._begin_attempt(each, now) for each in nodes)
+        in_progress = {each.node: each for each in pending.steps} if pending else {}
+        return tuple(in_progress.get(each) or self._begin_attempt(each, now) for each in nodes)
 
     def _begin_attempt(self, node_name: str, now: datetime) -> NodeStep:
         attempt = self._attempt(node_name)
@@ -186,21 +186,21 @@ class StepWork:
 
     def _record_result(self, step: NodeStep, result: CommandResult) -> NodeStep | None:
         """Record the script's result. Return the next attempt, if there is one."""
-        kind: type[BaseModel] = distributions.REPORTS[self.script]
+        report_model: type[BaseModel] = distributions.REPORTS[self.script]
         try:
-            report = report_of(step.node, result, kind)
+            report = report_of(step.node, result, report_model)
         except HoldfastError as error:
             return self._record_failure(step, error, exit_code=result.exit_code)
         now = self.services.clock()
         report_data, values = report.model_dump(mode="json"), None
         if self.step.rounds and not self.undo:
             try:
-                decided = distribution_of(self.plan.driver).after_round(
+                round_result = distribution_of(self.plan.driver).after_round(
                     self.step.rounds, self._values(step.node), report
                 )
             except HoldfastError as error:
                 return self._record_failure(step, error, exit_code=result.exit_code)
-            report_data, values = decided.told, decided.values
+            report_data, values = round_result.told, round_result.values
         changes = {"report": report_data, "exit_code": result.exit_code, "next": values or {}}
         status: Status = "done" if values is None else "again"
         self.journal.note(self._record(step, status, now).model_copy(update=changes))
@@ -210,7 +210,7 @@ class StepWork:
         now = self.services.clock()
         changes = {"error": ErrorInfo.of(error), "exit_code": exit_code}
         self.journal.note(self._record(step, "failed", now).model_copy(update=changes))
-        # Retry only errors that the script reported. An unreachable node has already been waited for.
+        # Retry only errors that the script reported. If the node is unreachable, polling has already waited for it.
         tries = step.attempt - (self.journal.last_round(self.step.name, step.node) if self.step.rounds else 0)
         if isinstance(error, TransientError) and exit_code is not None and tries < ATTEMPTS:
             return self._begin_attempt(step.node, now)

@@ -45,15 +45,15 @@ class BoltFile:
 
     @cached_property
     def buckets(self) -> dict[bytes, Bucket]:
-        found: dict[bytes, Bucket] = {}
+        buckets: dict[bytes, Bucket] = {}
         for data, elements in self._descend(self.meta.root, pages.BUCKET_ELEMENT):
             for name, start, end in elements:
                 header = data[start:end][:_BUCKET_HEADER_BYTES]
                 if len(header) != _BUCKET_HEADER_BYTES:
                     raise invalid_page(self.meta.root, f"bucket {name!r} has a header of {len(header)} bytes")
                 inline = data[start + _BUCKET_HEADER_BYTES : end]
-                found[name] = Bucket(name, int.from_bytes(header[:8], "little"), inline)
-        return found
+                buckets[name] = Bucket(name, int.from_bytes(header[:8], "little"), inline)
+        return buckets
 
     def leaves(self, name: bytes) -> Iterator[Leaf]:
         """Yield a bucket's leaves in descending order. Within a leaf, elements are in ascending order."""
@@ -118,9 +118,9 @@ class BoltFile:
         if not 2 <= page_id < self.meta.high_water:
             raise invalid_page(page_id, f"out of range: the database has {self.meta.high_water} pages")
         data = self._source.read(page_id * size, size)
-        found, flags, count, overflow = pages.HEADER.unpack_from(data)
-        if found != page_id:
-            raise invalid_page(page_id, f"its header has page id {found}")
+        header_id, flags, count, overflow = pages.HEADER.unpack_from(data)
+        if header_id != page_id:
+            raise invalid_page(page_id, f"its header has page id {header_id}")
         self._claim(page_id, overflow)
         if overflow:
             if (overflow + 1) * size > MAX_PAGE_BYTES:
@@ -141,7 +141,7 @@ def _inline_leaf(bucket: Bucket) -> Leaf:
     """Parse an inline bucket: a page image inside another page, with id 0 and no overflow."""
     if len(bucket.inline) < pages.HEADER_BYTES:
         raise invalid_page(0, f"inline bucket {bucket.name!r} has {len(bucket.inline)} bytes")
-    found, flags, count, overflow = pages.HEADER.unpack_from(bucket.inline)
-    if found or flags != pages.LEAF or overflow:
+    header_id, flags, count, overflow = pages.HEADER.unpack_from(bucket.inline)
+    if header_id or flags != pages.LEAF or overflow:
         raise invalid_page(0, f"inline bucket {bucket.name!r} is not a leaf")
     return bucket.inline, pages.leaf_elements(bucket.inline, 0, count, b"", None, kind=0)

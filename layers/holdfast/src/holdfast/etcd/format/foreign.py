@@ -35,7 +35,7 @@ _COMPRESSED = {
     b"\x1f\x9d": "compress",
 }
 # The first match wins. The group `detail`, if present, is included in the message.
-_TEXTS = tuple(
+_TEXT_FORMATS = tuple(
     (re.compile(pattern, re.IGNORECASE | re.DOTALL), description, hint)
     for pattern, description, hint in (
         (r".{0,2000}<html", "this is a web page", _DOWNLOAD_HINT),
@@ -79,7 +79,7 @@ def diagnose_file(start: bytes) -> HoldfastError:
     for magic, tool in _COMPRESSED.items():
         if start.startswith(magic):
             return unsupported_compression(f"the file is compressed with {tool}, which is not supported")
-    text = _text(start)
+    text = _decode_text(start)
     if text is not None:
         return _diagnose_text(text)
     if start.startswith(codecs.BOM_UTF16_LE):
@@ -108,7 +108,7 @@ def unsupported_compression(what: str) -> InvalidInputError:
     return InvalidInputError("snapshot_packing_unknown", what, hint=_DECOMPRESS_HINT)
 
 
-def _text(start: bytes) -> str | None:
+def _decode_text(start: bytes) -> str | None:
     """Decode `start` if it is text in any common encoding; otherwise return None."""
     encoding = next((name for bom, name in _BOMS.items() if start.startswith(bom)), None)
     try:
@@ -126,9 +126,9 @@ def _diagnose_text(text: str) -> InvalidInputError:
             "this is a base64-encoded snapshot",
             "Decode it: base64 -d FILE | holdfast snapshot inspect -",
         )
-    for pattern, description, hint in _TEXTS:
-        if found := pattern.match(text):
-            detail = found.groupdict().get("detail")
+    for pattern, description, hint in _TEXT_FORMATS:
+        if match := pattern.match(text):
+            detail = match.groupdict().get("detail")
             return foreign(f"{description}: {detail}" if detail else description, hint)
     raise AssertionError("the last pattern matches any text")
 

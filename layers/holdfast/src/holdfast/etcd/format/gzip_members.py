@@ -33,8 +33,8 @@ def decompress_member(data: bytes, raw_size: int) -> bytes:
     except zlib.error as error:
         raise invalid_compression(f"cannot decompress a gzip member ({error})") from error
     if len(raw) != raw_size:
-        found = f"{len(raw)} bytes" if len(raw) < raw_size else f"more than {raw_size} bytes"
-        raise invalid_compression(f"a gzip member decompressed to {found}, but the seek table says {raw_size}")
+        actual_size = f"{len(raw)} bytes" if len(raw) < raw_size else f"more than {raw_size} bytes"
+        raise invalid_compression(f"a gzip member decompressed to {actual_size}, but the seek table says {raw_size}")
     if not decompressor.eof or decompressor.unused_data:
         raise invalid_compression("a gzip member does not end where the seek table says")
     return raw

@@ -39,12 +39,12 @@ def read_head(source: PageSource) -> DatabaseHead:
 
 def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compaction]:
     bolt = BoltFile(source)
-    marks = dict(bolt.items(_META))
+    metadata = dict(bolt.items(_META))
     compaction = Compaction(
-        scheduled=_compaction_mark(marks.get(b"scheduledCompactRev")),
-        finished=_compaction_mark(marks.get(b"finishedCompactRev")),
+        scheduled=_compaction_revision(metadata.get(b"scheduledCompactRev")),
+        finished=_compaction_revision(metadata.get(b"finishedCompactRev")),
     )
-    index = marks.get(b"consistent_index", bytes(8))
+    index = metadata.get(b"consistent_index", bytes(8))
     if len(index) != 8:
         raise invalid_record(f"consistent_index has {len(index)} bytes, not 8")
     head = DatabaseHead(
@@ -61,7 +61,7 @@ def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compacti
     return head, compaction
 
 
-def _compaction_mark(mark: bytes | None) -> int:
+def _compaction_revision(mark: bytes | None) -> int:
     return -1 if mark is None else main_revision(mark)
 
 

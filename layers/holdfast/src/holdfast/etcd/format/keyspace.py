@@ -64,7 +64,7 @@ class KeySpace:
         for revision, start, end in reversed(elements):
             if not is_revision_key(revision):
                 raise invalid_record(f"{revision[:24].hex()} is not a valid revision")
-            key, mod_revision, value, value_end = read_key_value(data, start, end)
+            key, mod_revision, value_start, value_end = read_key_value(data, start, end)
             deleted = len(revision) == TOMBSTONE_KEY_BYTES
             if start == end and not deleted:
                 if revision > compacted:
@@ -75,7 +75,7 @@ class KeySpace:
             if is_new(key) and not deleted:
                 checksums = live if key else history
                 if key:
-                    self._count(key, data, value, value_end)
+                    self._count(key, data, value_start, value_end)
             else:
                 checksums = history if revision > compacted else unhashed
             if checksums is not run_checksums or end != run_start:
@@ -86,7 +86,7 @@ class KeySpace:
         for crc in run_checksums:
             crc.prepend(data[run_start:run_end])
 
-    def _count(self, key: bytes, data: bytes, value: int, value_end: int) -> None:
+    def _count(self, key: bytes, data: bytes, value_start: int, value_end: int) -> None:
         self.live_keys += 1
         if name := _RESOURCE.match(key):
             sizes = self._sizes.get(name[0])
@@ -95,13 +95,13 @@ class KeySpace:
                 sizes = self._sizes[name[0]] = [0, 0]
             if sizes is not None:
                 sizes[0] += 1
-                sizes[1] += value_end - value
+                sizes[1] += value_end - value_start
             else:
                 self.other_keys += 1
         else:
             self.other_keys += 1
-        if data.startswith(_ENCRYPTED, value):
-            label = _ENCRYPTION_KEY.match(data, value, value_end)
+        if data.startswith(_ENCRYPTED, value_start):
+            label = _ENCRYPTION_KEY.match(data, value_start, value_end)
             if label and len(self._encryption_keys) < MAX_NAMES:
                 self._encryption_keys.add(label[1])
 

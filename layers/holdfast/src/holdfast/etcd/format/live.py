@@ -28,8 +28,8 @@ def live_keys(source: PageSource) -> Iterator[LiveKey]:
         for revision, start, end in reversed(elements):
             if not is_revision_key(revision):
                 raise invalid_record(f"{revision[:24].hex()} is not a valid revision")
-            key, mod_revision, value, value_end = read_key_value(data, start, end)
+            key, mod_revision, value_start, value_end = read_key_value(data, start, end)
             # A restore with a revision bump leaves an empty record, whose key is ""; see keyspace.py.
             if key and is_new(key) and len(revision) != TOMBSTONE_KEY_BYTES:
-                offset = page_id * bolt.meta.page_size + value if page_id else None
-                yield LiveKey(key, mod_revision, data[value:value_end], offset)
+                offset = page_id * bolt.meta.page_size + value_start if page_id else None
+                yield LiveKey(key, mod_revision, data[value_start:value_end], offset)

@@ -47,7 +47,7 @@ def read_meta(source: PageSource) -> Meta:
     metas = [meta for meta in (first, second) if meta]
     if not metas:
         raise _invalid_meta("neither meta page is valid: this is not a bbolt database, or its start is damaged")
-    meta = max(metas, key=lambda found: found.txid)
+    meta = max(metas, key=lambda candidate: candidate.txid)
     if meta.high_water * meta.page_size > source.size:
         raise DamagedError(
             "snapshot_truncated",
@@ -76,7 +76,7 @@ def _meta_at(source: PageSource, page_id: int, *, page_size: int) -> Meta | None
         return None
     if _CHECKSUM.unpack_from(data, HEADER_BYTES + _FIELDS.size)[0] != fnv1a_64(body):
         return None
-    found_id, flags, _count, _overflow = HEADER.unpack_from(data)
-    if found_id != page_id or flags != META:
-        raise _invalid_meta(f"meta page {page_id} has the header of page {found_id}")
+    header_id, flags, _count, _overflow = HEADER.unpack_from(data)
+    if header_id != page_id or flags != META:
+        raise _invalid_meta(f"meta page {page_id} has the header of page {header_id}")
     return Meta(size, root, freelist, high_water, txid)

@@ -37,46 +37,46 @@ def leaf_elements(
     page: bytes, page_id: int, count: int, low: bytes, high: bytes | None, kind: int
 ) -> list[LeafElement]:
     """Return a leaf's elements in ascending order. All must be of `kind`: 0 (plain) or BUCKET_ELEMENT."""
-    entry, at = HEADER_BYTES, HEADER_BYTES + 16 * count
-    if at > len(page):
+    entry, offset = HEADER_BYTES, HEADER_BYTES + 16 * count
+    if offset > len(page):
         raise invalid_page(page_id, f"{count} elements do not fit")
     elements: list[LeafElement] = []
     previous = b""
-    for flags, pos, ksize, vsize in _LEAF_ELEMENT.iter_unpack(page[entry:at]):
-        if entry + pos != at or flags != kind:
+    for flags, pos, ksize, vsize in _LEAF_ELEMENT.iter_unpack(page[entry:offset]):
+        if entry + pos != offset or flags != kind:
             raise invalid_page(page_id, f"an element at {entry} has flags {flags:#x} and points to {entry + pos}")
-        key = page[at : at + ksize]
+        key = page[offset : offset + ksize]
         if key <= previous:
             raise invalid_page(page_id, f"keys are not ascending at element {len(elements)}")
         previous = key
-        value = at + ksize
-        at = value + vsize
-        elements.append((key, value, at))
+        value_start = offset + ksize
+        offset = value_start + vsize
+        elements.append((key, value_start, offset))
         entry += 16
-    _check_bounds(page, page_id, at, elements[0][0] if elements else low, previous, low, high)
+    _check_bounds(page, page_id, offset, elements[0][0] if elements else low, previous, low, high)
     return elements
 
 
 def branch_children(page: bytes, page_id: int, count: int, low: bytes, high: bytes | None) -> list[Child]:
     """Return a branch's children in ascending order, each with its key range."""
-    entry, at = HEADER_BYTES, HEADER_BYTES + 16 * count
-    if not count or at > len(page):
+    entry, offset = HEADER_BYTES, HEADER_BYTES + 16 * count
+    if not count or offset > len(page):
         raise invalid_page(page_id, f"a branch cannot have {count} elements")
     keys: list[bytes] = []
     ids: list[int] = []
     previous = b""
-    for pos, ksize, child in _BRANCH_ELEMENT.iter_unpack(page[entry:at]):
-        if entry + pos != at:
+    for pos, ksize, child in _BRANCH_ELEMENT.iter_unpack(page[entry:offset]):
+        if entry + pos != offset:
             raise invalid_page(page_id, f"an element at {entry} points to {entry + pos}")
-        key = page[at : at + ksize]
+        key = page[offset : offset + ksize]
         if key <= previous:
             raise invalid_page(page_id, f"keys are not ascending at element {len(keys)}")
         keys.append(key)
         ids.append(child)
         previous = key
-        at += ksize
+        offset += ksize
         entry += 16
-    _check_bounds(page, page_id, at, keys[0], previous, low, high)
+    _check_bounds(page, page_id, offset, keys[0], previous, low, high)
     return list(zip(ids, keys, [*keys[1:], high], strict=True))
 
 

@@ -52,46 +52,46 @@ def main_revision(key: bytes) -> int:
 def read_key_value(data: bytes, start: int, end: int) -> KeyValue:
     """Parse the message between `start` and `end`, with a fast path for the encoding that etcd writes."""
     if end - start > 2 and data[start] == _KEY_TAG:
-        size, at = data[start + 1], start + 2
+        size, offset = data[start + 1], start + 2
         if size > 0x7F:
-            size, at = size & 0x7F | data[at] << 7, at + 1
-        key_end = at + size
+            size, offset = size & 0x7F | data[offset] << 7, offset + 1
+        key_end = offset + size
         if size < 0x4000 and key_end <= end and (middle := _MIDDLE.match(data, key_end, end)):
             mod, length = middle.groups()
-            value = middle.end()
-            value_end = value + (_varint(length) if length else 0)
+            value_start = middle.end()
+            value_end = value_start + (_varint(length) if length else 0)
             if value_end == end or (value_end < end and _LEASE.fullmatch(data, value_end, end)):
-                return data[at:key_end], _varint(mod) if mod else 0, value, value_end
+                return data[offset:key_end], _varint(mod) if mod else 0, value_start, value_end
     return parse_key_value(data, start, end)
 
 
 def parse_key_value(data: bytes, start: int, end: int) -> KeyValue:
     """Parse any valid encoding. Fields may come in any order, unknown ones are skipped, and the last duplicate wins."""
-    key, mod, value, value_end = b"", 0, end, end
-    at = start
-    while at < end:
-        tag, at = _take_varint(data, at, end)
+    key, mod, value_start, value_end = b"", 0, end, end
+    offset = start
+    while offset < end:
+        tag, offset = _take_varint(data, offset, end)
         field, wire = tag >> 3, tag & 7
         if not 0 < field < 1 << 29 or wire != _WIRES.get(field, wire):
             raise invalid_record(f"a stored value has a field {field} of wire type {wire}")
         if wire == _WIRE_VARINT:
-            number, at = _take_varint(data, at, end)
+            number, offset = _take_varint(data, offset, end)
             mod = number if field == _MOD_REVISION else mod
             continue
         if wire == _WIRE_BYTES:
-            length, at = _take_varint(data, at, end)
+            length, offset = _take_varint(data, offset, end)
         elif wire in {_WIRE_FIXED64, _WIRE_FIXED32}:
             length = 8 if wire == _WIRE_FIXED64 else 4
         else:
             raise invalid_record(f"a stored value has a field of wire type {wire}")
-        if length > end - at:
+        if length > end - offset:
             raise invalid_record(f"field {field} extends past the end of a stored value")
         if field == _KEY:
-            key = data[at : at + length]
+            key = data[offset : offset + length]
         elif field == _VALUE:
-            value, value_end = at, at + length
-        at += length
-    return key, mod, value, value_end
+            value_start, value_end = offset, offset + length
+        offset += length
+    return key, mod, value_start, value_end
 
 
 def _varint(data: bytes) -> int:
@@ -102,14 +102,14 @@ def _varint(data: bytes) -> int:
     return sum((byte & 0x7F) << 7 * position for position, byte in enumerate(data))
 
 
-def _take_varint(data: bytes, at: int, end: int) -> tuple[int, int]:
+def _take_varint(data: bytes, offset: int, end: int) -> tuple[int, int]:
     number = 0
     for shift in range(0, 70, 7):
-        if at >= end:
+        if offset >= end:
             break
-        byte = data[at]
-        at += 1
+        byte = data[offset]
+        offset += 1
         number |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return number, at
+            return number, offset
     raise invalid_record("unterminated varint in a stored value")

@@ -62,40 +62,40 @@ class SeekTable:
 
         The table must not exceed the format's `max_table_bytes`.
         """
-        form = FORMS[self.compression]
+        codec = FORMS[self.compression]
         body = b"".join(_ENTRY.pack(*sizes) for sizes in self.frames)
         body += _FOOTER.pack(len(self.frames), 0, _TABLE_MAGIC)
-        return form.head(len(body)) + body + form.tail
+        return codec.head(len(body)) + body + codec.tail
 
     @classmethod
     def from_tail(cls, read_range: ReadRange, object_size: int, compression: Compression = "zstd") -> Self:
         """Read an object's table with two ranged reads. Raises DamagedError `snapshot_seek_table_invalid`."""
-        form = FORMS[compression]
-        end = object_size - len(form.tail)
-        if end < len(form.head(0)) + _FOOTER.size:
+        codec = FORMS[compression]
+        end = object_size - len(codec.tail)
+        if end < len(codec.head(0)) + _FOOTER.size:
             raise invalid_table(f"an object of {object_size} bytes is too small to have one")
         footer = _read_exactly(read_range, end - _FOOTER.size, object_size)
         count, descriptor, magic = _FOOTER.unpack_from(footer)
-        if magic != _TABLE_MAGIC or descriptor & _RESERVED or footer[_FOOTER.size :] != form.tail:
+        if magic != _TABLE_MAGIC or descriptor & _RESERVED or footer[_FOOTER.size :] != codec.tail:
             raise invalid_table("the footer is missing")
         entry_bytes = _ENTRY.size + (_CHECKSUM_BYTES if descriptor & _WITH_CHECKSUMS else 0)
-        max_frames = min(MAX_FRAMES, (form.max_table_bytes - _FOOTER.size) // entry_bytes)
+        max_frames = min(MAX_FRAMES, (codec.max_table_bytes - _FOOTER.size) // entry_bytes)
         if not 0 < count <= max_frames:
             raise invalid_table(f"{count} frames; expected at least 1 and at most {max_frames}")
-        head = form.head(count * entry_bytes + _FOOTER.size)
+        head = codec.head(count * entry_bytes + _FOOTER.size)
         start = end - _FOOTER.size - count * entry_bytes - len(head)
         if start < 0:
             raise invalid_table(f"{count} frames do not fit into {object_size} bytes")
         table = _read_exactly(read_range, start, end - _FOOTER.size)
         if not table.startswith(head):
             raise invalid_table("its header does not match its footer")
-        frames = [_ENTRY.unpack_from(table, at) for at in range(len(head), len(table), entry_bytes)]
+        frames = [_ENTRY.unpack_from(table, offset) for offset in range(len(head), len(table), entry_bytes)]
         if any(not compressed or not 0 < raw <= MAX_RAW_FRAME_BYTES for compressed, raw in frames):
             raise invalid_table(f"a frame is empty or has more than {MAX_RAW_FRAME_BYTES} raw bytes")
-        found = cls([(compressed, raw) for compressed, raw in frames], compression)
-        if found.compressed_size != start:
-            raise invalid_table(f"the frames total {found.compressed_size} bytes, but the table starts at {start}")
-        return found
+        seek_table = cls([(compressed, raw) for compressed, raw in frames], compression)
+        if seek_table.compressed_size != start:
+            raise invalid_table(f"the frames total {seek_table.compressed_size} bytes, but the table starts at {start}")
+        return seek_table
 
 
 class FrameSource:
@@ -106,7 +106,7 @@ class FrameSource:
 
     def __init__(self, table: SeekTable, read_range: ReadRange, *, cached_frames: int = 4) -> None:
         self._table, self._read_range, self._cached_frames = table, read_range, cached_frames
-        self._form = FORMS[table.compression]
+        self._codec = FORMS[table.compression]
         self._raw_ends = list(accumulate(raw for _, raw in table.frames))
         self._ends = list(accumulate(compressed for compressed, _ in table.frames))
         self._frames: OrderedDict[int, bytes] = OrderedDict()
@@ -120,8 +120,8 @@ class FrameSource:
         while offset < end:
             index = bisect_right(self._raw_ends, offset)
             frame = self._frame(index)
-            within = offset - (self._raw_ends[index] - len(frame))
-            pieces.append(frame[within : within + end - offset])
+            frame_offset = offset - (self._raw_ends[index] - len(frame))
+            pieces.append(frame[frame_offset : frame_offset + end - offset])
             offset += len(pieces[-1])
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
@@ -131,7 +131,7 @@ class FrameSource:
             return self._frames[index]
         compressed, raw = self._table.frames[index]
         start = self._ends[index] - compressed
-        frame = self._form.whole(_read_exactly(self._read_range, start, start + compressed), raw)
+        frame = self._codec.whole(_read_exactly(self._read_range, start, start + compressed), raw)
         self._frames[index] = frame
         if len(self._frames) > self._cached_frames:
             self._frames.popitem(last=False)

@@ -23,8 +23,8 @@ class SeenKeys:
         digest = hash(key) & 0xFFFF_FFFF_FFFF_FFFF or 1
         slots, mask = self._slots, self._mask
         slot = digest & mask
-        while found := slots[slot]:
-            if found == digest:
+        while stored := slots[slot]:
+            if stored == digest:
                 return False
             slot = slot + 1 & mask
         slots[slot] = digest

@@ -27,11 +27,11 @@ def declared_size(start: bytes) -> int:
 
     Raises DamagedError if neither meta page is valid.
     """
-    meta = read_meta(_Start(start))
+    meta = read_meta(_PrefixSource(start))
     return meta.high_water * meta.page_size
 
 
-class _Start(BytesSource):
+class _PrefixSource(BytesSource):
     """The first bytes of a database whose end is not known yet."""
 
     def __init__(self, start: bytes) -> None:

@@ -13,7 +13,7 @@ _BLOCK_BYTES = 1 << 20
 _MAX_XZ_BYTES = 256 << 20  # `xz -9` needs 65 MiB to decompress, but a header may request 4 GiB
 
 
-def _by_blocks(decompressor: bz2.BZ2Decompressor | lzma.LZMADecompressor, data: bytes) -> Iterator[bytes]:
+def _decompress_blocks(decompressor: bz2.BZ2Decompressor | lzma.LZMADecompressor, data: bytes) -> Iterator[bytes]:
     """Decompress one block at a time: 45 bytes of bzip2 can expand to 46 MB."""
     yield decompressor.decompress(data, _BLOCK_BYTES)
     while not (decompressor.eof or decompressor.needs_input):
@@ -24,9 +24,9 @@ class _Bzip2Error(Exception):
     """Invalid bzip2 data. bz2 itself raises OSError, which would look like a disk failure."""
 
 
-def _bzip2_blocks(decompressor: bz2.BZ2Decompressor, data: bytes) -> Iterator[bytes]:
+def _decompress_bzip2_blocks(decompressor: bz2.BZ2Decompressor, data: bytes) -> Iterator[bytes]:
     try:
-        yield from _by_blocks(decompressor, data)
+        yield from _decompress_blocks(decompressor, data)
     except OSError as error:
         raise _Bzip2Error(str(error)) from error
 
@@ -36,18 +36,18 @@ XZ = StreamFormat(
     recognizes=lambda start: start.startswith(b"\xfd7zXZ\0"),
     unpackers=lambda: partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, _MAX_XZ_BYTES),
     failure=lzma.LZMAError,
-    pour=_by_blocks,
+    pour=_decompress_blocks,
 )
 BZIP2 = StreamFormat(
     name="bzip2",
     recognizes=lambda start: start.startswith(b"BZh") and start[4:10] in (b"1AY&SY", b"\x17rE8P\x90"),
     unpackers=lambda: bz2.BZ2Decompressor,
     failure=_Bzip2Error,
-    pour=_bzip2_blocks,
+    pour=_decompress_bzip2_blocks,
 )
 PACKINGS = (ZSTD, GZIP, XZ, BZIP2)
 
 
 def detect_compression(start: bytes) -> StreamFormat | None:
     """Detect a file's compression from its first ten bytes."""
-    return next((form for form in PACKINGS if form.recognizes(start)), None)
+    return next((codec for codec in PACKINGS if codec.recognizes(start)), None)

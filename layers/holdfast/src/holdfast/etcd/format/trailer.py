@@ -62,7 +62,7 @@ class TrailerHash:
         return self._size > TRAILER_BYTES and self._size % _SECTOR == 0
 
     def without_trailer(self) -> tuple[str, int]:
-        """Return the SHA-256 and size of all bytes. This identifies the file but does not verify it."""
+        """Return the SHA-256 and size of a file without a trailer. This identifies the file but does not verify it."""
         digest = self._hash.copy()
         digest.update(self._tail)
         return digest.hexdigest(), self._size
