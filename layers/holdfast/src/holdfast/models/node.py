@@ -93,11 +93,11 @@ class NodeSurvey(Model):
     hostname: str
     node_name: str = ""  # the node's name in Kubernetes; "" when that is not known
     boot_id: str
-    machine: str
+    machine: str  # the CPU architecture, from `uname -m`
     clock_offset_s: float  # the node's clock minus ours, accurate to a few seconds
     tools: dict[str, str]  # the version of each installed tool in `TOOLS`; "" if it reports none
-    work_free: int
-    data_free: int
+    work_free: int  # free space on the disk of Holdfast's work directory
+    data_free: int  # free space on the disk of etcd's data directory
     data_on_work_disk: bool = True  # Holdfast's work directory shares a disk with etcd's data
     root: bool = True  # the commands ran as root
     topology: Literal["stacked", "external-etcd", "control-plane", "none"]
@@ -114,7 +114,7 @@ class NodeSurvey(Model):
     # The kubelet and container runtime units that are enabled in systemd. Empty in older backups.
     boot_units: tuple[Annotated[str, StringConstraints(pattern=r"^[a-z-]{1,20}$")], ...] = ()
     openshift: OpenShiftView | None = None  # OpenShift hosts only
-    own_snapshots: tuple[OwnSnapshot, ...] = ()  # the newest ones on this node
+    own_snapshots: tuple[OwnSnapshot, ...] = ()  # the distribution's newest snapshots on this node
     own: dict[str, str] = Field(default_factory=dict)  # distribution-specific facts
 
 

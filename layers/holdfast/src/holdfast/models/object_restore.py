@@ -10,8 +10,9 @@ from holdfast.models.words import SafeText
 # `newer`: the live object differs, and was recreated after the backup.
 # `present`: the object exists, but the backup's copy cannot be read.
 ObjectState = Literal["missing", "unchanged", "different", "newer", "present", "unchecked"]
-# `rebind`: make a released volume available to its claim again. `skip`: the cluster generates the object. `lost`: the
-# volume's disk is gone.
+# `rebind`: make a released volume available to its claim again.
+# `skip`: the cluster generates the object.
+# `lost`: the volume's disk is gone.
 ObjectAction = Literal["create", "overwrite", "rebind", "keep", "skip", "blocked", "lost"]
 ObjectResult = Literal["created", "overwritten", "rebound", "unchanged", "kept", "skipped", "failed", "lost"]
 

@@ -111,7 +111,8 @@ class OpenShiftHost(Model):
     raft_index: int = Field(default=0, ge=0)  # maxRaftIndex of revision.json; 0 when there is none
     manifests: tuple[SafeText, ...] = ()  # the file names in the static pod folder
     pacemaker: bool = False  # etcd is run by Pacemaker, not the kubelet, as in two-node clusters with fencing
-    # Whether cluster-restore.sh moves stray files out of etcd's data directory (4.23 and later). Older ones fail.
+    # Whether cluster-restore.sh moves stray files out of etcd's data directory (4.23 and later). Older
+    # versions of the script fail if there are any.
     moves_strays: bool = False
 
 

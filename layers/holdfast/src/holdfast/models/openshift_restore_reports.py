@@ -61,8 +61,8 @@ class VendorReport(StoredModel):
     """Report of cluster_restore and quorum_restore: the vendor script's last output and the old data's path."""
 
     script: SafeText
-    kept: SafeText
-    words: Lines
+    kept: SafeText  # the old data's path
+    words: Lines  # the script's last lines of output
 
 
 class AloneReport(StoredModel):
@@ -112,7 +112,7 @@ class NodesReport(StoredModel):
 class PodsReport(StoredModel):
     """Report of pods_back: how many pods are not running, with warnings about the first few."""
 
-    away: int
+    away: int  # the number of pods that are not running
     warnings: Lines = ()
 
 

@@ -55,19 +55,19 @@ def blocks(text: str) -> tuple[Block, ...]:
 
 def certificates(text: str) -> str:
     """Return the normalized certificate blocks. Validating them is left to an X.509 library."""
-    found = blocks(text)
-    matching = [each for each in found if each.label in _CERTIFICATES]
+    all_blocks = blocks(text)
+    matching = [each for each in all_blocks if each.label in _CERTIFICATES]
     if not matching:
-        raise ValueError(_other_blocks(found, "CERTIFICATE"))
+        raise ValueError(_describe_wrong_block(all_blocks, "CERTIFICATE"))
     return "".join(_format_block("CERTIFICATE", each.body) for each in matching)
 
 
 def private_key(text: str) -> str:
     """Return the only private key, keeping its block type. It may be encrypted."""
-    found = blocks(text)
-    matching = [each for each in found if each.label.endswith("PRIVATE KEY") and each.label not in _HINTS]
+    all_blocks = blocks(text)
+    matching = [each for each in all_blocks if each.label.endswith("PRIVATE KEY") and each.label not in _HINTS]
     if not matching:
-        raise ValueError(_other_blocks(found, "PRIVATE KEY"))
+        raise ValueError(_describe_wrong_block(all_blocks, "PRIVATE KEY"))
     if len(matching) > 1:
         raise ValueError(f"contains {len(matching)} private keys; expected one")
     return _format_block(*matching[0])
@@ -80,16 +80,16 @@ def is_encrypted(key: str) -> bool:
 
 def _pair_boundaries(text: str) -> Iterator[Block]:
     begin: re.Match[str] | None = None
-    for mark in _BOUNDARY.finditer(text):
-        label = " ".join(mark[2].split())
-        if begin is None and mark[1] == "END":
+    for boundary in _BOUNDARY.finditer(text):
+        label = " ".join(boundary[2].split())
+        if begin is None and boundary[1] == "END":
             raise ValueError("is incomplete: the line -----BEGIN …----- is missing")
         if begin is None:
-            begin = mark
-        elif mark[1] == "BEGIN" or label != " ".join(begin[2].split()):
+            begin = boundary
+        elif boundary[1] == "BEGIN" or label != " ".join(begin[2].split()):
             break
         else:
-            yield Block(label, text[begin.end() : mark.start()].strip("-"))
+            yield Block(label, text[begin.end() : boundary.start()].strip("-"))
             begin = None
     if begin is not None:
         raise ValueError("is truncated: the line -----END …----- is missing")
@@ -116,8 +116,8 @@ def _decode(text: str) -> bytes | None:
     return _base64(_WHITESPACE.sub("", text)) or None
 
 
-def _other_blocks(found: tuple[Block, ...], label: str) -> str:
-    first = found[0].label
+def _describe_wrong_block(all_blocks: tuple[Block, ...], label: str) -> str:
+    first = all_blocks[0].label
     return f"contains a {first} instead of a {label}" + (f": {_HINTS[first]}" if first in _HINTS else "")
 
 

@@ -62,8 +62,8 @@ class ChangeRequest(ExecutionInput):
 
     @model_validator(mode="after")
     def _one_purpose(self) -> Self:
-        named = [name for name in _PURPOSES if getattr(self, name)]
-        if len(named) != 1:
+        purposes = [name for name in _PURPOSES if getattr(self, name)]
+        if len(purposes) != 1:
             raise ValueError(f"set exactly one of {', '.join(_PURPOSES)}")
         if self.nodes and not self.csrs:
             raise ValueError("`nodes` is only allowed with `csrs`")
@@ -162,7 +162,7 @@ class RestorePlan(Model):
     run_id: RunId
     backup_id: BackupId | None = None
     mode: RestoreMode | None = None
-    replaced: str = ""
+    replaced: str = ""  # the node whose member is replaced
     made_at: Utc
     driver: str
     transport: TransportKind
@@ -172,7 +172,7 @@ class RestorePlan(Model):
     # The SHA-256 of the backup's manifest. The run does not reread the manifest, because the steps contain its hashes.
     manifest_sha256: str = ""
     snapshot_key: str = ""
-    bundle_keys: dict[str, str] = Field(default_factory=dict)
+    bundle_keys: dict[str, str] = Field(default_factory=dict)  # the object key of each node's secrets bundle
     revision: int = 0  # from the backup, like `hash_kv`, `compact_revision` and `counts`
     hash_kv: int | None = None
     compact_revision: int | None = None
@@ -253,7 +253,7 @@ class ChangeState(Model):
     """The state passed between the states of restore.asl.json."""
 
     run: ChangeRun
-    look: StartedPoll | None = None  # None when Started is done
+    look: StartedPoll | None = None  # the polling state of Started; None when Started is done
     approved: bool = False  # this exact plan is already approved, so a resumed run does not ask again
     approval: Approval | None = None  # the response sent with the task token
     abort: bool = False  # the execution only rolls the run back
@@ -293,7 +293,7 @@ class PhaseWork(Model):
     approval: Approval | None = None
     pending: ChangePending | None = None  # None when the phase is done
     looks: int = 0  # the number of polls in this execution of the phase
-    given_up: tuple[FailedRollback, ...] = ()
+    given_up: tuple[FailedRollback, ...] = ()  # failed rollbacks, which are not retried
 
 
 class PhaseEvent(Model):
@@ -346,7 +346,7 @@ class ChangeFailed(Model):
 class Decided(StoredModel):
     """The decision of the Failed state."""
 
-    told: Failure
+    told: Failure  # why the run stopped, and whether it is rolled back
     # Set if the state machine made the decision itself, without a Lambda function (the states Aborted and Undecided).
     execution: ExecutionContext | None = None
 

@@ -19,7 +19,7 @@ from holdfast.models.words import Lines, SafeText
 
 HexId = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{1,16}$")]
 # The transport's output limit bounds a report's transmitted size. This limit bounds its decompressed size.
-_LARGEST_UNPACKED = 4 * 1024 * 1024
+_MAX_UNPACKED_BYTES = 4 * 1024 * 1024
 
 
 class StoppedPods(StoredModel):
@@ -120,12 +120,12 @@ class KeyCounts(StoredModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _unpacked(cls, value: Any) -> Any:
+    def _unpack_resources(cls, value: Any) -> Any:
         if not isinstance(value, dict) or "packed" not in value:
             return value
         try:
             with gzip.GzipFile(fileobj=io.BytesIO(base64.b64decode(str(value["packed"]), validate=True))) as packed:
-                text = packed.read(_LARGEST_UNPACKED)
+                text = packed.read(_MAX_UNPACKED_BYTES)
             return {**value, "resources": json.loads(text)}
         except (OSError, EOFError, binascii.Error, ValueError) as error:
             raise ValueError("cannot decode the compressed counts") from error

@@ -68,10 +68,10 @@ class RetentionSpec(RetentionRule):
 
     @model_validator(mode="before")
     @classmethod
-    def _default_keep_last(cls, given: Any) -> Any:
-        if isinstance(given, dict) and not given.keys() & RetentionRule.model_fields.keys():
-            return {**given, "keep_last": KEEP_LAST}
-        return given
+    def _default_keep_last(cls, value: Any) -> Any:
+        if isinstance(value, dict) and not value.keys() & RetentionRule.model_fields.keys():
+            return {**value, "keep_last": KEEP_LAST}
+        return value
 
     def rule_of(self, kind: Kind) -> RetentionRule:
         return self.manual if kind == "manual" and self.manual else self

@@ -32,14 +32,14 @@ class BackupRequest(ExecutionInput):
     # Back up even while the cluster is changing. The result is possibly dirty (models/backup.py: Manifest).
     force: bool = False
     when: When = ""
-    # Adopt one of the cluster's own snapshots: the newest, or the one named.
+    # Adopt one of the cluster's own snapshots: the newest, or the one named by `own_snapshot`.
     adopt: bool = False
     own_snapshot: SnapshotName | None = None
     # Verify this backup again instead of taking a new one.
     verify: BackupId | None = None
 
     @model_validator(mode="after")
-    def _verifies_alone(self) -> Self:
+    def _check_verify_is_exclusive(self) -> Self:
         if self.verify and (self.force or self.when or self.adopt or self.own_snapshot):
             raise ValueError("verify cannot be combined with options for a new backup")
         return self
@@ -86,7 +86,7 @@ class Pending(Model):
     steps: tuple[NodeStep, ...] = ()
     surveys: tuple[NodeSurvey, ...] = ()  # from the nodes that have responded
     etcds: tuple[NodeEtcd, ...] = ()  # from the members that have responded
-    failures: tuple[EndpointFailure, ...] = ()  # nodes that failed for good
+    failures: tuple[EndpointFailure, ...] = ()  # nodes that failed permanently
     upload_id: str = ""  # the node's multipart upload
     compression: Compression = "zstd"  # determines the uploaded object's name
     listed_at: Utc | None = None  # when the part URLs were presigned
@@ -178,7 +178,7 @@ class FailedEvent(Model):
 class StoppedExecution(StoredModel):
     """The detail of a status change event.
 
-    `startDate` is milliseconds since 1970 on AWS and ISO 8601 on LocalStack 4.14; both are read as the same moment.
+    `startDate` is in Unix milliseconds on AWS, and in ISO 8601 on LocalStack 4.14. Both formats are accepted.
     """
 
     name: ExecutionName

@@ -6,8 +6,9 @@ from pydantic import StringConstraints
 
 from holdfast.models.base import Model, Sha256Hex, StoredModel
 
-# valid: signed by a trusted key. missing: trusted keys are configured, but there is no signature. unchecked: no key is
-# configured.
+# valid      signed by a trusted key
+# missing    trusted keys are configured, but there is no signature
+# unchecked  no key is configured
 SignatureState = Literal["valid", "missing", "unchecked"]
 
 

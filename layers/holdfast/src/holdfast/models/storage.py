@@ -35,15 +35,15 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost" or host.endswith(".localhost")
 
 
-def _split_address(url: str, what: str, form: str) -> tuple[str, str]:
+def _split_address(url: str, label: str, expected_format: str) -> tuple[str, str]:
     """Return the scheme and host of a URL, which must be exactly SCHEME://HOST[:PORT]."""
     parts = urlsplit(url)
     if parts.username is not None or parts.password is not None:
-        raise ValueError(f"{what} must not contain a user or password: keep secrets out of this file")
+        raise ValueError(f"{label} must not contain a user or password: keep secrets out of this file")
     if not re.fullmatch(r"https?://(?:[A-Za-z0-9.-]+|\[[0-9A-Fa-f:]+\])(?::\d{1,5})?/?", url) or not parts.hostname:
-        raise ValueError(f"{what} must be {form}, without a path")
+        raise ValueError(f"{label} must be {expected_format}, without a path")
     if parts.port == 0:
-        raise ValueError(f"{what} must have a port from 1 to 65535")
+        raise ValueError(f"{label} must have a port from 1 to 65535")
     return parts.scheme, parts.hostname
 
 
@@ -70,12 +70,12 @@ def _ca_certificates(text: str) -> str:
     """Accept only PEM certificates, so that a key pasted along with them is never sent to the nodes."""
     if {each.label for each in blocks(text)} - {"CERTIFICATE", "X509 CERTIFICATE"}:
         raise ValueError("contains more than certificates; include only the CA's certificate")
-    found = certificates(text)
+    pem = certificates(text)
     try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=found)
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
     except (ssl.SSLError, ValueError) as error:
         raise ValueError("is not a valid X.509 certificate") from error
-    return found
+    return pem
 
 
 def _secret_under(folder: str) -> AfterValidator:
@@ -254,7 +254,7 @@ class StoreKeys(Model):
     session_token: SecretStr | None = None
 
     @model_validator(mode="after")
-    def _one_line_each(self) -> Self:
+    def _check_printable(self) -> Self:
         for name in ("secret_key", "session_token"):
             value = getattr(self, name)
             if value is not None and not re.fullmatch(r"[\x21-\x7e]+", value.get_secret_value()):

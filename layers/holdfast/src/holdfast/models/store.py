@@ -29,9 +29,10 @@ class StoreFacts(Model):
     writing: ErrorInfo | None = None
     uploading: ErrorInfo | None = None
     reading: ErrorInfo | None = None
-    same_bytes: bool = True
+    same_bytes: bool = True  # the test object was read back unchanged
     left: tuple[str, ...] = ()
     checksums: Known = "unknown"
+    # How the store handles conditional puts.
     conditions: Literal["honoured", "ignored", "refused", "unknown"] = "unknown"
     versioning: Known = "unknown"
     object_lock: Known = "unknown"

@@ -13,8 +13,8 @@ _PASSWORD = re.compile(r"://[^/\s]*@")
 
 def plain(text: str, limit: int = WORDS_LIMIT) -> str:
     """Replace control characters and line breaks, mask URL passwords, and truncate to `limit` characters."""
-    shown = "".join(each if each.isprintable() else " " for each in text)
-    return _PASSWORD.sub("://***@", shown)[:limit]
+    printable = "".join(each if each.isprintable() else " " for each in text)
+    return _PASSWORD.sub("://***@", printable)[:limit]
 
 
 SafeText = Annotated[str, AfterValidator(plain)]

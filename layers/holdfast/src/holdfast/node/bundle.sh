@@ -6,7 +6,7 @@
 #
 # A distribution may define make_files. Files that it writes under work/made are archived as if they were under /. Their
 # names must not contain spaces.
-LARGEST_PUT=5000000000
+MAX_PUT_BYTES=5000000000
 LINE='
 '
 
@@ -16,8 +16,8 @@ clean() {
 }
 
 add() { # PATH: add it to $list unless it is already covered; tar would store a duplicate as a link to itself
-	while IFS= read -r above; do
-		case ${above:+$1} in "") ;; "$above" | "$above"/*) return ;; esac
+	while IFS= read -r listed_path; do
+		case ${listed_path:+$1} in "") ;; "$listed_path" | "$listed_path"/*) return ;; esac
 	done <<-END
 		$list
 	END
@@ -73,7 +73,7 @@ add_links() { # add the files that symlinks under the paths point to
 
 enough_space() { # PATHS
 	bytes=$(du -sk "$@" 2>/dev/null | awk '{ sum += $1 } END { printf "%.0f", sum * 1024 }')
-	[ "$bytes" -lt $LARGEST_PUT ] || give_up upload_too_large "the bundle's paths total $bytes bytes"
+	[ "$bytes" -lt $MAX_PUT_BYTES ] || give_up upload_too_large "the bundle's paths total $bytes bytes"
 	here=$(free_bytes .)
 	[ "$here" -ge $((bytes * 2)) ] || give_up node_disk_short "$PWD has $here bytes free; the bundle needs twice its size of $bytes bytes"
 }

@@ -17,7 +17,7 @@ if [ -f ./secrets ]; then
 fi
 exec 9>&1 1>&2 # reserve descriptor 9 for the result, and send all other output to stderr
 : "${retry_pause_s:=2}" "${renew_pause_s:=60}" "${environment_file:=/etc/environment}"
-TRIES=5
+MAX_ATTEMPTS=5
 warnings=""
 : "${store_ca:=}" "${store_proxy:=}" "${put_headers:=}"
 store_options=""
@@ -164,7 +164,7 @@ host_of() { # URL: print its host, without password, path or query
 	printf '%s' "${host##*@}"
 }
 
-at_host() { # URL: describe the host and proxy for a message
+describe_host() { # URL: describe the host and proxy for a message
 	case ${store_proxy:+set}$1 in set*) proxy=$store_proxy ;; https:*) proxy=${https_proxy:-} ;; *) proxy=${http_proxy:-} ;; esac
 	printf '%s' "$(host_of "$1")${proxy:+ (the proxy $(host_of "$proxy") is set)}"
 }
@@ -198,7 +198,7 @@ exchange() { # URL NAME CONFIGURATION WHAT: send a request, retrying transient f
 	while :; do
 		tries=$((tries + 1))
 		request "$1" "$2" "$3"
-		why="$4 at $(at_host "$1")"
+		why="$4 at $(describe_host "$1")"
 		case $curl_code:$http in
 		0:2*) return ;;
 		0:400)
@@ -222,7 +222,7 @@ exchange() { # URL NAME CONFIGURATION WHAT: send a request, retrying transient f
 		51:* | 60:* | 77:* | 83:*) give_up upload_untrusted "$why: $(curl_error "$2")" ;;
 		*) verdict=upload_unreachable ;;
 		esac
-		[ $tries -lt $TRIES ] || break
+		[ $tries -lt $MAX_ATTEMPTS ] || break
 		sleep $((retry_pause_s << (tries - 1)))
 	done
 	case $curl_code in

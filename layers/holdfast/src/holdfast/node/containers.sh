@@ -1,7 +1,9 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
 # Run etcdctl where the etcd member runs: in its container or on the host. crictl may be missing, because kubeadm
-# 1.32 no longer requires it. Optional variables, besides those that each function lists: pod_namespace, and clients
-# (the runtime clients to try; kubectl for an etcd pod in another cluster).
+# 1.32 no longer requires it.
+#
+# Optional variables, besides those that each function lists: pod_namespace, and `clients` (the runtime clients to try;
+# kubectl for an etcd pod in another cluster).
 pod_namespace=${pod_namespace:-kube-system}
 
 kube() { # ARGUMENTS; uses kubeconfig and pod_namespace. Bypasses the proxy, which is only for the object store
@@ -37,13 +39,13 @@ running_tasks() { # print the ids of ctr's running tasks
 
 # OpenShift's pod has a separate etcdctl container, even if Pacemaker runs etcd outside the pod. Its restore pods have
 # only the etcd container.
-asked_in() { # NAME: print the containers that may have etcdctl, best first
+candidate_containers() { # NAME: print the containers that may have etcdctl, best first
 	case ${how:-} in openshift) echo etcdctl "$1" ;; *) echo "$1" ;; esac
 }
 
-first_in() { # RUNTIME NAME: print the id of the first running container that asked_in lists
-	for each_name in $(asked_in "$2"); do
-		id=$(running_in "$1" "$each_name" | head -n 1)
+first_running_container() { # RUNTIME NAME: print the id of the first running container that candidate_containers lists
+	for candidate_name in $(candidate_containers "$2"); do
+		id=$(running_in "$1" "$candidate_name" | head -n 1)
 		[ -z "$id" ] || { echo "$id" && return; }
 	done
 }
@@ -55,7 +57,7 @@ find_container() {
 	for tool in ${clients:-crictl ctr docker}; do
 		command -v "$tool" >/dev/null || continue
 		[ $found -gt 1 ] || found=2
-		runtime=$tool container=$(first_in "$tool" "$1")
+		runtime=$tool container=$(first_running_container "$tool" "$1")
 		[ -n "$container" ] || continue
 		found=3
 		output=$(inside etcdctl version 2>&1 </dev/null) && return 0
@@ -77,7 +79,7 @@ in_container() { # whether etcd runs in a container, according to $how
 	case $how in container | openshift) ;; *) return 1 ;; esac
 }
 
-etcdctl_there() { # ARGUMENTS; uses how, endpoint, ca, cert and key_file
+etcdctl_there() { # ARGUMENTS; uses $how, $endpoint, $ca, $cert and $key_file
 	if [ "$how" = openshift ]; then
 		# The pod's environment sets the certificates and all endpoints. etcdctl rejects a flag that duplicates a
 		# variable, so select the member through the variable.

@@ -2,8 +2,8 @@
 # Print an etcd client certificate and key, or an error, as one line of JSON. On K3s and RKE2, add the server token.
 # Self-contained: pipe it into `sh -s` as root on a control-plane node.
 #
-# Variables: days (the certificate's lifetime), root (a prefix for all paths, or ""), namespace (where etcd runs as pods
-# in this cluster, as on GKE on-prem; "" for the node's own etcd).
+# Variables: days (the certificate's lifetime), root (a prefix for all paths, or ""), namespace (the namespace of the
+# etcd pods if etcd runs as pods in this cluster, as on GKE on-prem; "" for the node's own etcd).
 #
 # The private key exists only in a shell variable and in pipes, never in a file, an argument or the environment. printf
 # is a builtin in dash, bash and busybox.
@@ -23,12 +23,12 @@ as_json() { # convert the PEM blocks on standard input to one JSON string
 	tr -d '\r' | sed -n '/^-----BEGIN/,/^-----END/p' | awk '{ printf "%s\\n", $0 }'
 }
 
-answer() { # SOURCE: print the result from authority_text, certificate, key and token
-	printf '{"source":"%s","ca":"%s","cert":"%s","key":"%s"%s}\n' "$1" "$(printf '%s\n' "$authority_text" | as_json)" \
+answer() { # SOURCE: print the result from ca_pem, certificate, key and token
+	printf '{"source":"%s","ca":"%s","cert":"%s","key":"%s"%s}\n' "$1" "$(printf '%s\n' "$ca_pem" | as_json)" \
 		"$(printf '%s\n' "$certificate" | as_json)" "$(printf '%s\n' "$key" | as_json)" "${token:+,\"server_token\":\"$token\"}"
 }
 
-look_for_authority() { # set token, and two paths without extension: authority (etcd's CA), own (client certificate)
+find_etcd_ca() { # set $token, and two paths without extension: $authority (etcd's CA), $own (client certificate)
 	token=""
 	pki=$(sed -n 's/^.*--trusted-ca-file=\(.*\)\/etcd\/ca\.crt.*$/\1/p' "$root/etc/kubernetes/manifests/etcd.yaml" 2>/dev/null |
 		head -n 1)
@@ -48,13 +48,13 @@ in_namespace() {
 	kubectl --kubeconfig "$root/etc/kubernetes/admin.conf" --request-timeout 20s -n "$namespace" "$@"
 }
 
-of_pods() { # read the certificates from the Secret that the etcd pods mount
+print_from_secret() { # read the certificates from the Secret that the etcd pods mount
 	token=""
 	found=$(in_namespace get secrets -o name 2>&1) ||
 		give_up etcd_authority_missing "kubectl on $(uname -n): $(printf '%s' "$found" | tail -n 1)"
 	secret=$(printf '%s\n' "$found" | grep '/kube-etcd-certs' | head -n 1)
 	[ -n "$secret" ] || give_up etcd_authority_missing "the namespace $namespace has no Secret kube-etcd-certs"
-	authority_text=$(in_namespace get "$secret" -o 'jsonpath={.data.etcdCA\.crt}' | base64 -d)
+	ca_pem=$(in_namespace get "$secret" -o 'jsonpath={.data.etcdCA\.crt}' | base64 -d)
 	certificate=$(in_namespace get "$secret" -o 'jsonpath={.data.etcd\.crt}' | base64 -d)
 	key=$(in_namespace get "$secret" -o 'jsonpath={.data.etcd\.key}' | base64 -d)
 	answer "${secret#*/}"
@@ -88,9 +88,9 @@ main() {
 		exit 1
 	fi
 	[ "$(id -u)" -eq 0 ] || give_up node_not_root "only root can read etcd's CA, but the script runs as $(id -un)"
-	[ -z "${namespace:=}" ] || { of_pods && return; }
-	look_for_authority
-	authority_text=$(cat "$authority.crt")
+	[ -z "${namespace:=}" ] || { print_from_secret && return; }
+	find_etcd_ca
+	ca_pem=$(cat "$authority.crt")
 	if [ -f "$authority.key" ] && command -v openssl >/dev/null; then
 		key=$(new_key) || give_up node_tool_failed "openssl cannot generate a P-256 key"
 		wanted=$(request 2>&1) || give_up node_tool_failed "openssl cannot create the certificate request: $wanted"

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154 # frames.sh comes before this script, a survey after it
 # Shared survey functions. `root` may be set to where the node's file system is mounted. The survey sets tool_names,
-# kubelet (its arguments), kubeconfig, client_files and there (the existing paths, as printed by kind_of).
+# kubelet (its arguments), kubeconfig, client_files and `there` (the existing paths, as printed by kind_of).
 root=${root:-}
 LINE='
 '

@@ -19,7 +19,7 @@ keep() { # link or copy the file to work/snapshot.db, because the server may pru
 	cp -- "$file" work/snapshot.db 2>work/tool || failed $? work/tool node_tool_failed "copying $file"
 }
 
-unzipped() { # print the zip's first file, not the keys that RKE1 adds after it; busybox's gzip cannot read zips
+unzip_snapshot() { # print the zip's first file, not the keys that RKE1 adds after it; busybox's gzip cannot read zips
 	if [ "$(gzip -dc <work/snapshot.db 2>/dev/null | head -c 1 | wc -c)" -eq 1 ]; then
 		gzip -dc <work/snapshot.db
 	else
@@ -28,12 +28,12 @@ unzipped() { # print the zip's first file, not the keys that RKE1 adds after it;
 }
 
 unpack() { # The snapshot's hash verifies the result. Leave half the free space, because etcd may share the disk.
-	room=$(($(free_bytes .) / 2))
-	unzipped 2>work/tool | head -c $room >work/unpacked 2>work/written ||
+	max_unpacked=$(($(free_bytes .) / 2))
+	unzip_snapshot 2>work/tool | head -c $max_unpacked >work/unpacked 2>work/written ||
 		failed $? work/written node_disk_full "unpacking $file"
 	[ -s work/unpacked ] || give_up node_snapshot_damaged "$file cannot be unpacked: $(last_words work/tool)"
-	[ "$(size_of work/unpacked)" -lt $room ] ||
-		give_up node_disk_short "$PWD has $((room * 2)) bytes free, and unpacking $file needs more than half of them"
+	[ "$(size_of work/unpacked)" -lt $max_unpacked ] ||
+		give_up node_disk_short "$PWD has $((max_unpacked * 2)) bytes free, and unpacking $file needs more than half of them"
 	mv work/unpacked work/snapshot.db
 }
 

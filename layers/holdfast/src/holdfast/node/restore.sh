@@ -43,7 +43,7 @@ leads_to() { # print the data directory, or its target if it is a dangling link,
 	case $target in /*) echo "$target" ;; *) echo "${data_dir%/*}/$target" ;; esac
 }
 
-follow_link() { # create the target of a dangling link
+create_link_target() { # create the target of a dangling link
 	lost=$(leads_to)
 	[ "$lost" != "$data_dir" ] || return 0
 	output=$({ (umask 022 && mkdir -p "${lost%/*}") && mkdir -m 700 "$lost"; } 2>&1) ||
@@ -51,7 +51,7 @@ follow_link() { # create the target of a dangling link
 }
 
 make_keep() {
-	follow_link
+	create_link_target
 	keep_dir
 	output=$(mkdir -p "$keep" 2>&1 && chmod 700 "$keep" 2>&1) || stopped_by restore_tool_failed "creating $keep" "$output"
 }
@@ -190,15 +190,15 @@ sandboxes_in() { # RUNTIME NAME: print the static pod's sandboxes, in which kube
 }
 
 look_for() { # CONTAINER [sandbox]: set $found to the running ids; fails if no runtime responds or a query fails
-	found="" unanswered=1
+	found="" no_runtime=1
 	for client in crictl ctr docker; do
 		if ! command -v $client >/dev/null || ! answers $client; then continue; fi
-		unanswered=0
+		no_runtime=0
 		ids=$(running_in $client "$1" 2>/dev/null) || return 1
 		[ -z "${2:-}" ] || ids=$ids$(sandboxes_in $client "$1" 2>/dev/null) || return 1
 		found=$found$ids
 	done
-	return $unanswered
+	return $no_runtime
 }
 
 no_pod_runs() {
@@ -219,10 +219,10 @@ pod_names() { # print the names as JSON strings
 
 restart_kubelet() { # restart kubelet, and wait until it stays up: a misconfigured kubelet is briefly active too
 	output=$(systemctl restart kubelet 2>&1) || stopped_by kubelet_not_active "systemctl restart kubelet" "$output"
-	wait_for kubelet_stays || give_up kubelet_not_active "kubelet did not stay active within $limit_s s"
+	wait_for kubelet_is_stable || give_up kubelet_not_active "kubelet did not stay active within $limit_s s"
 }
 
-kubelet_stays() {
+kubelet_is_stable() {
 	systemctl is-active --quiet kubelet && sleep 3 && systemctl is-active --quiet kubelet
 }
 
@@ -230,22 +230,22 @@ kubelet_stays() {
 
 image_dir=${image_dir:-/var/lib/holdfast/image}
 
-restores() { # TOOL: whether it can restore; etcdctl 3.6 cannot
+can_restore() { # TOOL: whether it can restore a snapshot; etcdctl 3.6 cannot
 	ETCDCTL_API=3 "$1" snapshot restore --help 2>&1 | grep -q initial-cluster-token
 }
 
-tool_in() { # DIRECTORY...: sets $tool
-	for name_of_tool in etcdutl etcdctl; do
+find_tool_in() { # DIRECTORY...: sets $tool
+	for restore_program in etcdutl etcdctl; do
 		for folder in "$@"; do
-			tool=$folder/$name_of_tool
-			if [ -x "$tool" ] && restores "$tool"; then return 0; fi
+			tool=$folder/$restore_program
+			if [ -x "$tool" ] && can_restore "$tool"; then return 0; fi
 		done
 	done
 	tool=""
 	return 1
 }
 
-has_images() { # CLIENT: whether it is installed and allowed by $clients; the wrong one may take ten seconds to fail
+can_use_client() { # CLIENT: whether it is installed and allowed by $clients; a wrong client may take 10 s to fail
 	case " ${clients:-$1} " in *" $1 "*) command -v "$1" >/dev/null ;; *) return 1 ;; esac
 }
 
@@ -255,7 +255,7 @@ snapshotters() { # print containerd's snapshotters
 
 close_image() {
 	if [ -d "$image_dir" ]; then
-		! has_images ctr || for storage in "" $(snapshotters); do
+		! can_use_client ctr || for storage in "" $(snapshotters); do
 			ctr -n k8s.io images unmount --rm ${storage:+--snapshotter "$storage"} "$image_dir" >/dev/null 2>&1
 		done
 		apart "$image_dir" || rm -rf "$image_dir"
@@ -265,7 +265,7 @@ close_image() {
 open_image() { # IMAGE: make its binaries available under image_dir; never pulls
 	close_image
 	mkdir -p "$image_dir"
-	if has_images ctr; then
+	if can_use_client ctr; then
 		for storage in "" $(snapshotters); do
 			ctr -n k8s.io images mount ${storage:+--snapshotter "$storage"} "$1" "$image_dir" >/dev/null 2>&1 && return
 		done
@@ -287,12 +287,12 @@ find_tool() { # set tool and tool_version (such as "etcdutl 3.5.1"); fails if th
 		trap 'exit 143' TERM INT HUP
 		for image in "$etcd_image" "${etcd_image%%@*}" "docker.io/$etcd_image"; do
 			open_image "$image"
-			! tool_in "$image_dir/usr/local/bin" "$image_dir/usr/bin" "$image_dir/bin" "$image_dir/opt/bitnami/etcd/bin" || break
+			! find_tool_in "$image_dir/usr/local/bin" "$image_dir/usr/bin" "$image_dir/bin" "$image_dir/opt/bitnami/etcd/bin" || break
 		done
 	fi
 	if [ -z "$tool" ]; then
 		# shellcheck disable=SC2046 # split into directories on purpose
-		tool_in $(printf '%s' "$PATH" | tr ':' ' ') || return 1
+		find_tool_in $(printf '%s' "$PATH" | tr ':' ' ') || return 1
 	fi
 	tool_version=$(ETCDCTL_API=3 "$tool" version | sed -n 's/^\(etcd[a-z]*\) version: */\1 /p')
 }
@@ -339,11 +339,11 @@ count_voters() { # set members, voters, healthy and healthy_others (excluding me
 	health=$(ask_etcd endpoint health --cluster)
 	# shellcheck disable=SC2046 # split into words on purpose
 	set -- $(printf '%s\n' "$health" "" "$members" | awk -F ', ' -v id="${member_id:-}" '
-		/ is healthy/ { split($0, words, " "); well[words[1]] = 1 }
+		/ is healthy/ { split($0, words, " "); healthy_urls[words[1]] = 1 }
 		NF >= 5 && $6 != "true" {
 			voters++
 			count = split($5, urls, ",")
-			for (number = 1; number <= count; number++) if (urls[number] in well) {
+			for (number = 1; number <= count; number++) if (urls[number] in healthy_urls) {
 				healthy++
 				if ($1 != id) others++
 				break

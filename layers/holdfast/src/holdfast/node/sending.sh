@@ -14,7 +14,7 @@ progress() { # DONE TOTAL
 	echo "$1 $2" >work/progress && mv work/progress progress
 }
 
-listed_url() { # URL: reject it unless it stays within this cluster's objects after curl normalizes it
+check_listed_url() { # URL: reject it unless it stays within this cluster's objects after curl normalizes it
 	checked_url "$1"
 	case ${1%%\?*} in
 	*/../* | */./* | *%2[eE]*) ;;
@@ -34,14 +34,14 @@ fetch_plan() {
 }
 
 renew() { # URLs expire within minutes, so keep fetching the list, which Holdfast refreshes on each poll
-	nap=""
-	trap '[ -z "$nap" ] || kill "$nap"; exit' TERM
+	sleep_pid=""
+	trap '[ -z "$sleep_pid" ] || kill "$sleep_pid"; exit' TERM
 	while :; do
 		sleep "$renew_pause_s" &
-		nap=$!
-		wait $nap
+		sleep_pid=$!
+		wait $sleep_pid
 		url=$(sed -n 's/^renew //p' work/urls)
-		(listed_url "$url") 9>/dev/null || return
+		(check_listed_url "$url") 9>/dev/null || return
 		request "$url" work/renewed ""
 		# Ignore an incomplete list: the next fetch may succeed.
 		[ "$curl_code:$http" = 0:200 ] && [ "$(grep -c '^http' work/renewed.answer)" -eq "$plan_lines" ] &&
@@ -73,7 +73,7 @@ read_body() { # print the snapshot without its 32-byte trailer; uses dd, because
 	dd bs=512 count=$((body % BLOCK / 512)) 2>/dev/null
 }
 
-check_form() {
+check_size() {
 	raw_size=$(size_of work/snapshot.db)
 	body=$((raw_size - 32))
 	if [ $body -le 0 ] || [ $((body % 512)) -ne 0 ]; then
@@ -93,7 +93,7 @@ check_hash() {
 		give_up node_snapshot_damaged "the snapshot's hash is $sha256, but the hash in its trailer is $trailer"
 }
 
-arrived() { # PART: wait for its upload, and exit with its error if it failed
+wait_for_part() { # PART: wait for its upload, and exit with its error if it failed
 	eval "wait \"\$upload_$(($1 % 2))\"" || {
 		cat "work/failure.$1" >&9
 		[ -s "work/failure.$1" ] || give_up node_tool_failed "the upload of part $1 was killed"
@@ -106,15 +106,15 @@ send_part() { # BYTES: upload that much of work/pending in the background, at mo
 	parts=$((parts + 1))
 	[ $parts -le "$plan_lines" ] ||
 		give_up upload_too_large "the snapshot needs more than the $plan_lines parts that it has URLs for"
-	[ $parts -le 2 ] || arrived $((parts - 2))
+	[ $parts -le 2 ] || wait_for_part $((parts - 2))
 	{
 		head -c "$1" work/pending >"work/part.$parts" &&
 			tail -c "+$(($1 + 1))" work/pending >work/rest &&
 			mv work/rest work/pending && cat "work/part.$parts" >&4
 	} 2>work/tool || failed $? work/tool node_tool_failed "writing part $parts"
-	held=$((held - $1))
+	pending_bytes=$((pending_bytes - $1))
 	url=$(sed -n "$parts{p;q;}" work/urls)
-	listed_url "$url"
+	check_listed_url "$url"
 	send "work/part.$parts" "$url" "part $parts" 9>"work/failure.$parts" 3<&- 4>&- &
 	eval "upload_$((parts % 2))=$!"
 	jobs="$jobs $!"
@@ -122,9 +122,9 @@ send_part() { # BYTES: upload that much of work/pending in the background, at mo
 
 added() { # account for bytes appended to work/pending, and send full parts; sets length
 	now=$(size_of work/pending)
-	length=$((now - held))
-	held=$now size=$((size + length))
-	while [ "$held" -ge "$part_bytes" ]; do send_part "$part_bytes"; done
+	length=$((now - pending_bytes))
+	pending_bytes=$now size=$((size + length))
+	while [ "$pending_bytes" -ge "$part_bytes" ]; do send_part "$part_bytes"; done
 }
 
 octal() { # BYTES NUMBER: little endian, as escapes for printf
@@ -162,7 +162,7 @@ compress() { # compress the snapshot, uploading each part as soon as it is full
 	exec 3<work/snapshot.db 4<>work/object
 	: >work/pending
 	: >work/entries
-	raw=0 size=0 held=0 frames=0
+	raw=0 size=0 pending_bytes=0 frames=0
 	while [ $raw -lt "$raw_size" ]; do
 		step=$((raw_size - raw))
 		[ $step -le $FRAME ] || step=$FRAME
@@ -176,17 +176,17 @@ compress() { # compress the snapshot, uploading each part as soon as it is full
 	[ "$(dd bs=1 count=1 <&3 2>/dev/null | wc -c)" -eq 0 ] || give_up node_tool_failed "dd read fewer bytes than requested"
 	table >>work/pending || give_up node_disk_full "cannot write to $PWD"
 	added
-	[ "$held" -eq 0 ] || send_part "$held"
+	[ "$pending_bytes" -eq 0 ] || send_part "$pending_bytes"
 	exec 3<&- 4>&-
 }
 
 send_snapshot() { # sets sha256, object_sha256 and size; the database is checked while it is sent
-	check_form
+	check_size
 	progress 0 "$raw_size"
 	compress
 	check_hash
-	[ $parts -lt 2 ] || arrived $((parts - 1))
-	arrived $parts
+	[ $parts -lt 2 ] || wait_for_part $((parts - 1))
+	wait_for_part $parts
 	wait $object_job
 	object_sha256=$(cat work/object.sha256)
 	[ -n "$object_sha256" ] || give_up node_tool_failed "sha256sum produced no output"

@@ -33,7 +33,7 @@ enough_space() {
 		give_up node_disk_short "$host_data_dir has $there bytes free; the snapshot ($expected_bytes bytes) is written there first"
 }
 
-note_leftovers() { # record the paths before creating them
+record_leftovers() { # record the paths before creating them
 	case $how in
 	file) saved=$file ;;
 	host) saved=$PWD/work/saved.db ;;
@@ -65,7 +65,7 @@ save() { # save the snapshot as work/snapshot.db
 
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
-note_leftovers
+record_leftovers
 need curl sha256sum awk sed od df dd tail head mkfifo mv
 [ "$how" != host ] || need etcdctl
 make_ready

@@ -4,9 +4,9 @@
 # step's output.
 #
 # Variables: action (start, cancel or key), steps, key. For start also: body (the script), secrets (shell assignments)
-# or sealed and sealed_pass (the secrets, encrypted with the public key from the action `key`), timeout_s, stay_s (how
-# long to wait for the step before responding), limit and err_limit (bytes of output to return), grace_s (cleanup time
-# after a timeout).
+# or `sealed` and `sealed_pass` (the secrets, encrypted with the public key from the action `key`), timeout_s, stay_s
+# (how long to wait for the step before responding), limit and err_limit (bytes of output to return), grace_s (cleanup
+# time after a timeout).
 set -u
 umask 077
 LC_ALL=C
@@ -35,7 +35,7 @@ plain() { # replace each byte that a terminal, JSON or Systems Manager would alt
 	tr -c '\11\12\40-\176' '?'
 }
 
-last_said() { # print the last non-blank line of `saying`, escaped for JSON; progress bars end lines with CR
+progress_message() { # print the last non-blank line of `saying`, escaped for JSON; progress bars end lines with CR
 	[ -f "$dir/saying" ] || return 0
 	tail -c 4096 "$dir/saying" | tr '\11\15' ' \12' | plain | grep '[^ ]' | tail -n 1 | cut -c 1-200 | sed 's/["\\]/\\&/g'
 }
@@ -81,8 +81,8 @@ end() { # DIRECTORY: stop its whole session, with TERM first so that its trap ca
 }
 
 show() {
-	noted=no
-	[ ! -f "$dir/process" ] || noted=yes # check this first: the file may appear at any moment
+	has_process_file=no
+	[ ! -f "$dir/process" ] || has_process_file=yes # check this first: the file may appear at any moment
 	if [ -f "$dir/code" ]; then
 		read -r code <"$dir/code"
 		out=$(wc -c <"$dir/out") err=0
@@ -92,13 +92,13 @@ show() {
 		echo
 		[ $((err)) -eq 0 ] || tail -c "$err_limit" "$dir/err" | plain
 	elif alive "$dir"; then
-		so_far=0 total=0
-		[ ! -f "$dir/progress" ] || read -r so_far total <"$dir/progress"
-		answer running ",\"done\":$((so_far)),\"total\":$((total)),\"said\":\"$(last_said)\""
+		done_count=0 total=0
+		[ ! -f "$dir/progress" ] || read -r done_count total <"$dir/progress"
+		answer running ",\"done\":$((done_count)),\"total\":$((total)),\"said\":\"$(progress_message)\""
 		return 1
 	elif [ -f "$dir/code" ]; then # it finished between the two checks
 		show
-	elif [ -d "$dir" ] && [ $noted = no ] && [ -z "$(find "$dir" -maxdepth 0 -mmin +1)" ]; then
+	elif [ -d "$dir" ] && [ $has_process_file = no ] && [ -z "$(find "$dir" -maxdepth 0 -mmin +1)" ]; then
 		# The caller that created the directory has not recorded its process yet.
 		answer running ',"done":0,"total":0'
 		return 1
@@ -108,7 +108,7 @@ show() {
 	fi
 }
 
-a_second() { # wait up to a second for the step to finish; checking for the file is cheap
+wait_briefly() { # wait up to a second for the step to finish; checking for the file is cheap
 	tries=0
 	while [ ! -f "$dir/code" ] && [ $tries -lt 5 ]; do
 		sleep 0.2 2>/dev/null || { sleep 1 && return; }
@@ -228,7 +228,7 @@ start)
 	while :; do
 		output=$(show && echo .) && break
 		[ "$stay_s" -gt 0 ] || break
-		a_second
+		wait_briefly
 		stay_s=$((stay_s - 1))
 	done
 	printf '%s\n' "${output%.}"

@@ -70,7 +70,7 @@ kubeadm_config() { # get the ConfigMap from the API server, if it is up; --raw w
 		get --raw /api/v1/namespaces/kube-system/configmaps/kubeadm-config 2>/dev/null
 }
 
-named_paths() { # print every path that appears in flags, environments and configuration files
+referenced_paths() { # print every path that appears in flags, environments and configuration files
 	grep -ohE '(^|[[:space:]"=,])/[^][[:space:]",}\\]+' "$@" | sed 's|^[^/]*||'
 }
 
@@ -80,8 +80,8 @@ paths() { # print the referenced paths that exist, directly or under a hostPath 
 		$(pod_files)
 	END
 	named=$(
-		[ $# -eq 0 ] || named_paths "$@"
-		printf '%s\n' "$members" "$cluster" | named_paths
+		[ $# -eq 0 ] || referenced_paths "$@"
+		printf '%s\n' "$members" "$cluster" | referenced_paths
 	)
 	mounted=$([ $# -eq 0 ] || grep -ohE "path[\"']?:[[:space:]]*[\"']?/[^\"'[:space:],}]+" "$@" | sed 's|^[^/]*||')
 	# shellcheck disable=SC2086 # split into paths on purpose; none has a space

@@ -13,7 +13,7 @@ DETAIL_TYPE = "Holdfast Freshness Changed"
 
 
 def subject(change: FreshnessChange) -> str:
-    if change.worse and not change.worse[1:]:
+    if len(change.worse) == 1:
         (only,) = change.worse
         return subject_line(f"Holdfast: {only.cluster_id}: {', '.join(finding.code for finding in only.findings)}")
     if change.worse:
@@ -25,7 +25,7 @@ def subject(change: FreshnessChange) -> str:
 def body(change: FreshnessChange) -> str:
     lines = [f"Changes found by the freshness check at {change.checked_at:%Y-%m-%d %H:%M} UTC.", ""]
     for cluster in change.worse[:_MAX_CLUSTERS]:
-        lines += _cluster(cluster)
+        lines += _cluster_lines(cluster)
     if len(change.worse) > _MAX_CLUSTERS:
         lines += [f"And {len(change.worse) - _MAX_CLUSTERS} more. To list them: holdfast freshness", ""]
     if change.cleared:
@@ -35,7 +35,7 @@ def body(change: FreshnessChange) -> str:
     return "\n".join(lines).rstrip() + "\n"
 
 
-def _cluster(cluster: Freshness) -> Iterator[str]:
+def _cluster_lines(cluster: Freshness) -> Iterator[str]:
     last = f", last verified backup {cluster.backup_id}" if cluster.backup_id else ""
     yield f"{cluster.cluster_id}: {cluster.state}{last}"
     for finding in cluster.findings:

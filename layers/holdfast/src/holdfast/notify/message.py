@@ -5,9 +5,9 @@ from holdfast.models.words import plain
 from holdfast.planning.text.figures import human_bytes
 
 # SNS limits a subject to 100 characters of printable ASCII (API reference of Publish, parameter Subject).
-_SUBJECT_LENGTH = 100
+_MAX_SUBJECT_LENGTH = 100
 # SNS and EventBridge accept 256 KiB, but long texts are truncated to keep the message readable.
-_MESSAGE_LENGTH = 2000
+_MAX_TEXT_LENGTH = 2000
 
 
 def subject(outcome: Outcome) -> str:
@@ -21,7 +21,7 @@ def subject(outcome: Outcome) -> str:
 def subject_line(text: str) -> str:
     """Return the text as a valid SNS subject: printable ASCII, truncated."""
     printable = "".join(char if " " <= char <= "~" else "?" for char in text)
-    return printable if len(printable) <= _SUBJECT_LENGTH else printable[: _SUBJECT_LENGTH - 3] + "..."
+    return printable if len(printable) <= _MAX_SUBJECT_LENGTH else printable[: _MAX_SUBJECT_LENGTH - 3] + "..."
 
 
 def body(outcome: Outcome) -> str:
@@ -31,7 +31,7 @@ def body(outcome: Outcome) -> str:
         "",
         *_error_lines(outcome),
         *_figure_lines(outcome.figures),
-        *(f"Warning: {_shortened(warning)}" for warning in outcome.warnings),
+        *(f"Warning: {_one_line(warning)}" for warning in outcome.warnings),
         *([f"Backup:  {outcome.backup_id}"] if outcome.backup_id else []),
         *([f"Next:    a fresh backup has started: {outcome.followed_by}"] if outcome.followed_by else []),
         f"Run:     {outcome.run_id}",
@@ -83,9 +83,9 @@ def _error_lines(outcome: Outcome) -> list[str]:
     error = outcome.error
     if error is None:
         return []
-    lines = [f"Code:    {error.shown}", f"Reason:  {_shortened(error.message)}"]
+    lines = [f"Code:    {error.shown}", f"Reason:  {_one_line(error.message)}"]
     if error.hint:
-        lines.append(f"To do:   {_shortened(error.hint)}")
+        lines.append(f"To do:   {_one_line(error.hint)}")
     return lines
 
 
@@ -103,7 +103,7 @@ def _figure_lines(figures: Figures | None) -> list[str]:
     return lines
 
 
-def _shortened(text: str) -> str:
+def _one_line(text: str) -> str:
     """Collapse text to one line, so that it cannot forge other lines of the message."""
-    line = plain(text, _MESSAGE_LENGTH)
-    return line if len(text) <= _MESSAGE_LENGTH else f"{line} …"
+    line = plain(text, _MAX_TEXT_LENGTH)
+    return line if len(text) <= _MAX_TEXT_LENGTH else f"{line} …"

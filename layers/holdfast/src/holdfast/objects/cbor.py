@@ -28,7 +28,7 @@ def read_cbor(data: bytes) -> Any:
     """Decode the value after the `SELF_DESCRIBED` prefix. Raises DamagedError `object_damaged`."""
     reader = _Reader(data, len(SELF_DESCRIBED))
     value = reader.value()
-    if value is _BREAK or reader.at != len(data):
+    if value is _BREAK or reader.offset != len(data):
         _invalid("unexpected data after the value")
     return value
 
@@ -38,9 +38,9 @@ def _invalid(reason: str) -> NoReturn:
 
 
 class _Reader:
-    def __init__(self, data: bytes, at: int) -> None:
+    def __init__(self, data: bytes, offset: int) -> None:
         self._data = data
-        self.at = at
+        self.offset = offset
 
     def value(self, depth: int = 0) -> Any:
         if depth > MAX_DEPTH:
@@ -63,10 +63,10 @@ class _Reader:
         return -1 - size if major else size
 
     def _take(self, size: int) -> bytes:
-        start, self.at = self.at, self.at + size
-        if self.at > len(self._data):
+        start, self.offset = self.offset, self.offset + size
+        if self.offset > len(self._data):
             _invalid("it is truncated")
-        return self._data[start : self.at]
+        return self._data[start : self.offset]
 
     def _number(self, info: int) -> int:
         if info < 24:
@@ -78,8 +78,8 @@ class _Reader:
     def _simple(self, info: int) -> Any:
         if info == 31:
             return _BREAK
-        if form := _FLOATS.get(info):
-            number = form.unpack(self._take(form.size))[0]
+        if float_format := _FLOATS.get(info):
+            number = float_format.unpack(self._take(float_format.size))[0]
             if not math.isfinite(number):
                 _invalid("a number is not finite")
             return number
@@ -104,27 +104,27 @@ class _Reader:
             _invalid("a string is not valid UTF-8")
 
     def _array(self, size: int | None, depth: int) -> list[Any]:
-        found: list[Any] = []
-        while size is None or len(found) < size:
+        items: list[Any] = []
+        while size is None or len(items) < size:
             value = self.value(depth)
             if value is _BREAK:
                 if size is None:
-                    return found
+                    return items
                 _invalid("an array ends early")
-            found.append(value)
-        return found
+            items.append(value)
+        return items
 
     def _map(self, size: int | None, depth: int) -> dict[str, Any]:
-        found: dict[str, Any] = {}
-        while size is None or len(found) < size:
+        mapping: dict[str, Any] = {}
+        while size is None or len(mapping) < size:
             key = self.value(depth)
             if key is _BREAK and size is None:
-                return found
+                return mapping
             value = self.value(depth)
-            if not isinstance(key, str) or value is _BREAK or key in found:
+            if not isinstance(key, str) or value is _BREAK or key in mapping:
                 _invalid("a map has an invalid or repeated key")
-            found[key] = value
-        return found
+            mapping[key] = value
+        return mapping
 
     def _tagged(self, tag: int) -> str:
         first = self._take(1)[0]

@@ -3,22 +3,22 @@
 # Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, name, peer_urls.
 member_id=""
 need_voters
-by_url() { # print "ID NAME LEARNER" for the member with these peer URLs
+member_by_peer_urls() { # print "ID NAME LEARNER" for the member with these peer URLs
 	printf '%s\n' "$members" | awk -F ', ' -v urls="$peer_urls" '$4 == urls { print $1, $3, $6 }'
 }
-if [ -z "$(by_url)" ]; then
+if [ -z "$(member_by_peer_urls)" ]; then
 	need_quorum "$healthy" "$voters" "to add a member"
 	output=$(ask_etcd member add "$name" --learner --peer-urls "$peer_urls") ||
 		stopped_by member_change_failed "etcdctl member add $name" "$output"
 	members=$(ask_etcd member list) || stopped_by member_change_failed "etcdctl member list" "$members"
 fi
-case $(by_url) in
+case $(member_by_peer_urls) in
 *' true') ;;
 *) # a voter: either already promoted (healthy), or a lost member that was never removed (unhealthy)
-	member_id=$(by_url | cut -d ' ' -f 1)
+	member_id=$(member_by_peer_urls | cut -d ' ' -f 1)
 	need_voters
-	case $(by_url) in "$member_id $name "*) ;; *) healthy=0 ;; esac
-	[ "$healthy" -gt "$healthy_others" ] || give_up member_differs "a member with $peer_urls is already a voter: $(by_url)"
+	case $(member_by_peer_urls) in "$member_id $name "*) ;; *) healthy=0 ;; esac
+	[ "$healthy" -gt "$healthy_others" ] || give_up member_differs "a member with $peer_urls is already a voter: $(member_by_peer_urls)"
 	;;
 esac
-result "{\"member_id\":\"$(by_url | cut -d ' ' -f 1)\"}"
+result "{\"member_id\":\"$(member_by_peer_urls | cut -d ' ' -f 1)\"}"

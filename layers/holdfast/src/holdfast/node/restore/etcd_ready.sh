@@ -3,7 +3,7 @@
 # Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, voters, asked (the number of members in
 # this step), at (a revision, or 0), limit_s.
 differs="" alike=0
-all_alike() { # if $at is 0, whether all members have this member's hash at its current revision
+hashes_match() { # whether all members have this member's hash at its current revision; checked only if $at is 0
 	[ "$at" = 0 ] || return 0
 	differs="" own=$(printf '%s' "$hash" | number hash) now=$(printf '%s' "$hash" | number revision)
 	every=$(ask_etcd endpoint hashkv --cluster --rev "$now" -w json)
@@ -25,7 +25,7 @@ etcd_is_ready() {
 	learners=$(printf '%s\n' "$members" | grep -c ', true$')
 	counted=$(($(printf '%s\n' "$members" | grep -c ', started, ') - learners))
 	output="$counted of $voters voters have started"
-	[ "$counted" -ge "$voters" ] && [ "$(printf '%s' "$status" | number leader)" != 0 ] && all_alike
+	[ "$counted" -ge "$voters" ] && [ "$(printf '%s' "$status" | number leader)" != 0 ] && hashes_match
 }
 wait_for etcd_is_ready || {
 	[ -z "$differs" ] || give_up hash_differs "$differs"

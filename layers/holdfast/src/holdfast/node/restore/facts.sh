@@ -50,7 +50,7 @@ words() { # print the lines of standard input as JSON strings
 		[ -z "$each" ] || comma=,
 	done
 }
-end_of() { # print the expiry of the PEM certificate on standard input, in Unix seconds
+certificate_expiry() { # print the expiry of the PEM certificate on standard input, in Unix seconds
 	openssl x509 -noout -enddate 2>/dev/null | sed 's/.*=//' | awk '{
 		split($3, time, ":")
 		month = index("JanFebMarAprMayJunJulAugSepOctNovDec", $1)
@@ -65,8 +65,8 @@ expiries() {
 	while IFS= read -r path; do
 		[ -f "$path" ] || continue
 		case $path in
-		*.conf) at=$(sed -n 's/^ *client-certificate-data: *//p' "$path" | head -n 1 | from_base64 2>/dev/null | end_of) ;;
-		*) at=$(end_of <"$path") ;;
+		*.conf) at=$(sed -n 's/^ *client-certificate-data: *//p' "$path" | head -n 1 | from_base64 2>/dev/null | certificate_expiry) ;;
+		*) at=$(certificate_expiry <"$path") ;;
 		esac
 		[ -z "$at" ] || printf '%s["%s",%s]' "$comma" "$(as_json "$path")" "$at"
 		[ -z "$at" ] || comma=,
@@ -82,7 +82,7 @@ unfinished() {
 		[ -z "$(find "$folder" -maxdepth 1 -type f 2>/dev/null | head -n 1)" ] || echo "${folder##*/holdfast-}"
 	done
 }
-started_with() { # print etcd's startup settings, including just two environment variables: others may be secret
+etcd_settings() { # print etcd's startup settings, with only two environment variables, because others may be secret
 	if [ "$how" = container ]; then
 		cat "$manifests"/*
 		return
@@ -109,7 +109,7 @@ path_of() { # NAME|NAME: print the path assigned to that flag or variable on sta
 		}'
 }
 wal_dir() { # print the WAL directory if it is outside the data directory
-	text=$(started_with 2>/dev/null)
+	text=$(etcd_settings 2>/dev/null)
 	config=$(printf '%s\n' "$text" | path_of 'config-file|ETCD_CONFIG_FILE')
 	{
 		[ ! -L "$data_dir/member/wal" ] || echo "--wal-dir=$(readlink "$data_dir/member/wal")"
@@ -125,8 +125,8 @@ if [ "$how" = host ]; then
 fi
 data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
-near=$(leads_to)
-while [ ! -d "$near" ]; do near=$(dirname "$near"); done
+existing_dir=$(leads_to)
+while [ ! -d "$existing_dir" ]; do existing_dir=$(dirname "$existing_dir"); done
 tool_version="" tool_bumps=false
 if find_tool && bumps; then tool_bumps=true; fi
 kubelet=false
@@ -134,7 +134,7 @@ kubelet=false
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")
 result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"data_free":%s,' \
-	"$(pods)" "$found_unit" $data_exists "$(free_bytes "$near")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
+	"$(pods)" "$found_unit" $data_exists "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
 	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
 	"$(tool_names | words)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf '"unfinished":[%s],"unread":[%s],"wal_dir":"%s"}' \
 	"$(unfinished | words)" "$(unread | words)" "$(as_json "$(wal_dir)")")"

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Move the member's data to $keep/old, so that it rejoins empty. Nothing is deleted.
+# Move the member's data to $keep/old, so that the member rejoins with no data. Nothing is deleted.
 # Variables: keep, data_dir.
 make_keep
 if [ -e "$data_dir/member" ]; then

@@ -3,7 +3,7 @@
 # copies, which may contain keys.
 # Variables: keep, data_dir, aside, pods (lines "CONTAINER MANIFEST").
 keep_dir
-now_at() { # PLACE: print the file's current path; a manifest may already have been moved back from $aside
+current_path() { # PLACE: print the file's current path; a manifest may already have been moved back from $aside
 	moved=$(printf '%s\n' "$pods" | while read -r container path; do
 		[ "$1" != "$aside/${path##*/}" ] || [ -e "$1" ] || [ ! -e "$path" ] || printf '%s\n' "$path"
 	done)
@@ -13,7 +13,7 @@ back=0
 if [ -d "$keep/old-files" ]; then
 	# Remove first, to free space on a full disk. Folders end with /, and sort after their contents.
 	[ ! -f "$keep/brought" ] || LC_ALL=C sort -r "$keep/brought" | while IFS= read -r place; do
-		place=$(now_at "$place")
+		place=$(current_path "$place")
 		case $place in
 		*/) rmdir "$place" 2>/dev/null ;;
 		/*)
@@ -24,7 +24,7 @@ if [ -d "$keep/old-files" ]; then
 		true
 	done || exit 1
 	(cd "$keep/old-files" && find . ! -type d) | while IFS= read -r path; do
-		put_file "$keep/old-files${path#.}" "$(now_at "${path#.}")"
+		put_file "$keep/old-files${path#.}" "$(current_path "${path#.}")"
 	done || exit 1
 	back=$(($(find "$keep/old-files" ! -type d | wc -l)))
 	sync

@@ -8,11 +8,11 @@ written() {
 	before=$(printf '%s' "$output" | sed 's/"items".*//' | sed -n 's/.*"resourceVersion": *"\([0-9]*\)".*/\1/p')
 	output=$(ask_api POST "$all" "{\"kind\":\"ConfigMap\",\"apiVersion\":\"v1\",\"metadata\":{\"name\":\"holdfast-restore\"},\"data\":{\"run\":\"$run\"}}" 2>&1)
 }
-watched() {
+watch_sees_write() {
 	output=$(ask_api GET "$all?watch=1&fieldSelector=metadata.name%3Dholdfast-restore&resourceVersion=$before&timeoutSeconds=2" 2>&1)
 	case $output in *'"ADDED"'*"$run"*) ;; *) return 1 ;; esac
 }
 wait_for written || stopped_by api_write_failed "writing a ConfigMap" "$output"
-wait_for watched || stopped_by api_watch_silent "watching ConfigMaps from revision $before" "$output"
+wait_for watch_sees_write || stopped_by api_watch_silent "watching ConfigMaps from revision $before" "$output"
 output=$(ask_api DELETE "$all/holdfast-restore" 2>&1) || stopped_by api_write_failed "removing the ConfigMap" "$output"
 result '{"wrote":true,"seen":true}'
