@@ -90,7 +90,7 @@ class _Inspection:
 
     def _caller(self) -> dict[str, Any]:
         sts = self._client("sts")
-        found: dict[str, Any] = {"region": sts.meta.region_name or ""}
+        facts: dict[str, Any] = {"region": sts.meta.region_name or ""}
         with _ERRORS.translate("identify the caller"):
             try:
                 response = sts.get_caller_identity()
@@ -98,8 +98,8 @@ class _Inspection:
                 offset = clock_off_s(error.response)
                 if offset is None or abs(offset) < CLOCK_REFUSE_S:
                     raise
-                return found | {"clock_off_s": offset}
-        return found | {"account": response["Account"], "clock_off_s": clock_off_s(response)}
+                return facts | {"clock_off_s": offset}
+        return facts | {"account": response["Account"], "clock_off_s": clock_off_s(response)}
 
     def _concurrency(self) -> int:
         limit = self._client("lambda").get_account_settings()["AccountLimit"]
@@ -125,64 +125,64 @@ class _Inspection:
 
     def _failures(self) -> tuple[str, ...]:
         """List the failures since the latest "User Initiated" event, ignoring resources that were only cancelled."""
-        found = []
+        failures = []
         for event in self._client("cloudformation").describe_stack_events(StackName=self._stack)["StackEvents"]:
             reason = event.get("ResourceStatusReason", "")
             if reason == "User Initiated":
                 break
             is_resource = event["ResourceType"] != "AWS::CloudFormation::Stack"
             if is_resource and event["ResourceStatus"].endswith("_FAILED") and reason and "cancelled" not in reason:
-                found.append(f"{event['LogicalResourceId']}: {reason}")
-        return tuple(reversed(found))[:_MAX_FAILURES]
+                failures.append(f"{event['LogicalResourceId']}: {reason}")
+        return tuple(reversed(failures))[:_MAX_FAILURES]
 
     def _other_stacks(self) -> dict[str, datetime | None]:
         """Map the names of Holdfast stacks to their deletion time. CloudFormation lists deleted stacks for 90 days."""
-        wanted = [*_EXISTING_STATES, "DELETE_COMPLETE"]
-        pages = self._client("cloudformation").get_paginator("list_stacks").paginate(StackStatusFilter=wanted)
-        found = [
-            (each["StackName"], _in_utc(each.get("DeletionTime")))
+        statuses = [*_EXISTING_STATES, "DELETE_COMPLETE"]
+        pages = self._client("cloudformation").get_paginator("list_stacks").paginate(StackStatusFilter=statuses)
+        stacks = [
+            (summary["StackName"], _in_utc(summary.get("DeletionTime")))
             for page in pages
-            for each in page["StackSummaries"]
-            if each.get("TemplateDescription", "").startswith(DESCRIPTION)
+            for summary in page["StackSummaries"]
+            if summary.get("TemplateDescription", "").startswith(DESCRIPTION)
         ]
         # The list is newest first; if a name was reused, the newest stack wins.
-        return dict(reversed(found))
+        return dict(reversed(stacks))
 
     def _inspect_resources(self, stack: StackState) -> dict[str, Any]:
         """Inspect the stack's resources. The results are keyed by logical id."""
-        listed = self._try("stack's resources", "cloudformation:ListStackResources", self._resources) or {}
-        keys = dict(listed.get("AWS::KMS::Key", {}))
+        resources = self._try("stack's resources", "cloudformation:ListStackResources", self._resources) or {}
+        keys = dict(resources.get("AWS::KMS::Key", {}))
         if signing := stack.outputs.get("SigningKeyArn"):  # may be an external key
             keys["SigningKey"] = signing
-        found: dict[str, Any] = {
+        facts: dict[str, Any] = {
             "keys": tuple(self._try_each("key", "kms:DescribeKey", keys, self._key)),
-            "buckets": tuple(self._bucket(*each) for each in listed.get("AWS::S3::Bucket", {}).items()),
+            "buckets": tuple(self._bucket(*each) for each in resources.get("AWS::S3::Bucket", {}).items()),
             "queues": tuple(
-                self._try_each("queue", "sqs:GetQueueAttributes", listed.get("AWS::SQS::Queue", {}), self._queue)
+                self._try_each("queue", "sqs:GetQueueAttributes", resources.get("AWS::SQS::Queue", {}), self._queue)
             ),
         }
-        alarms = listed.get("AWS::CloudWatch::Alarm", {})
-        found["alarms"] = self._try("alarms", "cloudwatch:DescribeAlarms", lambda: self._firing_alarms(alarms)) or ()
+        alarms = resources.get("AWS::CloudWatch::Alarm", {})
+        facts["alarms"] = self._try("alarms", "cloudwatch:DescribeAlarms", lambda: self._firing_alarms(alarms)) or ()
         if group := stack.outputs.get("ScheduleGroup"):
-            found["schedules"] = self._try("schedules", "scheduler:ListSchedules", lambda: self._schedules(group))
+            facts["schedules"] = self._try("schedules", "scheduler:ListSchedules", lambda: self._schedules(group))
         if topic := stack.outputs.get("TopicArn"):
             subscriptions = self._try(
                 "subscriptions", "sns:ListSubscriptionsByTopic", lambda: self._subscriptions(topic)
             )
-            found["subscriptions"] = subscriptions
+            facts["subscriptions"] = subscriptions
         if subnets := tuple(filter(None, stack.parameters.get("SubnetIds", "").split(","))):
             permissions = "ec2:DescribeSubnets, ec2:DescribeRouteTables, ec2:DescribeVpcEndpoints"
-            found["network"] = self._try("network", permissions, lambda: network(self._client("ec2"), subnets))
-        return found
+            facts["network"] = self._try("network", permissions, lambda: network(self._client("ec2"), subnets))
+        return facts
 
     def _resources(self) -> dict[str, dict[str, str]]:
         """Map logical to physical ids, grouped by resource type."""
-        found: dict[str, dict[str, str]] = {}
+        ids: dict[str, dict[str, str]] = {}
         pages = self._client("cloudformation").get_paginator("list_stack_resources").paginate(StackName=self._stack)
-        for each in (each for page in pages for each in page["StackResourceSummaries"]):
-            if each.get("PhysicalResourceId"):
-                found.setdefault(each["ResourceType"], {})[each["LogicalResourceId"]] = each["PhysicalResourceId"]
-        return found
+        for summary in (summary for page in pages for summary in page["StackResourceSummaries"]):
+            if physical_id := summary.get("PhysicalResourceId"):
+                ids.setdefault(summary["ResourceType"], {})[summary["LogicalResourceId"]] = physical_id
+        return ids
 
     def _try_each[Result](
         self, subject: str, permission: str, resources: Mapping[str, str], check: Callable[[str, str], Result]
@@ -238,38 +238,38 @@ class _Inspection:
         pages = [self._client("cloudwatch").describe_alarms(AlarmNames=batch)["MetricAlarms"] for batch in batches]
         return tuple(
             FiringAlarm(
-                name=names[each["AlarmName"]],
-                description=each.get("AlarmDescription", ""),
-                since=_in_utc(each.get("StateUpdatedTimestamp")),
+                name=names[alarm["AlarmName"]],
+                description=alarm.get("AlarmDescription", ""),
+                since=_in_utc(alarm.get("StateUpdatedTimestamp")),
             )
             for page in pages
-            for each in page
-            if each["StateValue"] == "ALARM"
+            for alarm in page
+            if alarm["StateValue"] == "ALARM"
         )
 
     def _schedules(self, group: str) -> tuple[ScheduleState, ...]:
         pages = self._client("scheduler").get_paginator("list_schedules").paginate(GroupName=group)
         return tuple(
             ScheduleState(
-                name=each["Name"],
-                enabled=each.get("State", "ENABLED") == "ENABLED",
-                target=each.get("Target", {}).get("Arn", ""),
-                changed_at=_in_utc(each.get("LastModificationDate")),
+                name=schedule["Name"],
+                enabled=schedule.get("State", "ENABLED") == "ENABLED",
+                target=schedule.get("Target", {}).get("Arn", ""),
+                changed_at=_in_utc(schedule.get("LastModificationDate")),
             )
             for page in pages
-            for each in page["Schedules"]
+            for schedule in page["Schedules"]
         )
 
     def _subscriptions(self, topic: str) -> tuple[Subscription, ...]:
         pages = self._client("sns").get_paginator("list_subscriptions_by_topic").paginate(TopicArn=topic)
         return tuple(
             Subscription(
-                protocol=each["Protocol"],
-                endpoint=each["Endpoint"],
-                confirmed=each["SubscriptionArn"].startswith("arn:"),
+                protocol=subscription["Protocol"],
+                endpoint=subscription["Endpoint"],
+                confirmed=subscription["SubscriptionArn"].startswith("arn:"),
             )
             for page in pages
-            for each in page["Subscriptions"]
+            for subscription in page["Subscriptions"]
         )
 
 

@@ -18,27 +18,27 @@ def network(ec2: Any, subnets: tuple[str, ...]) -> Network:
     return Network(
         vpc=vpc,
         subnets=subnets,
-        route_tables=tuple(map(_table, _pages(ec2, "describe_route_tables", "RouteTables", vpc))),
-        endpoints=tuple(map(_endpoint, _pages(ec2, "describe_vpc_endpoints", "VpcEndpoints", vpc))),
+        route_tables=tuple(map(_route_table, _list_in_vpc(ec2, "describe_route_tables", "RouteTables", vpc))),
+        endpoints=tuple(map(_endpoint, _list_in_vpc(ec2, "describe_vpc_endpoints", "VpcEndpoints", vpc))),
     )
 
 
-def _pages(ec2: Any, operation: str, key: str, vpc: str) -> Iterator[Mapping[str, Any]]:
+def _list_in_vpc(ec2: Any, operation: str, key: str, vpc: str) -> Iterator[Mapping[str, Any]]:
     for page in ec2.get_paginator(operation).paginate(Filters=[{"Name": "vpc-id", "Values": [vpc]}]):
         yield from page[key]
 
 
-def _table(description: Mapping[str, Any]) -> RouteTable:
+def _route_table(description: Mapping[str, Any]) -> RouteTable:
     associations = description.get("Associations", ())
     return RouteTable(
         table=description["RouteTableId"],
         main=any(each.get("Main") for each in associations),
         subnets=tuple(each["SubnetId"] for each in associations if "SubnetId" in each),
-        default_route=next(filter(None, map(_default, description.get("Routes", ()))), ""),
+        default_route=next(filter(None, map(_default_route_target, description.get("Routes", ()))), ""),
     )
 
 
-def _default(route: Mapping[str, Any]) -> str:
+def _default_route_target(route: Mapping[str, Any]) -> str:
     """Return the target of a default route, or "" for any other route or a blackhole."""
     if route.get("DestinationCidrBlock") != "0.0.0.0/0" or route.get("State") == "blackhole":
         return ""

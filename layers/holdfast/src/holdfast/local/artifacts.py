@@ -53,10 +53,10 @@ def archive(source: Source, builds: Path, progress: Callable[[str], None]) -> Ar
     if not zip_path.exists():
         builds.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=builds, prefix=".building-") as scratch:
-            packed = Path(scratch) / zip_path.name
+            temporary_zip = Path(scratch) / zip_path.name
             folder = _build(source, Path(scratch) / "content", progress)
-            _pack(folder, _files_to_pack(source, folder), packed)
-            packed.rename(zip_path)
+            _pack(folder, _files_to_pack(source, folder), temporary_zip)
+            temporary_zip.rename(zip_path)
         _prune(builds, source.logical_id)
     return Archive(zip_path, digest)
 
@@ -90,22 +90,22 @@ def _prune(builds: Path, logical_id: str) -> None:
             path.unlink(missing_ok=True)
 
 
-def _build(source: Source, target: Path, progress: Callable[[str], None]) -> Path:
+def _build(source: Source, output: Path, progress: Callable[[str], None]) -> Path:
     if source.target is None:
         return source.folder
     progress(f"building {source.logical_id}")
-    target.mkdir()
-    command = ["make", "--silent", "-C", str(source.folder), source.target, f"ARTIFACTS_DIR={target}", f"UV={uv()}"]
+    output.mkdir()
+    command = ["make", "--silent", "-C", str(source.folder), source.target, f"ARTIFACTS_DIR={output}", f"UV={uv()}"]
     if shutil.which("make") is None:
         raise PermanentError("make_missing", "layers are built with make, which is not on PATH", hint="install make")
     run(command, code="build_failed", what=f"building {source.logical_id}", hint=MIRROR)
-    return target
+    return output
 
 
 def _pack(folder: Path, files: Iterable[Path], target: Path) -> None:
-    with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED, compresslevel=COMPRESSION_LEVEL) as packed:
+    with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED, compresslevel=COMPRESSION_LEVEL) as zip_file:
         for path in files:
             entry = zipfile.ZipInfo(str(path.relative_to(folder)), EPOCH)
             entry.external_attr = (0o100755 if os.access(path, os.X_OK) else 0o100644) << 16
             entry.compress_type = zipfile.ZIP_DEFLATED
-            packed.writestr(entry, path.read_bytes(), compresslevel=COMPRESSION_LEVEL)
+            zip_file.writestr(entry, path.read_bytes(), compresslevel=COMPRESSION_LEVEL)

@@ -23,7 +23,7 @@ def run(
     cwd: Path | None = None,
     env: Mapping[str, str] | None = None,
 ) -> None:
-    """Run a command. On failure, raises `code` with the last lines of output and `hint`."""
+    """Run a command. If it fails, raise PermanentError with `code`, `hint` and the last lines of output."""
     result = subprocess.run(  # noqa: S603 - callers pass fixed tools and paths of the project
         command, cwd=cwd, env={**os.environ, **(env or {})}, capture_output=True, text=True, check=False
     )
@@ -35,10 +35,10 @@ def run(
 def uv() -> str:
     """Find uv in Holdfast's environment or on PATH. Raises `uv_missing`."""
     sibling = Path(sys.executable).with_name("uv")
-    found = str(sibling) if sibling.exists() else shutil.which("uv")
-    if found is None:
+    path = str(sibling) if sibling.exists() else shutil.which("uv")
+    if path is None:
         raise PermanentError("uv_missing", "uv was not found", hint="run `pip install uv`, or `make setup` in a clone")
-    return found
+    return path
 
 
 def python_3_13() -> str:
@@ -48,8 +48,8 @@ def python_3_13() -> str:
     """
     if sys.version_info[:2] == (3, 13):
         return sys.executable
-    if found := shutil.which("python3.13"):
-        return found
+    if path := shutil.which("python3.13"):
+        return path
     hint = "install it so that python3.13 is on PATH"
     install = [uv(), "python", "install", "--no-bin", "3.13"]
     run(install, code="python_missing", what="downloading Python 3.13 for the functions", hint=hint)

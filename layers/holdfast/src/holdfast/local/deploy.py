@@ -89,11 +89,11 @@ def deploy(
     return _wait(cloudformation, len(content["Resources"]), progress)
 
 
-def _wait(cloudformation: Any, declared: int, progress: Callable[[str], None]) -> dict[str, str]:
+def _wait(cloudformation: Any, resource_count: int, progress: Callable[[str], None]) -> dict[str, str]:
     deadline = time.monotonic() + DEADLINE_S
     reported = 0
     while time.monotonic() < deadline:
-        # One call per poll, since each call slows down LocalStack's resource creation.
+        # Make only one call per poll, since each call slows down LocalStack's resource creation.
         events = cloudformation.describe_stack_events(StackName=STACK)["StackEvents"]
         states = {event["LogicalResourceId"]: event["ResourceStatus"] for event in reversed(events)}
         status = states.pop(STACK, "CREATE_IN_PROGRESS")
@@ -101,7 +101,9 @@ def _wait(cloudformation: Any, declared: int, progress: Callable[[str], None]) -
             return _outputs(cloudformation, events)
         created = sum(state == "CREATE_COMPLETE" for state in states.values())
         if created > reported:
-            progress(f"creating resources: {created} done ({declared} in the template; SAM adds roles and permissions)")
+            progress(
+                f"creating resources: {created} done ({resource_count} in the template; SAM adds roles and permissions)"
+            )
             reported = created
         time.sleep(POLL_S)
     raise PermanentError("deploy_failed", f"the stack was not created within {DEADLINE_S:.0f} s")

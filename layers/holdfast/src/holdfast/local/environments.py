@@ -54,7 +54,7 @@ def ensure_etcd(home: Home, progress: Callable[[str], None]) -> None:
 def _ensure_installed(home: Home, name: str, requirements: str, progress: Callable[[str], None]) -> Path:
     environment, file = home.environments / name, home.root / "requirements" / requirements
     digest = hashlib.sha256(file.read_bytes()).hexdigest()
-    if _stamp(environment / REQUIREMENTS_STAMP) != digest:
+    if _read_stamp(environment / REQUIREMENTS_STAMP) != digest:
         progress(f"installing the {name} environment (first run only)")
         _create(environment, file)
         (environment / REQUIREMENTS_STAMP).write_text(digest)
@@ -64,7 +64,7 @@ def _ensure_installed(home: Home, name: str, requirements: str, progress: Callab
 def _ensure_plugin(environment: Path, project: Path) -> None:
     """Install the plugin. Reinstall it when pyproject.toml changes, because entry points are copied at install time."""
     digest = hashlib.sha256((project / "pyproject.toml").read_bytes() + bytes(project)).hexdigest()
-    if _stamp(environment / PLUGIN_STAMP) != digest:
+    if _read_stamp(environment / PLUGIN_STAMP) != digest:
         options = ["--quiet", "--no-deps", "--no-build-isolation", "--offline", "--python", str(_python(environment))]
         install = [uv(), "pip", "install", *options, "--editable", str(project)]
         run(install, code="environment_failed", what="installing the plugin")
@@ -89,15 +89,15 @@ def _python(environment: Path) -> Path:
     return environment / "bin" / "python"
 
 
-def _stamp(path: Path) -> str | None:
+def _read_stamp(path: Path) -> str | None:
     """Read a stamp file. It is written last, so an interrupted installation has none."""
     return path.read_text() if path.exists() else None
 
 
 def _create(environment: Path, requirements: Path) -> None:
     shutil.rmtree(environment, ignore_errors=True)
-    what = f"creating the environment for {requirements.name}"
-    run([uv(), "venv", "--quiet", "--python", python_3_13(), str(environment)], code="environment_failed", what=what)
+    action = f"creating the environment for {requirements.name}"
+    run([uv(), "venv", "--quiet", "--python", python_3_13(), str(environment)], code="environment_failed", what=action)
     options = ["--quiet", "--require-hashes", "--python", str(_python(environment))]
     install = [uv(), "pip", "install", *options, "-r", str(requirements)]
-    run(install, code="environment_failed", what=what, hint=MIRROR)
+    run(install, code="environment_failed", what=action, hint=MIRROR)

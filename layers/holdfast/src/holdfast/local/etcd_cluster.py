@@ -84,10 +84,10 @@ class LocalEtcd:
         command = [str(etcd_binary(tool)), *arguments]
         if tool == "etcdctl":
             command += self._etcdctl_flags(has_endpoints="--endpoints" in " ".join(arguments))
-        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120)  # noqa: S603 - our own binary
-        if done.returncode != 0:
-            raise PermanentError("etcd_tool_failed", f"{tool} {arguments[0]}: {done.stderr.strip()[-500:]}")
-        return done.stdout
+        result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120)  # noqa: S603 - our own binary
+        if result.returncode != 0:
+            raise PermanentError("etcd_tool_failed", f"{tool} {arguments[0]}: {result.stderr.strip()[-500:]}")
+        return result.stdout
 
     def stop(self) -> None:
         for member in self.members:
@@ -131,13 +131,13 @@ class LocalEtcd:
                 self._raise_if_members_exited()
             try:
                 facts = client.facts()
-                last = "the cluster has not reached the expected state"
+                reason = "the cluster has not reached the expected state"
                 if condition(facts):
                     return facts
             except HoldfastError as error:
-                last = str(error)
+                reason = str(error)
             if time.monotonic() > deadline:
-                raise TransientError("etcd_local_timeout", f"after {timeout_s:g} s: {last}", hint=self._logs_hint())
+                raise TransientError("etcd_local_timeout", f"after {timeout_s:g} s: {reason}", hint=self._logs_hint())
             time.sleep(_POLL_S)
 
     def __enter__(self) -> Self:
@@ -158,7 +158,7 @@ class LocalEtcd:
                     self._restore(member, snapshot)
             for member in self.members:
                 member.start(self._initial_cluster(), self.token)
-            self.wait_until(self._healthy, timeout_s, all_run=True)
+            self.wait_until(self._is_healthy, timeout_s, all_run=True)
         except HoldfastError:
             self.stop()
             if any(member.port_was_taken() for member in self.members):
@@ -169,7 +169,7 @@ class LocalEtcd:
             raise
         return True
 
-    def _healthy(self, facts: EtcdFacts) -> bool:
+    def _is_healthy(self, facts: EtcdFacts) -> bool:
         leaders = {status.leader_id for status in facts.statuses}
         return len(facts.statuses) == len(self.members) and len(leaders) == 1 and leaders != {"0"}
 

@@ -106,10 +106,10 @@ class LocalMember:
             self._process.send_signal(number)
 
     def _arguments(self) -> list[str]:
-        certificate = ["cert-file", "member.crt"], ["key-file", "member.key"], ["trusted-ca-file", "ca.crt"]
+        tls_files = ["cert-file", "member.crt"], ["key-file", "member.key"], ["trusted-ca-file", "ca.crt"]
         arguments = ["--name", self.name, "--data-dir", str(self.data)]
         for prefix in ("", "peer-"):
-            for option, file in certificate:
+            for option, file in tls_files:
                 arguments += [f"--{prefix}{option}", str(self.folder / file)]
         arguments += ["--client-cert-auth", "--peer-client-cert-auth"]
         arguments += ["--listen-client-urls", self.endpoint, "--advertise-client-urls", self.endpoint]

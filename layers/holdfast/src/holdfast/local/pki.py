@@ -44,8 +44,8 @@ class CertificateAuthority:
         self, name: str, *, days: float = 30, address: str = "127.0.0.1", names: Iterable[str] = ()
     ) -> KeyPair:
         """Issue an etcd member's certificate, for both server and client use. `names` are additional DNS names."""
-        own = () if address == "127.0.0.1" else (x509.IPAddress(ipaddress.ip_address(address)),)
-        alternative_names = (*LOOPBACK_NAMES, *own, *map(x509.DNSName, names))
+        addresses = () if address == "127.0.0.1" else (x509.IPAddress(ipaddress.ip_address(address)),)
+        alternative_names = (*LOOPBACK_NAMES, *addresses, *map(x509.DNSName, names))
         return self._issue(_subject(name), _SERVER_AND_CLIENT_AUTH, alternative_names, timedelta(days=days))
 
     def issue_client(

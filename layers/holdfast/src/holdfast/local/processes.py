@@ -18,9 +18,9 @@ EMPTY_SCANS_REQUIRED = 2
 
 def marked(stack_id: str) -> list[int]:
     """Return the PIDs of the stack's live processes, excluding zombies."""
-    wanted = f"{MARK}={stack_id}".encode()
+    marker = f"{MARK}={stack_id}".encode()
     entries = (entry for entry in PROC.iterdir() if entry.name.isdigit())
-    return sorted(int(entry.name) for entry in entries if wanted in _environment(entry).split(b"\0"))
+    return sorted(int(entry.name) for entry in entries if marker in _environment(entry).split(b"\0"))
 
 
 def is_running(pid: int, stack_id: str) -> bool:

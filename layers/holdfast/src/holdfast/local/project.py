@@ -66,8 +66,8 @@ def provide(root: Path, *, carried: Path = CARRIED, package: Path = PACKAGE) -> 
                 raise
 
 
-def _ignored(folder: Path, carried: Path) -> set[str]:
-    return {"__pycache__", carried.name} if folder == carried.parent else {"__pycache__"}
+def _ignored(folder: Path, bundled: Path) -> set[str]:
+    return {"__pycache__", bundled.name} if folder == bundled.parent else {"__pycache__"}
 
 
 def cache_folder() -> Path:

@@ -43,8 +43,8 @@ class StackInfo(BaseModel):
     @property
     def api(self) -> str:
         """The HTTP API's local URL, or "". The stack's output has an AWS host name, which does not resolve here."""
-        found = re.fullmatch(r"https://(\w+)\.execute-api\.[^/]+/(\w+)", self.outputs.get("ApiAddress", ""))
-        return f"{self.endpoint}/_aws/execute-api/{found[1]}/{found[2]}" if found else ""
+        match = re.fullmatch(r"https://(\w+)\.execute-api\.[^/]+/(\w+)", self.outputs.get("ApiAddress", ""))
+        return f"{self.endpoint}/_aws/execute-api/{match[1]}/{match[2]}" if match else ""
 
     @property
     def environment(self) -> dict[str, str]:
@@ -77,7 +77,7 @@ def up(
     Raises `stack_busy`, `port_in_use`, `template_missing`, `python_missing`, `uv_missing`, `environment_failed`,
     `build_failed`, `iam_mode_invalid`, `stack_start_failed` or `deploy_failed`.
     """
-    with locks.refusing(home.lock, _busy(home)):
+    with locks.refusing(home.lock, _busy_error(home)):
         running = status(home)
         if running is not None:
             progress(f"already running since {running.started_at:%H:%M:%S} UTC")
@@ -92,9 +92,11 @@ def up(
         _write(home.state, {"stack_id": stack_id})
         try:
             started_at = datetime.now(UTC)
-            pid, chosen = localstack.start(home, installed, stack_id, port, mode, progress)
-            outputs = deploy.deploy(f"http://127.0.0.1:{chosen}", content, files, _parameters(parameters), progress)
-            info = StackInfo(stack_id=stack_id, pid=pid, port=chosen, started_at=started_at, iam=mode, outputs=outputs)
+            pid, bound_port = localstack.start(home, installed, stack_id, port, mode, progress)
+            outputs = deploy.deploy(f"http://127.0.0.1:{bound_port}", content, files, _parameters(parameters), progress)
+            info = StackInfo(
+                stack_id=stack_id, pid=pid, port=bound_port, started_at=started_at, iam=mode, outputs=outputs
+            )
             _write(home.state, info.model_dump(mode="json"))
         except BaseException:
             _stop(home)
@@ -102,10 +104,10 @@ def up(
         return info
 
 
-def _parameters(given: Mapping[str, str] | None) -> dict[str, str]:
+def _parameters(overrides: Mapping[str, str] | None) -> dict[str, str]:
     """Return the stack's parameters. Scheduled drills are off by default: they would disturb a demo or a test."""
     scheduled = os.environ.get("HOLDFAST_LOCAL_DRILLS", "").strip().lower() in ("yes", "true", "1")
-    return {"ScheduledDrills": "yes" if scheduled else "no", **(given or {})}
+    return {"ScheduledDrills": "yes" if scheduled else "no", **(overrides or {})}
 
 
 def _iam_mode(text: str) -> IamMode:
@@ -114,17 +116,17 @@ def _iam_mode(text: str) -> IamMode:
             return text
         case _:
             raise InvalidInputError(
-                "iam_mode_invalid", f"HOLDFAST_LOCAL_IAM is {text!r}", hint="set it to record or enforce"
+                "iam_mode_invalid", f"HOLDFAST_LOCAL_IAM is {text!r}", hint="set it to 'record' or 'enforce'"
             )
 
 
 def down(home: Home) -> bool:
     """Stop the stack and return whether it was running. Raises `stack_busy`."""
-    with locks.refusing(home.lock, _busy(home)):
+    with locks.refusing(home.lock, _busy_error(home)):
         return _stop(home) > 0
 
 
-def _busy(home: Home) -> RefusedError:
+def _busy_error(home: Home) -> RefusedError:
     return RefusedError(
         "stack_busy", f"another command is starting or stopping the stack in {home.path}", hint="wait for it to finish"
     )

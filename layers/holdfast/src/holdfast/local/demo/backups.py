@@ -39,9 +39,11 @@ def back_up(view: DemoView, services: Services, folder: Folder, source: Source) 
 
     Raises PermanentError `demo_schedule_silent` or `demo_backup_failed`, or DamagedError `demo_mismatch`.
     """
-    seen, outcome = _scheduled_run(view, services, folder)
+    observed, outcome = _follow_scheduled_run(view, services, folder)
     manifest, report = _show_backups(view, services, outcome)
-    return ProvenBackup(seen, outcome, manifest, report, _prove(view, services, folder, source, manifest, report))
+    return ProvenBackup(
+        observed, outcome, manifest, report, _test_restore(view, services, folder, source, manifest, report)
+    )
 
 
 def back_up_again(view: DemoView, services: Services, folder: Folder, scene: Scene, started_run_id: str) -> BackupAfter:
@@ -55,11 +57,11 @@ def back_up_again(view: DemoView, services: Services, folder: Folder, scene: Sce
     _, outcome = _follow(view, services, folder, run_id)
     if outcome.backup_id is None:
         raise PermanentError("demo_backup_failed", f"run {run_id} did not create a backup")
-    found = load_report(services.reader, CLUSTER_ID, outcome.backup_id).database
-    if found.hash_kv is None:
+    database = load_report(services.reader, CLUSTER_ID, outcome.backup_id).database
+    if database.hash_kv is None:
         raise DamagedError("demo_mismatch", "the snapshot was taken in the middle of a compaction: it has no HashKV")
-    client, revision = scene.client(), found.hash_kv.revision
-    members = {
+    client, revision = scene.client(), database.hash_kv.revision
+    member_hashes = {
         node.name: client.hash_kv(endpoint, revision)
         for node, endpoint in zip(scene.nodes, scene.endpoints, strict=True)
     }
@@ -67,33 +69,33 @@ def back_up_again(view: DemoView, services: Services, folder: Folder, scene: Sce
         run_id=run_id,
         backup_id=outcome.backup_id,
         seconds=round((outcome.finished_at - outcome.started_at).total_seconds(), 1),
-        hash_backup=found.hash_kv,
-        hashes=members,
-        keys=found.live_keys,
+        hash_backup=database.hash_kv,
+        hashes=member_hashes,
+        keys=database.live_keys,
     )
     if after.differences:
         raise DamagedError(
             "demo_mismatch", "; ".join(after.differences), hint="the backup does not match the members' data"
         )
-    hashes = ", ".join(f"{node} {each.hash}" for node, each in members.items())
+    hashes = ", ".join(f"{node} {each.hash}" for node, each in member_hashes.items())
     view.note(
-        f"verified; HashKV at revision {revision}: {hashes}, and {found.hash_kv.hash} in backup {after.backup_id}"
+        f"verified; HashKV at revision {revision}: {hashes}, and {database.hash_kv.hash} in backup {after.backup_id}"
     )
     return after
 
 
-def _scheduled_run(view: DemoView, services: Services, folder: Folder) -> tuple[Observation, Outcome]:
+def _follow_scheduled_run(view: DemoView, services: Services, folder: Folder) -> tuple[Observation, Outcome]:
     view.step("EventBridge Scheduler fires; Step Functions takes the backup, phase by phase")
     view.progress("waiting for the schedule to fire")
-    run_id = _first_run(services, folder)
+    run_id = _wait_for_first_run(services, folder)
     return _follow(view, services, folder, run_id)
 
 
 def _follow(view: DemoView, services: Services, folder: Folder, run_id: str) -> tuple[Observation, Outcome]:
     """Follow a run, and raise unless it succeeds."""
     view.note(f"run {run_id}")
-    seen = view.run(follow(services, CLUSTER_ID, run_id, sleep=time.sleep, just_started=True))
-    outcome = seen.record.outcome if seen.record else None
+    observed = view.run(follow(services, CLUSTER_ID, run_id, sleep=time.sleep, just_started=True))
+    outcome = observed.record.outcome if observed.record else None
     if outcome is None or outcome.status != "succeeded":
         error = outcome.error if outcome else None
         raise PermanentError(
@@ -101,10 +103,10 @@ def _follow(view: DemoView, services: Services, folder: Folder, run_id: str) -> 
             f"[{error.code}] {error.message}" if error else f"run {run_id} has no outcome",
             hint=f"see the stack's log: {folder.home.log}",
         )
-    return seen, outcome
+    return observed, outcome
 
 
-def _first_run(services: Services, folder: Folder) -> str:
+def _wait_for_first_run(services: Services, folder: Folder) -> str:
     deadline = time.monotonic() + FIRES_WITHIN_S
     while time.monotonic() < deadline:
         if runs := services.runs.list(CLUSTER_ID, 1):
@@ -129,7 +131,7 @@ def _show_backups(view: DemoView, services: Services, outcome: Outcome) -> tuple
     return manifest, report
 
 
-def _prove(
+def _test_restore(
     view: DemoView,
     services: Services,
     folder: Folder,
@@ -142,9 +144,9 @@ def _prove(
     path, _ = download(services, CLUSTER_ID, manifest.backup_id, folder.work / "download")
     view.progress("restoring with etcdutl")
     restored = restore_and_compare(path, folder.work / "restored", source.client(), manifest, report)
-    found = restored.comparison
+    comparison = restored.comparison
     view.note(
-        f"the source, the restored member and the file match at revision {found.revision}: "
-        f"HashKV {found.hash_source.hash}, {found.keys_source} keys"
+        f"the source, the restored member and the file match at revision {comparison.revision}: "
+        f"HashKV {comparison.hash_source.hash}, {comparison.keys_source} keys"
     )
     return restored

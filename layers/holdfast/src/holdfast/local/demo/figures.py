@@ -38,12 +38,12 @@ class Comparison(Model):
             "source": self.keys_source,
             "restored": self.keys_restored,
         }
-        found = []
+        differences = []
         if len(set(hashes.values())) > 1 or len(compacted) > 1:
-            found.append(f"HashKV differs: {hashes}, compacted at {sorted(compacted)}")
+            differences.append(f"HashKV differs: {hashes}, compacted at {sorted(compacted)}")
         if len(set(keys.values())) > 1:
-            found.append(f"the number of keys differs: {keys}")
-        return tuple(found)
+            differences.append(f"the number of keys differs: {keys}")
+        return tuple(differences)
 
 
 class PhaseTime(Model):
@@ -102,14 +102,14 @@ class Recovery(Model):
 
     @property
     def differences(self) -> tuple[str, ...]:
-        found = [*_hash_differences(self.hash_backup, self.hashes)]
+        differences = [*_hash_differences(self.hash_backup, self.hashes)]
         if set(self.keys.values()) != {self.keys_backup}:
-            found.append(f"the number of keys differs: {self.keys}, {self.keys_backup} in the backup")
+            differences.append(f"the number of keys differs: {self.keys}, {self.keys_backup} in the backup")
         if not self.gone:
-            found.append("the object added after the backup is still there")
+            differences.append("the object added after the backup is still there")
         if not self.back:
-            found.append("the object deleted after the backup is missing or differs")
-        return tuple(found)
+            differences.append("the object deleted after the backup is missing or differs")
+        return tuple(differences)
 
 
 def _hash_differences(backup: HashKV, members: dict[str, HashKV]) -> tuple[str, ...]:

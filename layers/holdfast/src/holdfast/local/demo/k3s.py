@@ -58,7 +58,9 @@ class K3sScene(Scene):
         self._token = self.nodes[0].token()
         self._cluster.destroy()
         self.lost += len(self.nodes)
-        view.note(f"{', '.join(node.name for node in self.nodes)} are gone; etcd is unreachable ({self._why_down()})")
+        view.note(
+            f"{', '.join(node.name for node in self.nodes)} are gone; etcd is unreachable ({self._etcd_error_code()})"
+        )
         view.step(
             f"{len(self.nodes)} new machines with the old names and addresses: k3s is installed but was never started"
         )
@@ -76,14 +78,16 @@ class K3sScene(Scene):
         return self._count(self.deleted) == 1
 
     def more(self) -> str:
-        if other := [node.name for node in self.nodes if node.token() != self._token]:
-            raise DamagedError("demo_mismatch", f"{', '.join(other)}: the server token differs from the original one")
+        if mismatched := [node.name for node in self.nodes if node.token() != self._token]:
+            raise DamagedError(
+                "demo_mismatch", f"{', '.join(mismatched)}: the server token differs from the original one"
+            )
         return "the server token was restored to the new machines from the backup's secrets bundle"
 
     def _count(self, name: ConfigMapName) -> int:
         return self.client().key_count(self.endpoints[-1], _key(name))
 
-    def _why_down(self) -> str:
+    def _etcd_error_code(self) -> str:
         try:
             self.client().facts()
         except HoldfastError as error:

@@ -49,13 +49,13 @@ class KubeadmScene(Scene):
         return self._cluster.client()
 
     def change(self) -> None:
-        maps = ConfigMaps(self.nodes[0])
-        wait_for(maps.ready, "the API server", API_TIMEOUT_S)
-        data = maps.read(*self.deleted)
+        config_maps = ConfigMaps(self.nodes[0])
+        wait_for(config_maps.ready, "the API server", API_TIMEOUT_S)
+        data = config_maps.read(*self.deleted)
         if not data:
             raise PermanentError("demo_api_failed", f"the cluster has no ConfigMap {self.deleted}")
         self._deleted_data = data
-        maps.create(*ADDED, {"note": "not in the backup"})
+        config_maps.create(*ADDED, {"note": "not in the backup"})
         self.delete()
 
     def delete(self) -> None:
@@ -74,7 +74,7 @@ class KubeadmScene(Scene):
         for node in self.nodes:
             node.run("sh", "-c", _KILL)
         view.progress("waiting for the cluster to go down")
-        code = wait_for(self._why_down, "etcd to stop", SHUTDOWN_TIMEOUT_S)
+        code = wait_for(self._error_code_if_down, "etcd to stop", SHUTDOWN_TIMEOUT_S)
         view.note(f"the cluster is down: etcd is unreachable ({code}), and no API server is ready")
 
     def without_added(self) -> bool:
@@ -83,7 +83,7 @@ class KubeadmScene(Scene):
     def with_deleted(self) -> bool:
         return ConfigMaps(self.nodes[-1]).read(*self.deleted) == self._deleted_data
 
-    def _why_down(self) -> str:
+    def _error_code_if_down(self) -> str:
         """Return etcd's error code once everything is down, or "" until then."""
         try:
             self.client().facts()

@@ -74,7 +74,7 @@ def recovery_of(
         raise DamagedError("demo_mismatch", "the backup has no expected HashKV for the restored members")
     client = scene.client()
     members = {node.name: endpoint for node, endpoint in zip(scene.nodes, scene.endpoints, strict=True)}
-    found = Recovery(
+    recovery = Recovery(
         run_id=plan.run_id,
         digest=plan.digest,
         approved_by=approval.approved_by,
@@ -91,11 +91,11 @@ def recovery_of(
         back=str(scene.deleted) if scene.with_deleted() else "",
         followed_by=followed_by,
     )
-    if found.differences:
+    if recovery.differences:
         raise DamagedError(
-            "demo_mismatch", "; ".join(found.differences), hint="the restored data differs from the backup"
+            "demo_mismatch", "; ".join(recovery.differences), hint="the restored data differs from the backup"
         )
-    return found
+    return recovery
 
 
 def _phase_times(plan: RestorePlan, records: list[StepRecord]) -> Iterator[PhaseTime]:

@@ -39,18 +39,18 @@ def restore_and_compare(
 def _compare(
     snapshot: Path, source: EtcdCluster, source_endpoint: str, restored: LocalEtcd, report: VerificationReport
 ) -> Comparison:
-    found = inspect_file(snapshot)
-    if found.hash_kv is None:
+    database = inspect_file(snapshot)
+    if database.hash_kv is None:
         raise DamagedError("demo_mismatch", "the snapshot was taken in the middle of a compaction: it has no HashKV")
-    revision = found.hash_kv.revision
+    revision = database.hash_kv.revision
     throwaway, endpoint = restored.client(), restored.endpoints[0]
     return Comparison(
         revision=revision,
-        hash_file=found.hash_kv,
+        hash_file=database.hash_kv,
         hash_source=source.hash_kv(source_endpoint, revision),
         hash_restored=throwaway.hash_kv(endpoint, revision),
         keys_verified=report.database.live_keys,
-        keys_file=found.live_keys,
+        keys_file=database.live_keys,
         keys_source=source.key_count(source_endpoint, "", revision=revision),
         keys_restored=throwaway.key_count(endpoint, "", revision=revision),
     )

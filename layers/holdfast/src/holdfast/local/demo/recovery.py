@@ -29,32 +29,34 @@ def lose_and_recover(
     view.step("After the backup: one object is added and another is deleted")
     scene.change()
     view.note(f"ConfigMap {ADDED} is added, ConfigMap {scene.deleted} is deleted")
-    backup = backed.manifest.backup_id
+    backup_id = backed.manifest.backup_id
     if scene.kubeconfig():
-        restore_deleted(view, services, folder, scene, backup)
+        restore_deleted(view, services, folder, scene, backup_id)
         scene.delete()
         view.note(f"ConfigMap {scene.deleted} is deleted again, to test the full restore")
     scene.destroy(view)
     if scene.lost:
         register()
-    view.step(f"Start a restore of {backup}: it checks the nodes, makes a plan and waits for approval")
+    view.step(f"Start a restore of {backup_id}: it checks the nodes, makes a plan and waits for approval")
     run_id, plan = start_and_plan(
-        view, services, folder, ChangeRequest(cluster=CLUSTER_ID, backup=backup, mode=scene.mode)
+        view, services, folder, ChangeRequest(cluster=CLUSTER_ID, backup=backup_id, mode=scene.mode)
     )
     view.plan(plan)
     view.step("The demo approves its own plan (normally an operator does); then the phases run")
     view.note(f"equivalent to: holdfast restore approve {run_id}")
     approval = approve(services, CLUSTER_ID, run_id, approved_by=APPROVED_BY, typed=CLUSTER_ID, digest=plan.digest)
-    following = follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep)
+    observations = follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep)
     # The approval request stays on record briefly after it is answered.
-    seen = view.change(each for each in following if each.question is None)
-    outcome = successful_outcome(seen, folder)
+    observed = view.change(each for each in observations if each.question is None)
+    outcome = successful_outcome(observed, folder)
     view.step("The cluster is back: check its objects and compare its members with the backup")
     records = change_status(services, CLUSTER_ID, run_id).records
-    found = recovery_of(plan, approval, records, scene, backed.report, followed_by=outcome.followed_by)
-    view.note(f"{found.gone}, created after the backup, is gone; {found.back}, deleted after it, is restored")
-    members = ", ".join(f"{node} {each.hash}" for node, each in found.hashes.items())
-    view.note(f"HashKV at revision {found.revision}: {members}; expected from the backup: {found.hash_backup.hash}")
-    if more := scene.more():
-        view.note(more)
-    return found
+    recovery = recovery_of(plan, approval, records, scene, backed.report, followed_by=outcome.followed_by)
+    view.note(f"{recovery.gone}, created after the backup, is gone; {recovery.back}, deleted after it, is restored")
+    members = ", ".join(f"{node} {each.hash}" for node, each in recovery.hashes.items())
+    view.note(
+        f"HashKV at revision {recovery.revision}: {members}; expected from the backup: {recovery.hash_backup.hash}"
+    )
+    if note := scene.more():
+        view.note(note)
+    return recovery

@@ -21,11 +21,11 @@ def start_and_plan(
     """Start a run, and return its id and its plan when it waits for approval."""
     run_id = start_change(services, request, uuid.uuid4().hex).run_id
     view.note(f"run {run_id}")
-    for seen in follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep, just_started=True):
-        if seen.question and seen.plan:
-            return run_id, seen.plan
+    for observed in follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep, just_started=True):
+        if observed.question and observed.plan:
+            return run_id, observed.plan
         view.progress("checking the cluster and planning")
-    successful_outcome(seen, folder)
+    successful_outcome(observed, folder)
     raise PermanentError("demo_restore_failed", f"run {run_id} did not wait for approval")
 
 

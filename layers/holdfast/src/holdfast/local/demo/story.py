@@ -54,7 +54,7 @@ class DemoResult:
 class _KeepStack:
     """Whether to leave the stack running."""
 
-    wanted: bool = False
+    enabled: bool = False
 
 
 def run_demo(
@@ -73,24 +73,26 @@ def run_demo(
     folder = workspace.prepare(view.note)
     user_namespace.become_root()
     no_nodes_reason = user_namespace.why_no_nodes()
-    with termination_as_interrupt(), workspace.exclusive(folder), _cleaned(folder, view) as keep_stack:
-        _begin(view, scene, no_nodes_reason)
+    with termination_as_interrupt(), workspace.exclusive(folder), _cleanup(folder, view) as keep_stack:
+        _announce_start(view, scene, no_nodes_reason)
         workspace.unpack(folder)
-        with SourceCluster(folder.work / "source", folder.raw_snapshot, None if no_nodes_reason else scene) as starting:
-            running = stack.up(folder.home, view.progress)
-            source = starting.wait()
-            view.note(f"stack at {running.endpoint}, etcd at {', '.join(source.endpoints)}")
-            services = _services(running)
+        with SourceCluster(
+            folder.work / "source", folder.raw_snapshot, None if no_nodes_reason else scene
+        ) as source_cluster:
+            stack_info = stack.up(folder.home, view.progress)
+            source = source_cluster.wait()
+            view.note(f"stack at {stack_info.endpoint}, etcd at {', '.join(source.endpoints)}")
+            services = _services(stack_info)
 
             def register() -> None:
-                _register(view, folder, running, source, scene, services, load_spec)
+                _register(view, folder, stack_info, source, scene, services, load_spec)
 
             register()
-            backed = back_up(view, services, folder, source)
-            recovery = after = None
+            backup = back_up(view, services, folder, source)
+            recovery = backup_after = None
             if isinstance(source, Scene):
-                recovery = lose_and_recover(view, services, folder, source, backed, register)
-                after = back_up_again(view, services, folder, source, recovery.followed_by)
+                recovery = lose_and_recover(view, services, folder, source, backup, register)
+                backup_after = back_up_again(view, services, folder, source, recovery.followed_by)
             else:
                 _warn_no_nodes(view, no_nodes_reason)
             drill = drill_newest(view, services)
@@ -98,10 +100,10 @@ def run_demo(
             page.write_text(fleet_page(fleet_report(services)), encoding="utf-8")
             _write_evidence(view, services, folder)
             if keep:
-                _pause(services)
-                keep_stack.wanted = True
-    figures = figures_of(scene, backed, recovery, after, drill, no_nodes_reason, time.monotonic() - started)
-    return DemoResult(figures, page, folder, running if keep else None)
+                _pause_schedule(services)
+                keep_stack.enabled = True
+    figures = figures_of(scene, backup, recovery, backup_after, drill, no_nodes_reason, time.monotonic() - started)
+    return DemoResult(figures, page, folder, stack_info if keep else None)
 
 
 def _write_evidence(view: DemoView, services: Services, folder: Folder) -> None:
@@ -111,7 +113,7 @@ def _write_evidence(view: DemoView, services: Services, folder: Folder) -> None:
     view.note(f"wrote a signed report for auditors; to check it: holdfast evidence verify {shlex.quote(str(file))}")
 
 
-def _begin(view: DemoView, scene: type[Scene], no_nodes_reason: str) -> None:
+def _announce_start(view: DemoView, scene: type[Scene], no_nodes_reason: str) -> None:
     what = "real etcd members" if no_nodes_reason else f"{scene.nodes_are} in namespaces, each {scene.node_has}"
     view.step(f"Start the stack (no AWS, no Docker) and {MEMBERS} {what}, using mutual TLS")
     if no_nodes_reason:
@@ -125,7 +127,7 @@ def _warn_no_nodes(view: DemoView, no_nodes_reason: str) -> None:
 
 
 @contextmanager
-def _cleaned(folder: Folder, view: DemoView) -> Iterator[_KeepStack]:
+def _cleanup(folder: Folder, view: DemoView) -> Iterator[_KeepStack]:
     """Stop an earlier demo's stack on entry.
 
     On exit, delete the work folder. Also delete the stack, unless the user wants to keep it.
@@ -137,26 +139,26 @@ def _cleaned(folder: Folder, view: DemoView) -> Iterator[_KeepStack]:
     finally:
         with signals_ignored():
             workspace.clean_work(folder)
-            if not keep_stack.wanted:
+            if not keep_stack.enabled:
                 view.progress("stopping the stack and cleaning up")
                 stack.down(folder.home)
                 workspace.clean_stack(folder)
 
 
-def _services(running: StackInfo) -> Services:
+def _services(stack_info: StackInfo) -> Services:
     """Build the services from the stack's outputs, as the CLI does, but always with test credentials."""
     session = boto3.Session(
         aws_access_key_id="test",
         aws_secret_access_key="test",  # noqa: S106 - LocalStack accepts any
-        region_name=running.region,
+        region_name=stack_info.region,
     )
-    return AwsServices(Settings.from_outputs(running.outputs), session, running.endpoint)
+    return AwsServices(Settings.from_outputs(stack_info.outputs), session, stack_info.endpoint)
 
 
 def _register(
     view: DemoView,
     folder: Folder,
-    running: StackInfo,
+    stack_info: StackInfo,
     source: Source,
     scene: type[Scene],
     services: Services,
@@ -164,14 +166,14 @@ def _register(
 ) -> None:
     """Register the cluster, or update it after its machines were replaced."""
     replaced = isinstance(source, Scene) and source.lost > 0
-    access = workspace.give_access(folder, running, source)
-    view.step(f"{access}; apply cluster.yaml {'with their ids (--replace)' if replaced else 'with its schedule'}")
+    title = workspace.give_access(folder, stack_info, source)
+    view.step(f"{title}; apply cluster.yaml {'with their ids (--replace)' if replaced else 'with its schedule'}")
     view.note(workspace.write_cluster_file(folder, source, scene.driver))
     applied = apply_cluster(services, load_spec(folder.cluster_file), replace=replaced)
     view.note(f"cluster {applied.cluster_id} {applied.change}")
 
 
-def _pause(services: Services) -> None:
+def _pause_schedule(services: Services) -> None:
     """Pause the schedule, which would otherwise fail every five minutes once the demo's etcd is gone."""
     spec = services.clusters.get(CLUSTER_ID)
     if spec.schedule is not None:

@@ -127,13 +127,13 @@ def _store_secret(stack: StackInfo, name: str, text: str) -> None:
 def write_cluster_file(folder: Folder, source: Source, driver: str) -> str:
     """Write cluster.yaml and return the lines that changed."""
     if isinstance(source, Scene):
-        what, lines = source.nodes_are, ["kind: ssm", "nodes:"]
+        node_term, lines = source.nodes_are, ["kind: ssm", "nodes:"]
         lines += [f"  - {{name: {node.name}, instance: {instance}}}" for instance, node in source.instances().items()]
     else:
-        what, lines = "etcd members", ["kind: etcd", "endpoints:"]
+        node_term, lines = "etcd members", ["kind: etcd", "endpoints:"]
         lines += [*(f"  - {endpoint}" for endpoint in source.endpoints), f"credentials: {SECRET}"]
     transport = "\n".join(f"  {line}" for line in lines)
-    text = CLUSTER_YAML.format(cluster_id=CLUSTER_ID, driver=driver, what=what, transport=transport)
+    text = CLUSTER_YAML.format(cluster_id=CLUSTER_ID, driver=driver, what=node_term, transport=transport)
     before = folder.cluster_file.read_text().splitlines() if folder.cluster_file.exists() else []
     folder.cluster_file.write_text(text)
     return "\n".join(line for line in text.splitlines() if line not in before)

@@ -1,7 +1,7 @@
 #!/bin/sh
-# A machine's PID 1, in its own mount, pid and uts namespaces: pivots to ROOT, then starts the machine's programs. From
-# the host it mounts /usr read-only and a few files in /etc; also etcd's binaries, Python and Holdfast's sources, at
-# paths that the machine does not use.
+# A machine's PID 1, in its own mount, pid and uts namespaces: pivots to ROOT, then starts the machine's programs. It
+# mounts the host's /usr read-only, along with a few files in /etc. It also mounts etcd's binaries, Python and
+# Holdfast's sources, at paths that the machine does not otherwise use.
 # usage: boot.sh ROOT NAME FOLDER_OF_ETCD_BINARIES PREFIX_OF_PYTHON FOLDER_OF_HOLDFAST
 set -eu
 root=$1 name=$2 binaries=$3 python=$4 holdfast=$5

@@ -44,10 +44,10 @@ class Path:
     from_root: bool = False
 
     def of(self, root: Any, current: Any) -> list[Any]:
-        found = [root if self.from_root else current]
+        values = [root if self.from_root else current]
         for step in self.steps:
-            found = step(found)
-        return found
+            values = step(values)
+        return values
 
 
 @dataclass(frozen=True)
@@ -75,7 +75,7 @@ def printed(template: str, value: Any) -> str:
     except TemplateError as error:
         raise TemplateError(f"error parsing jsonpath {template}, {error}") from None
     try:
-        return _run(nodes, value, value)
+        return _evaluate(nodes, value, value)
     except TemplateError as error:
         message = f"error executing jsonpath {json.dumps(template)}: Error executing template: {error}. "
         message += f"Printing more information for debugging the template:\n\ttemplate was:\n\t\t{template}"
@@ -84,28 +84,28 @@ def printed(template: str, value: Any) -> str:
 
 def parsed(template: str) -> list[Node]:
     nodes: list[Node] = []
-    at = 0
-    while at < len(template):
-        if template[at] == "{":
-            found, at = _action(template, at + 1)
-            nodes += found
+    pos = 0
+    while pos < len(template):
+        if template[pos] == "{":
+            action_nodes, pos = _parse_action(template, pos + 1)
+            nodes += action_nodes
         else:
-            end = template.find("{", at)
+            end = template.find("{", pos)
             end = len(template) if end < 0 else end
-            nodes.append(Text(template[at:end]))
-            at = end
+            nodes.append(Text(template[pos:end]))
+            pos = end
     return nodes
 
 
-def _run(nodes: list[Node], root: Any, current: Any) -> str:
+def _evaluate(nodes: list[Node], root: Any, current: Any) -> str:
     """Evaluate nodes.
 
     If a range has no {end}, the rest of the template is rendered for each element, then once more outside the range.
     """
     parts = []
-    at = 0
-    while at < len(nodes):
-        match nodes[at]:
+    pos = 0
+    while pos < len(nodes):
+        match nodes[pos]:
             case Text(text):
                 parts.append(text)
             case Path() as path:
@@ -115,16 +115,16 @@ def _run(nodes: list[Node], root: Any, current: Any) -> str:
             case Unknown(word):
                 raise TemplateError(f"unrecognized identifier {word}")
             case Range(path):
-                end = _end(nodes, at + 1)
-                parts += [_run(nodes[at + 1 : end], root, each) for each in path.of(root, current)]
-                at = at if end is None else end
-        at += 1
+                end = _find_end(nodes, pos + 1)
+                parts += [_evaluate(nodes[pos + 1 : end], root, each) for each in path.of(root, current)]
+                pos = pos if end is None else end
+        pos += 1
     return "".join(parts)
 
 
-def _end(nodes: list[Node], at: int) -> int | None:
+def _find_end(nodes: list[Node], pos: int) -> int | None:
     depth = 1
-    for number, node in enumerate(nodes[at:], at):
+    for number, node in enumerate(nodes[pos:], pos):
         depth += isinstance(node, Range) - isinstance(node, End)
         if depth == 0:
             return number
@@ -144,141 +144,141 @@ def shown(value: Any) -> str:
             return str(value)
 
 
-def _action(text: str, at: int) -> tuple[list[Node], int]:
+def _parse_action(text: str, pos: int) -> tuple[list[Node], int]:
     """Parse one pair of braces, and return its nodes and the position after it."""
-    found: list[Node] = []
+    nodes: list[Node] = []
     steps: list[Step] = []
-    from_root = ranged = any_path = False
+    from_root = is_range = has_path = False
     while True:
-        if at >= len(text):
+        if pos >= len(text):
             raise TemplateError("unclosed action")
-        char = text[at]
+        char = text[pos]
         if char == "}":
             break
         if char.isspace():
-            at += 1
+            pos += 1
         elif char in "\"'":
-            literal, at = _quoted(text, at)
-            found.append(Text(literal))
+            literal, pos = _parse_string(text, pos)
+            nodes.append(Text(literal))
         elif char in "$@":
-            from_root, any_path, at = from_root or char == "$", True, at + 1
-        elif text.startswith("..", at):
+            from_root, has_path, pos = from_root or char == "$", True, pos + 1
+        elif text.startswith("..", pos):
             steps.append(_descendants)
-            any_path, at = True, at + (1 if text[at + 2 : at + 3] not in ("[", "") else 2)
+            has_path, pos = True, pos + (1 if text[pos + 2 : pos + 3] not in ("[", "") else 2)
         elif char == ".":
-            step, at = _field(text, at + 1)
+            step, pos = _parse_field(text, pos + 1)
             steps.append(step)
-            any_path = True
+            has_path = True
         elif char == "[":
-            step, at = _brackets(text, at)
+            step, pos = _parse_brackets(text, pos)
             steps.append(step)
-            any_path = True
+            has_path = True
         else:
-            word = _FIELD.match(text, at)
+            word = _FIELD.match(text, pos)
             name = word.group() if word else char
-            at += len(name)
+            pos += len(name)
             if name == "range":
-                ranged = True
+                is_range = True
             elif name == "end":
-                found.append(End())
+                nodes.append(End())
             elif name in _BOOLEANS or re.fullmatch(r"-?\d+(\.\d+)?", name):
-                found.append(Text(name))
+                nodes.append(Text(name))
             else:
-                found.append(Unknown(name))
+                nodes.append(Unknown(name))
     path = Path(tuple(steps), from_root)
-    if ranged:
-        found.append(Range(path))
-    elif any_path:
-        found.append(path)
-    return found, at + 1
+    if is_range:
+        nodes.append(Range(path))
+    elif has_path:
+        nodes.append(path)
+    return nodes, pos + 1
 
 
-def _quoted(text: str, at: int) -> tuple[str, int]:
-    match = re.compile(r"\"(?:\\.|[^\"\\])*\"|'(?:\\.|[^'\\])*'").match(text, at)
+def _parse_string(text: str, pos: int) -> tuple[str, int]:
+    match = re.compile(r"\"(?:\\.|[^\"\\])*\"|'(?:\\.|[^'\\])*'").match(text, pos)
     if match is None:
         raise TemplateError("unterminated quoted string")
     return str(ast.literal_eval(match.group())), match.end()
 
 
-def _field(text: str, at: int) -> tuple[Step, int]:
-    match = _FIELD.match(text, at)
+def _parse_field(text: str, pos: int) -> tuple[Step, int]:
+    match = _FIELD.match(text, pos)
     if match is None:  # "." alone is the current element
-        return (lambda found: found), at
+        return (lambda values: values), pos
     name = re.sub(r"\\(.)", r"\1", match.group())
-    return (_children if name == "*" else _named(name)), match.end()
+    return (_children if name == "*" else _field_step(name)), match.end()
 
 
-def _brackets(text: str, at: int) -> tuple[Step, int]:
-    if text.startswith("[?(", at):
-        end = text.find(")]", at)
+def _parse_brackets(text: str, pos: int) -> tuple[Step, int]:
+    if text.startswith("[?(", pos):
+        end = text.find(")]", pos)
         if end < 0:
             raise TemplateError("unterminated filter")
-        return _filter(text[at + 3 : end]), end + 2
-    end = text.find("]", at)
+        return _parse_filter(text[pos + 3 : end]), end + 2
+    end = text.find("]", pos)
     if end < 0:
         raise TemplateError("unterminated array")
-    inside = [each.strip() for each in text[at + 1 : end].split(",")]
-    steps = [_subscript(each) for each in inside]
-    return (lambda found: [value for step in steps for value in step(found)]), end + 1
+    subscripts = [each.strip() for each in text[pos + 1 : end].split(",")]
+    steps = [_parse_subscript(each) for each in subscripts]
+    return (lambda values: [value for step in steps for value in step(values)]), end + 1
 
 
-def _subscript(inside: str) -> Step:
-    if inside == "*":
+def _parse_subscript(expression: str) -> Step:
+    if expression == "*":
         return _children
-    if len(inside) > 1 and inside[0] == inside[-1] == "'":
-        return _named(inside[1:-1])
-    match = _SLICE.fullmatch(inside)
-    if not inside or match is None:
-        raise TemplateError(f"invalid array index {inside}")
-    first, until, by = match.groups()
-    return _sliced(int(first or 0), until, int(by or 1))
+    if len(expression) > 1 and expression[0] == expression[-1] == "'":
+        return _field_step(expression[1:-1])
+    match = _SLICE.fullmatch(expression)
+    if not expression or match is None:
+        raise TemplateError(f"invalid array index {expression}")
+    start, stop, stride = match.groups()
+    return _slice_step(int(start or 0), stop, int(stride or 1))
 
 
-def _named(name: str) -> Step:
-    return lambda found: [each[name] for each in found if isinstance(each, dict) and name in each]
+def _field_step(name: str) -> Step:
+    return lambda values: [each[name] for each in values if isinstance(each, dict) and name in each]
 
 
-def _sliced(first: int, until: str | None, by: int) -> Step:
-    def take(found: list[Any]) -> list[Any]:
+def _slice_step(start: int, stop: str | None, stride: int) -> Step:
+    def take(values: list[Any]) -> list[Any]:
         selected: list[Any] = []
-        for each in found:
-            if each is None:
+        for value in values:
+            if value is None:
                 continue
-            if not isinstance(each, list):
-                raise TemplateError(f"{_go_type(each)} is not array or slice")
-            begin = first + len(each) if first < 0 else first
-            if until is None and not 0 <= begin < len(each):
-                raise TemplateError(f"array index out of bounds: index {begin}, length {len(each)}")
-            end = begin + 1 if until is None else int(until) if until else len(each)
-            selected += each[begin : end + len(each) if end < 0 else end : by]
+            if not isinstance(value, list):
+                raise TemplateError(f"{_go_type(value)} is not array or slice")
+            begin = start + len(value) if start < 0 else start
+            if stop is None and not 0 <= begin < len(value):
+                raise TemplateError(f"array index out of bounds: index {begin}, length {len(value)}")
+            end = begin + 1 if stop is None else int(stop) if stop else len(value)
+            selected += value[begin : end + len(value) if end < 0 else end : stride]
         return selected
 
     return take
 
 
-def _filter(inside: str) -> Step:
-    match = _FILTER.fullmatch(inside)
-    left = _operand(match.group(1) if match else inside)
+def _parse_filter(expression: str) -> Step:
+    match = _FILTER.fullmatch(expression)
+    left = _parse_operand(match.group(1) if match else expression)
     if match is None:
-        return _filtered(lambda each: bool(left(each)))
-    operator, right = match.group(2), _operand(match.group(3))
+        return _filter_step(lambda item: bool(left(item)))
+    operator, right = match.group(2), _parse_operand(match.group(3))
     if operator not in _COMPARISONS:
         raise TemplateError(f"unrecognized filter operator {operator}")
 
-    def wanted(each: Any) -> bool:
-        one, other = left(each), right(each)
-        if max(len(one), len(other)) > 1:
+    def matches(item: Any) -> bool:
+        left_values, right_values = left(item), right(item)
+        if max(len(left_values), len(right_values)) > 1:
             raise TemplateError("can only compare one element at a time")
-        if not one or not other:
+        if not left_values or not right_values:
             return False
-        if type(one[0]) is not type(other[0]) and operator in ("==", "!="):
+        if type(left_values[0]) is not type(right_values[0]) and operator in ("==", "!="):
             raise TemplateError("incompatible types for comparison")
-        return _COMPARISONS[operator](one[0], other[0])
+        return _COMPARISONS[operator](left_values[0], right_values[0])
 
-    return _filtered(wanted)
+    return _filter_step(matches)
 
 
-def _operand(text: str) -> Callable[[Any], list[Any]]:
+def _parse_operand(text: str) -> Callable[[Any], list[Any]]:
     text = text.strip()
     if text in _BOOLEANS:
         return lambda _: [_BOOLEANS[text]]
@@ -293,29 +293,29 @@ def _operand(text: str) -> Callable[[Any], list[Any]]:
     raise TemplateError(f"unrecognized filter {text}")
 
 
-def _filtered(wanted: Callable[[Any], bool]) -> Step:
-    def take(found: list[Any]) -> list[Any]:
-        for each in found:
-            if each is not None and not isinstance(each, list):
-                raise TemplateError(f"{_go_type(each)} is not array or slice and cannot be filtered")
-        return [value for each in found if each is not None for value in each if wanted(value)]
+def _filter_step(predicate: Callable[[Any], bool]) -> Step:
+    def take(values: list[Any]) -> list[Any]:
+        for value in values:
+            if value is not None and not isinstance(value, list):
+                raise TemplateError(f"{_go_type(value)} is not array or slice and cannot be filtered")
+        return [item for value in values if value is not None for item in value if predicate(item)]
 
     return take
 
 
-def _children(found: list[Any]) -> list[Any]:
+def _children(values: list[Any]) -> list[Any]:
     """Return all children. Maps keep insertion order, whereas Kubernetes' order is random."""
     selected: list[Any] = []
-    for each in found:
-        selected += each if isinstance(each, list) else list(each.values()) if isinstance(each, dict) else []
+    for value in values:
+        selected += value if isinstance(value, list) else list(value.values()) if isinstance(value, dict) else []
     return selected
 
 
-def _descendants(found: list[Any]) -> list[Any]:
+def _descendants(values: list[Any]) -> list[Any]:
     selected: list[Any] = []
-    for each in found:
-        selected.append(each)
-        selected += _descendants(_children([each]))
+    for value in values:
+        selected.append(value)
+        selected += _descendants(_children([value]))
     return selected
 
 

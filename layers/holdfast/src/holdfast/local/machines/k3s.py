@@ -106,9 +106,9 @@ class Server(Machine):
 
         K3s's installer enables the service at boot; RKE2's does not.
         """
-        own, client = authority.issue_member(self.name, address=self.address), authority.issue_client()
+        server, client = authority.issue_member(self.name, address=self.address), authority.issue_client()
         files = {f"{_INSTALLATION}/tls/server-ca.crt": authority.certificate}
-        for name, pair in {"server-client": own, "client": client}.items():
+        for name, pair in {"server-client": server, "client": client}.items():
             files |= {
                 f"{_INSTALLATION}/tls/{name}.crt": pair.certificate,
                 f"{_INSTALLATION}/tls/{name}.key": pair.key,
@@ -143,9 +143,9 @@ class Server(Machine):
 
     def enable(self) -> None:
         """Start the service at boot."""
-        wanted = self.path(f"/etc/systemd/system/multi-user.target.wants/{self.unit}.service")
-        wanted.parent.mkdir(parents=True, exist_ok=True)
-        wanted.symlink_to(self.service_file)
+        link = self.path(f"/etc/systemd/system/multi-user.target.wants/{self.unit}.service")
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.symlink_to(self.service_file)
 
     def configure(self, first: str, initial: str, form: Form = "file") -> None:
         """Configure the server as an installer would. `first` is the address of the server to join."""
@@ -167,10 +167,10 @@ class Server(Machine):
             "/etc/rancher/node/password": f"the password of {self.name}\n",
             f"{_INSTALLATION}/initial": initial,
         }
-        for path, text in (files | self._settings(settings, form)).items():
+        for path, text in (files | self._settings_files(settings, form)).items():
             self.write(path, text, mode=0o600)
 
-    def _settings(self, settings: dict[str, str], form: Form) -> dict[str, str]:
+    def _settings_files(self, settings: dict[str, str], form: Form) -> dict[str, str]:
         """Return the files that hold the settings in this form."""
         folder = f"/etc/rancher/{self.product}"
         if form == "rancher":
@@ -199,8 +199,8 @@ class Server(Machine):
 
     def processes(self, name: str) -> list[str]:
         """Return the PIDs, inside the machine, of processes with this name."""
-        found = self.run("sh", "-c", 'grep -lx "$0" /proc/[0-9]*/comm || true', name)
-        return [line.split("/")[2] for line in found.splitlines()]
+        output = self.run("sh", "-c", 'grep -lx "$0" /proc/[0-9]*/comm || true', name)
+        return [line.split("/")[2] for line in output.splitlines()]
 
     def token(self) -> str:
         """The server token, or "" if it is missing."""
@@ -303,18 +303,18 @@ def server_cluster(
         Server(folder, f"s{each}", f"{network}.{each}", product, data or f"/var/lib/rancher/{product}", public_key)
         for each in range(1, members + 1)
     )
-    new = [NewMember(node.member, node.peer_url, node.path(node.etcd)) for node in nodes]
-    initial = restore_members(folder, snapshot, new)
+    new_members = [NewMember(node.member, node.peer_url, node.path(node.etcd)) for node in nodes]
+    initial_cluster = restore_members(folder, snapshot, new_members)
     for node in nodes:
         node.install(authority, release)
-        node.configure(nodes[0].address, initial, form)
+        node.configure(nodes[0].address, initial_cluster, form)
         node.resolve(nodes[0].address)
         node.enable()
-    own = authority.issue_client()
-    tls = EtcdTls.model_validate({"ca": authority.certificate, "cert": own.certificate, "key": own.key})
+    client = authority.issue_client()
+    tls = EtcdTls.model_validate({"ca": authority.certificate, "cert": client.certificate, "key": client.key})
     cluster = ServerCluster(nodes, authority, tls, folder, public_key)
-    with ExitStack() as up:
-        up.callback(cluster.stop)
+    with ExitStack() as cleanup:
+        cleanup.callback(cluster.stop)
         for node in nodes:
             node.launch()
         for node in nodes:

@@ -14,7 +14,7 @@ type PrivateKey = ed25519.Ed25519PrivateKey | ec.EllipticCurvePrivateKey | rsa.R
 
 @dataclass(frozen=True)
 class HostKey:
-    """A host key. `kind` is as in sshd's file names, and `fingerprint` as `ssh-keygen -lf` prints it."""
+    """A host key. `kind` is the key type in sshd's file names; `fingerprint` matches `ssh-keygen -lf`."""
 
     kind: str
     private: str

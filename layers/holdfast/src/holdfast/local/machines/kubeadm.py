@@ -43,12 +43,12 @@ _PROGRAMS = Path(__file__).with_name("programs")
 _MANIFEST = f"{MANIFESTS}/etcd.yaml"
 _MOVED_MANIFEST = "/etc/kubernetes/etcd.yaml"
 # The libraries prepended to each program.
-_PARTS = {"kubelet": ("runtime", "heartbeat"), "crictl": ("runtime",), "ctr": ("runtime",)}
+_LIBRARIES = {"kubelet": ("runtime", "heartbeat"), "crictl": ("runtime",), "ctr": ("runtime",)}
 
 
 def program(name: str) -> str:
     """Return the full text of a stand-in from programs/."""
-    return "#!/bin/sh\n" + "".join((_PROGRAMS / f"{part}.sh").read_text() for part in (*_PARTS.get(name, ()), name))
+    return "#!/bin/sh\n" + "".join((_PROGRAMS / f"{part}.sh").read_text() for part in (*_LIBRARIES.get(name, ()), name))
 
 
 class KubeadmMachine(Machine):
@@ -111,7 +111,7 @@ class KubeadmMachine(Machine):
         self.write("/run/crictl.fault", how)
 
     def _add_programs(self, api: bool) -> None:
-        for name in (*_PARTS, "systemctl"):
+        for name in (*_LIBRARIES, "systemctl"):
             self.write(f"/usr/local/bin/{name}", program(name), mode=0o755)
         present = [image for name, image in images().items() if api or name != "kube-apiserver"]
         self.write("/var/lib/images", "".join(f"{image}\n" for image in present))
@@ -136,10 +136,10 @@ class KubeadmCluster(MembersOnMachines):
         manifests = [node.path(_MOVED_MANIFEST).read_text() for node in (one, other)]
         for node, text in zip((other, one), manifests, strict=True):
             node.write(_MOVED_MANIFEST, text, mode=0o600)
-        aside = one.folder / "exchanged"
-        for inside in (DATA, "/etc/kubernetes/pki/etcd"):
-            here, there = one.path(inside), other.path(inside)
-            for source, target in ((here, aside), (there, here), (aside, there)):
+        temporary = one.folder / "exchanged"
+        for folder in (DATA, "/etc/kubernetes/pki/etcd"):
+            one_path, other_path = one.path(folder), other.path(folder)
+            for source, target in ((one_path, temporary), (other_path, one_path), (temporary, other_path)):
                 shutil.move(source, target)
         one.member, other.member = other.member, one.member
         for node in (one, other):
@@ -165,12 +165,12 @@ def kubeadm_machines(
         for member in _members(members)
     )
     _restore(folder, nodes, snapshot)
-    own = authorities.etcd.issue_client()
-    tls = EtcdTls.model_validate({"ca": authorities.etcd.certificate, "cert": own.certificate, "key": own.key})
+    client = authorities.etcd.issue_client()
+    tls = EtcdTls.model_validate({"ca": authorities.etcd.certificate, "cert": client.certificate, "key": client.key})
     cluster = KubeadmCluster(nodes, authorities, tls)
-    with ExitStack() as up:
+    with ExitStack() as cleanup:
         for node in nodes:
-            up.callback(node.stop)
+            cleanup.callback(node.stop)
             node.launch()
         for node in nodes:
             node.wait_until_up()
@@ -178,15 +178,15 @@ def kubeadm_machines(
         yield cluster
 
 
-def _members(number: int) -> list[Member]:
+def _members(count: int) -> list[Member]:
     """Give each member its own loopback address, so that all can use the standard ports."""
     network = f"127.{random.randint(16, 250)}.{random.randint(0, 255)}"  # noqa: S311 - not a secret
-    return [Member(f"n{each + 1}", f"{network}.{each + 1}") for each in range(number)]
+    return [Member(f"n{each + 1}", f"{network}.{each + 1}") for each in range(count)]
 
 
 def _restore(folder: Path, nodes: tuple[KubeadmMachine, ...], snapshot: bytes) -> None:
     """Restore each member's data directory from the snapshot, and write its manifest as kubeadm would."""
     members = [NewMember(node.member.name, node.member.peer_url, node.path(DATA)) for node in nodes]
-    initial = restore_members(folder, snapshot, members)
+    initial_cluster = restore_members(folder, snapshot, members)
     for node in nodes:
-        node.write(_MANIFEST, etcd_manifest(node.member, initial), mode=0o600)
+        node.write(_MANIFEST, etcd_manifest(node.member, initial_cluster), mode=0o600)

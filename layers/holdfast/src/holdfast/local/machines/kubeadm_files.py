@@ -18,14 +18,14 @@ KUBELET_CONFIG = "/var/lib/kubelet/config.yaml"
 KUBELET_CLIENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 KUBELET_CLIENT_DATED = "/var/lib/kubelet/pki/kubelet-client-2026-11-20-15-43-00.pem"
 API_PORT = 6443
-_KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Kubernetes' superuser group.
 MASTERS = "system:masters"
 
 
 def images() -> dict[str, str]:
     """Return the image of each container. etcd's tag matches the binary that actually runs."""
-    others = {name: f"k8s.gcr.io/{name}:v1.20.2" for name in _KUBERNETES}
+    others = {name: f"k8s.gcr.io/{name}:v1.20.2" for name in _COMPONENTS}
     return {"etcd": f"k8s.gcr.io/etcd:{etcd_version()}-0", **others}
 
 
@@ -57,22 +57,22 @@ class Authorities:
     )
 
 
-def _private(key: ec.EllipticCurvePrivateKey) -> str:
+def _key_pem(key: ec.EllipticCurvePrivateKey) -> str:
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
 
 
 def pki(authorities: Authorities, node: str, address: str) -> dict[str, str]:
-    own = authorities.service_accounts
-    found = {
-        "sa.key": _private(own),
-        "sa.pub": own.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode(),
+    sa_key = authorities.service_accounts
+    files = {
+        "sa.key": _key_pem(sa_key),
+        "sa.pub": sa_key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode(),
     }
     for name, authority in (
         ("ca", authorities.kubernetes),
         ("front-proxy-ca", authorities.front_proxy),
         ("etcd/ca", authorities.etcd),
     ):
-        found |= _pair(name, KeyPair(authority.certificate, _private(authority.private_key)))
+        files |= _key_pair_files(name, KeyPair(authority.certificate, _key_pem(authority.private_key)))
     for name, pair in (
         ("apiserver", authorities.kubernetes.issue_member("kube-apiserver", address=address)),
         (
@@ -85,11 +85,11 @@ def pki(authorities: Authorities, node: str, address: str) -> dict[str, str]:
         ("etcd/peer", authorities.etcd.issue_member(node, address=address)),
         ("etcd/healthcheck-client", authorities.etcd.issue_client("kube-etcd-healthcheck-client")),
     ):
-        found |= _pair(name, pair)
-    return {f"{PKI}/{name}": text for name, text in found.items()}
+        files |= _key_pair_files(name, pair)
+    return {f"{PKI}/{name}": text for name, text in files.items()}
 
 
-def _pair(name: str, pair: KeyPair) -> dict[str, str]:
+def _key_pair_files(name: str, pair: KeyPair) -> dict[str, str]:
     return {f"{name}.crt": pair.certificate, f"{name}.key": pair.key}
 
 
@@ -109,12 +109,14 @@ def kubeconfigs(authorities: Authorities, node: str, address: str) -> dict[str, 
     server = f"https://{address}:{API_PORT}"
     kubelet = {"client-certificate": KUBELET_CLIENT, "client-key": KUBELET_CLIENT}
     return {
-        f"/etc/kubernetes/{name}.conf": _kubeconfig(authorities, user, _embedded(authorities, user, group), server)
+        f"/etc/kubernetes/{name}.conf": _kubeconfig(
+            authorities, user, _inline_credentials(authorities, user, group), server
+        )
         for name, (user, group) in users.items()
     } | {"/etc/kubernetes/kubelet.conf": _kubeconfig(authorities, f"system:node:{node}", kubelet, server)}
 
 
-def _embedded(authorities: Authorities, user: str, group: str) -> dict[str, str]:
+def _inline_credentials(authorities: Authorities, user: str, group: str) -> dict[str, str]:
     pair = authorities.kubernetes.issue_client(user, group=group)
     return {"client-certificate-data": _base64(pair.certificate), "client-key-data": _base64(pair.key)}
 

@@ -215,17 +215,17 @@ class Machine:
         log = self.path("/var/log/sshd.log")
         if log.exists() and "Cannot bind" in log.read_text():
             raise PermanentError("machine_failed", f"{self.name}: port {self.ssh_port} is taken")
-        with contextlib.suppress(OSError), socket.create_connection((self.address, self.ssh_port), timeout=5) as opened:
-            return opened.recv(4) == b"SSH-"
+        with contextlib.suppress(OSError), socket.create_connection((self.address, self.ssh_port), timeout=5) as sock:
+            return sock.recv(4) == b"SSH-"
         return False
 
     def _create_files(self, sudo: Sudo) -> None:
-        for inside in _FOLDERS:
-            self.path(inside).mkdir(parents=True)
+        for folder in _FOLDERS:
+            self.path(folder).mkdir(parents=True)
         self.path("/root").mkdir(mode=0o700)
-        for inside in ("/tmp", "/var/tmp"):  # noqa: S108 - in the machine
-            self.path(inside).mkdir()
-            self.path(inside).chmod(0o1777)
+        for folder in ("/tmp", "/var/tmp"):  # noqa: S108 - in the machine
+            self.path(folder).mkdir()
+            self.path(folder).chmod(0o1777)
         self.path("/var/run").symlink_to("/run")
         enter = self.folder / "enter"
         pid = shlex.quote(str(self.folder / "pid"))
@@ -240,18 +240,18 @@ class Machine:
             self.set_sudo(sudo)
 
     def _add_users(self) -> None:
-        names = [(USER, 1000, f"/home/{USER}", "/bin/sh"), ("root", 0, "/root", "/bin/sh")]
-        names += [("sshd", 110, "/run/sshd", "/usr/sbin/nologin"), ("nobody", 65534, "/", "/usr/sbin/nologin")]
-        self.write("/etc/passwd", "".join(f"{name}:x:{uid}:{uid}::{home}:{sh}\n" for name, uid, home, sh in names))
-        self.write("/etc/group", "".join(f"{name}:x:{uid}:\n" for name, uid, _, _ in names))
-        self.write("/etc/shadow", "".join(f"{name}:*:19000:0:99999:7:::\n" for name, *_ in names), mode=0o640)
+        users = [(USER, 1000, f"/home/{USER}", "/bin/sh"), ("root", 0, "/root", "/bin/sh")]
+        users += [("sshd", 110, "/run/sshd", "/usr/sbin/nologin"), ("nobody", 65534, "/", "/usr/sbin/nologin")]
+        self.write("/etc/passwd", "".join(f"{name}:x:{uid}:{uid}::{home}:{sh}\n" for name, uid, home, sh in users))
+        self.write("/etc/group", "".join(f"{name}:x:{uid}:\n" for name, uid, _, _ in users))
+        self.write("/etc/shadow", "".join(f"{name}:*:19000:0:99999:7:::\n" for name, *_ in users), mode=0o640)
         self.write("/etc/hostname", f"{self.name}\n")
         self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n")
 
     def _authorize_key(self) -> None:
-        for inside, uid in ((f"/home/{USER}", 1000), ("/root", 0)):
-            self.write(f"{inside}/.ssh/authorized_keys", f"{self._public_key}\n", mode=0o600)
-            for each in (inside, f"{inside}/.ssh", f"{inside}/.ssh/authorized_keys"):
+        for home, uid in ((f"/home/{USER}", 1000), ("/root", 0)):
+            self.write(f"{home}/.ssh/authorized_keys", f"{self._public_key}\n", mode=0o600)
+            for each in (home, f"{home}/.ssh", f"{home}/.ssh/authorized_keys"):
                 os.chown(self.path(each), uid, uid)
 
     def _add_sshd(self) -> None:
@@ -260,9 +260,9 @@ class Machine:
         lines += [f"AllowTcpForwarding {'yes' if self._forwarding else 'local'}", "LogLevel VERBOSE"]
         # OpenSSH's client prefers a post-quantum key exchange, which is much slower.
         lines += ["KexAlgorithms -sntrup*", f"SetEnv {_ONE_THREAD}"]
-        for each in self.host_keys:
-            lines.append(f"HostKey /etc/ssh/ssh_host_{each.kind}_key")
-            self.write(f"/etc/ssh/ssh_host_{each.kind}_key", each.private, mode=0o600)
-            self.write(f"/etc/ssh/ssh_host_{each.kind}_key.pub", f"{each.public}\n")
+        for key in self.host_keys:
+            lines.append(f"HostKey /etc/ssh/ssh_host_{key.kind}_key")
+            self.write(f"/etc/ssh/ssh_host_{key.kind}_key", key.private, mode=0o600)
+            self.write(f"/etc/ssh/ssh_host_{key.kind}_key.pub", f"{key.public}\n")
         self.write("/etc/ssh/sshd_config", "\n".join(lines) + "\n")
         self.write("/etc/boot.d/sshd", "#!/bin/sh\nexec /usr/sbin/sshd -D -e\n", mode=0o755)

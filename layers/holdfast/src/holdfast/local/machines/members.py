@@ -28,14 +28,14 @@ class MembersOnMachines:
         return EtcdWriter(self.endpoints[0], self.tls)
 
     def wait_until_healthy(self, within_s: float = 40) -> None:
-        wait_for(self._is_healthy, "a healthy etcd on every node", within_s)
+        wait_for(self._check_health, "a healthy etcd on every node", within_s)
 
     def is_well(self, facts: EtcdFacts) -> bool:
         """Return whether all members respond and agree on a leader."""
         leaders = {status.leader_id for status in facts.statuses}
         return len(facts.statuses) == len(self.nodes) and len(leaders) == 1 and leaders != {"0"}
 
-    def _is_healthy(self) -> bool:
+    def _check_health(self) -> bool:
         try:
             return self.is_well(self.client().facts())
         except HoldfastError:

@@ -12,8 +12,8 @@ def wait_for[T](check: Callable[[], T | None], what: str, within_s: float) -> T:
     """Return the first truthy result. Raises PermanentError `machine_failed` after `within_s` seconds."""
     deadline = time.monotonic() + within_s
     while time.monotonic() < deadline:
-        found = check()
-        if found:
-            return found
+        result = check()
+        if result:
+            return result
         time.sleep(POLL_S)
     raise PermanentError("machine_failed", f"timed out after {within_s:g} s waiting for {what}")

@@ -14,11 +14,11 @@ def discovered(path: str) -> dict[str, Any] | None:
         case ["api"]:
             return {"kind": "APIVersions", "versions": ["v1"]}
         case ["apis"]:
-            named = {name: [version for group, version in groups if group == name] for name, _ in groups}
+            versions_by_group = {name: [version for group, version in groups if group == name] for name, _ in groups}
             return {
                 "kind": "APIGroupList",
                 "apiVersion": "v1",
-                "groups": [_group(name, versions) for name, versions in named.items()],
+                "groups": [_group(name, versions) for name, versions in versions_by_group.items()],
             }
         case ["api", version]:
             return _resources("", version)
@@ -33,13 +33,13 @@ def _group(name: str, versions: list[str]) -> dict[str, Any]:
 
 
 def _resources(group: str, version: str) -> dict[str, Any]:
-    found = []
+    resources = []
     for kind in KINDS:
         if (kind.group, kind.version) == (group, version):
             entry = {"name": kind.plural, "singularName": kind.name.lower(), "namespaced": kind.namespaced}
             entry |= {"kind": kind.name, "verbs": _VERBS}
-            found.append({**entry, **({"shortNames": list(kind.short)} if kind.short else {})})
+            resources.append({**entry, **({"shortNames": list(kind.short)} if kind.short else {})})
             subresource = {**entry, "verbs": ["get", "patch", "update"]}
-            found += [{**subresource, "name": f"{kind.plural}/{each}"} for each in kind.subresources]
+            resources += [{**subresource, "name": f"{kind.plural}/{each}"} for each in kind.subresources]
     group_version = f"{group}/{version}" if group else version
-    return {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group_version, "resources": found}
+    return {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group_version, "resources": resources}

@@ -35,8 +35,8 @@ def already_exists(kind: Kind, name: str) -> RefusedError:
 
 
 def conflict(kind: Kind, name: str) -> RefusedError:
-    why = "the object has been modified; please apply your changes to the latest version and try again"
-    message = f'Operation cannot be fulfilled on {kind.resource} "{name}": {why}'
+    detail = "the object has been modified; please apply your changes to the latest version and try again"
+    message = f'Operation cannot be fulfilled on {kind.resource} "{name}": {detail}'
     return RefusedError(HTTPStatus.CONFLICT, "Conflict", message, kind, name)
 
 

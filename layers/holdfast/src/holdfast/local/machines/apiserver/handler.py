@@ -18,14 +18,15 @@ from holdfast.local.machines.apiserver.selection import Selection
 from holdfast.local.machines.apiserver.store import CompactedError, StoreUnavailableError
 from holdfast.local.machines.apiserver.tables import table
 
-_PUBLIC = ("/readyz", "/livez", "/healthz", "/version")
+_PUBLIC_PATHS = ("/readyz", "/livez", "/healthz", "/version")
 _MASTERS, _NODES = "system:masters", "system:nodes"
-_FOR_NODES = ("nodes", "leases", "pods", "certificatesigningrequests")
+_NODE_RESOURCES = ("nodes", "leases", "pods", "certificatesigningrequests")
 # The OpenShift user that requests a node's first certificate.
 _BOOTSTRAPPER = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper"
-# The user name shared by all RKE1 hosts. RKE1 binds it to the node role, which can read these resources for all pods.
-_ANY_NODE, _FOR_PODS = "system:node", ("secrets", "configmaps")
-_MERGE = "application/merge-patch+json"
+# The user name shared by all RKE1 hosts. RKE1 binds it to the node role, which can read the Secrets and ConfigMaps of
+# all pods.
+_RKE1_NODE_USER, _POD_RESOURCES = "system:node", ("secrets", "configmaps")
+_MERGE_PATCH = "application/merge-patch+json"
 # The default watch timeout.
 _WATCH_S = 300.0
 
@@ -71,12 +72,12 @@ class Handler(BaseHTTPRequestHandler):
         payload = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         query = {name: values[0] for name, values in parse_qs(url.query).items()}
         try:
-            if url.path in _PUBLIC:
+            if url.path in _PUBLIC_PATHS:
                 return self._send_public(url.path)
             user = self._user()
-            found = discovered(url.path)
-            if found is not None and user.groups:
-                return self._send(found)
+            document = discovered(url.path)
+            if document is not None and user.groups:
+                return self._send(document)
             route = _route(url.path)
             _authorize(user, self.command, route)
             self._serve(route, query, payload, user)
@@ -121,9 +122,9 @@ class Handler(BaseHTTPRequestHandler):
             case "GET" if not name and query.get("watch") in ("1", "true"):
                 self._watch(route, selection, query)
             case "GET" if name:
-                self._show(kind, [self.resources.get(kind, namespace, name)], 0, query, single=True)
+                self._send_objects(kind, [self.resources.get(kind, namespace, name)], 0, query, single=True)
             case "GET":
-                self._show(kind, *self.resources.list(kind, namespace, selection), query)
+                self._send_objects(kind, *self.resources.list(kind, namespace, selection), query)
             case "POST" if not name:
                 self._send(self.resources.create(kind, namespace, _json(payload), user, dry_run="dryRun" in query), 201)
             case _ if "dryRun" in query:
@@ -139,12 +140,12 @@ class Handler(BaseHTTPRequestHandler):
                 raise RefusedError(HTTPStatus.METHOD_NOT_ALLOWED, "MethodNotAllowed", message)
 
     def _patch(self, route: Route, patch: Object) -> None:
-        if self.headers.get("Content-Type", "") != _MERGE:
+        if self.headers.get("Content-Type", "") != _MERGE_PATCH:
             message = "the body of the request was in an unknown format - accepted media types include: "
-            raise RefusedError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "UnsupportedMediaType", message + _MERGE)
+            raise RefusedError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "UnsupportedMediaType", message + _MERGE_PATCH)
         self._send(self.resources.patch(route.kind, route.namespace, route.name, patch, route.subresource))
 
-    def _show(
+    def _send_objects(
         self, kind: Kind, values: list[Object], revision: int, query: dict[str, str], *, single: bool = False
     ) -> None:
         if "as=Table" in self.headers.get("Accept", ""):
@@ -163,16 +164,16 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()
         try:
-            for what, value in self.resources.watch(route.kind, route.namespace, selection, since, timeout_s):
-                self._send_event(what, value)
+            for event_type, value in self.resources.watch(route.kind, route.namespace, selection, since, timeout_s):
+                self._send_event(event_type, value)
         except CompactedError as error:
             self._send_event("ERROR", status_of(HTTPStatus.GONE, "Expired", str(error)))
         except StoreUnavailableError as error:
             self._send_event("ERROR", status_of(500, "InternalError", f"etcdserver: {error}"))
         self.wfile.write(b"0\r\n\r\n")
 
-    def _send_event(self, kind: str, value: Object) -> None:
-        body = json.dumps({"type": kind, "object": value}).encode() + b"\n"
+    def _send_event(self, event_type: str, value: Object) -> None:
+        body = json.dumps({"type": event_type, "object": value}).encode() + b"\n"
         self.wfile.write(b"%x\r\n%s\r\n" % (len(body), body))
         self.wfile.flush()
 
@@ -191,9 +192,9 @@ class Handler(BaseHTTPRequestHandler):
 
 
 def _authorize(user: User, method: str, route: Route) -> None:
-    if _MASTERS in user.groups or (_NODES in user.groups and route.kind.plural in _FOR_NODES):
+    if _MASTERS in user.groups or (_NODES in user.groups and route.kind.plural in _NODE_RESOURCES):
         return
-    if user.name == _ANY_NODE and method == "GET" and route.kind.plural in _FOR_PODS:
+    if user.name == _RKE1_NODE_USER and method == "GET" and route.kind.plural in _POD_RESOURCES:
         return
     if user.name == _BOOTSTRAPPER and route.kind.plural == "certificatesigningrequests":
         return
@@ -202,9 +203,9 @@ def _authorize(user: User, method: str, route: Route) -> None:
 
 
 def _forbidden(user: str, verb: str, plural: str, group: str, route: Route | None = None) -> RefusedError:
-    where = f'in the namespace "{route.namespace}"' if route and route.namespace else "at the cluster scope"
+    scope = f'in the namespace "{route.namespace}"' if route and route.namespace else "at the cluster scope"
     subject = (route.kind.resource if route else plural) + (f' "{route.name}"' if route and route.name else "")
-    message = f'{subject} is forbidden: User "{user}" cannot {verb} resource "{plural}" in API group "{group}" {where}'
+    message = f'{subject} is forbidden: User "{user}" cannot {verb} resource "{plural}" in API group "{group}" {scope}'
     return RefusedError(HTTPStatus.FORBIDDEN, "Forbidden", message)
 
 
@@ -220,8 +221,8 @@ def _route(path: str) -> Route:
     if len(parts) > 2 and parts[0] == "namespaces" and kind_at(group, version, parts[2]):
         namespace, parts = parts[1], parts[2:]
     kind = kind_at(group, version, parts[0])
-    nameless = kind is None or (kind.namespaced and len(parts) > 1 and not namespace)
-    if kind is None or nameless or len(parts) > 3 or kind.namespaced < bool(namespace):
+    lacks_namespace = kind is None or (kind.namespaced and len(parts) > 1 and not namespace)
+    if kind is None or lacks_namespace or len(parts) > 3 or kind.namespaced < bool(namespace):
         raise NoSuchPathError
     return Route(kind, namespace, *parts[1:])
 

@@ -20,7 +20,7 @@ AGE = Column("Age", "@age")
 
 @dataclass(frozen=True)
 class Kind:
-    """A resource kind. `columns` follow the name column.
+    """A resource kind. `columns` follow the name column, and `below` overrides the kind's folder in etcd.
 
     OpenShift's kinds are custom resources: they have a generation, and updates require a resourceVersion.
     """

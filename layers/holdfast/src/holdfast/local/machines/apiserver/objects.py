@@ -58,21 +58,21 @@ def new(kind: Kind, namespace: str, given: dict[str, Any], user: User) -> dict[s
     return value
 
 
-def _check_kind(kind: Kind, given: dict[str, Any]) -> None:
-    if kind.custom and not given.get("kind"):
-        raise bad(f"Object 'Kind' is missing in '{json.dumps(given)}'")
-    for field, wanted, label in (("apiVersion", kind.api_version, "API version"), ("kind", kind.name, "kind")):
-        if (value := given.get(field, wanted)) != wanted:
-            raise bad(f"the {label} in the data ({value}) does not match the expected {label} ({wanted})")
+def _check_kind(kind: Kind, submitted: dict[str, Any]) -> None:
+    if kind.custom and not submitted.get("kind"):
+        raise bad(f"Object 'Kind' is missing in '{json.dumps(submitted)}'")
+    for field, expected, label in (("apiVersion", kind.api_version, "API version"), ("kind", kind.name, "kind")):
+        if (value := submitted.get(field, expected)) != expected:
+            raise bad(f"the {label} in the data ({value}) does not match the expected {label} ({expected})")
 
 
 def _csr_spec(kind: Kind, value: dict[str, Any], user: User) -> dict[str, Any]:
     """Return the CSR's spec, with the requester taken from authentication rather than from the client."""
     spec = value.get("spec", {})
     name = value["metadata"]["name"]
-    for needed in ("request", "signerName", "usages"):
-        if not spec.get(needed):
-            raise invalid(kind, name, f"spec.{needed}: Required value")
+    for field in ("request", "signerName", "usages"):
+        if not spec.get(field):
+            raise invalid(kind, name, f"spec.{field}: Required value")
     return {**spec, "username": user.name, "groups": list(user.groups)}
 
 
@@ -88,7 +88,7 @@ def replaced(kind: Kind, before: dict[str, Any], given: dict[str, Any], subresou
         case "status":
             return {**before, "status": given.get("status", {})}
         case "approval":
-            return _approved(kind, before, given)
+            return _apply_approval(kind, before, given)
     metadata = {each: value for each, value in given.get("metadata", {}).items() if each not in _SERVER_FIELDS}
     metadata |= {each: before["metadata"][each] for each in (*_SERVER_FIELDS, "name") if each in before["metadata"]}
     metadata["resourceVersion"] = before["metadata"]["resourceVersion"]
@@ -108,13 +108,13 @@ def _body(value: dict[str, Any]) -> dict[str, Any]:
     return {name: each for name, each in value.items() if name not in ("metadata", "status")}
 
 
-def _csr_status(kind: Kind, before: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
+def _csr_status(kind: Kind, before: dict[str, Any], submitted: dict[str, Any]) -> dict[str, Any]:
     """Return a CSR's new status. The status subresource cannot approve or deny."""
-    previous, requested = _decisions(before), _decisions(given)
+    previous, requested = _decisions(before), _decisions(submitted)
     for action, types in (("add", requested - previous), ("remove", previous - requested)):
         if types:
             raise _forbidden(kind, before, action, types)
-    return dict(given.get("status", {}))
+    return dict(submitted.get("status", {}))
 
 
 def _decisions(request: dict[str, Any]) -> set[str]:
@@ -126,10 +126,10 @@ def _forbidden(kind: Kind, request: dict[str, Any], action: str, types: set[str]
     return invalid(kind, request["metadata"]["name"], f"status.conditions: Forbidden: {why}")
 
 
-def _approved(kind: Kind, before: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
+def _apply_approval(kind: Kind, before: dict[str, Any], submitted: dict[str, Any]) -> dict[str, Any]:
     """Apply an approval. Decisions cannot be removed, and a request cannot be both approved and denied."""
-    conditions = given.get("status", {}).get("conditions") or []
-    previous, requested = _decisions(before), _decisions(given)
+    conditions = submitted.get("status", {}).get("conditions") or []
+    previous, requested = _decisions(before), _decisions(submitted)
     if previous - requested:
         raise _forbidden(kind, before, "remove", previous - requested)
     if len(requested) > 1:
@@ -140,15 +140,15 @@ def _approved(kind: Kind, before: dict[str, Any], given: dict[str, Any]) -> dict
 
 
 def merged(value: Any, patch: Any) -> Any:
-    """JSON merge patch: null removes, a map is merged, everything else replaces."""
+    """Apply a JSON merge patch: null removes a field, maps are merged, and any other value replaces the old one."""
     if not isinstance(patch, dict):
         return patch
     result = dict(value) if isinstance(value, dict) else {}
-    for name, each in patch.items():
-        if each is None:
+    for name, change in patch.items():
+        if change is None:
             result.pop(name, None)
         else:
-            result[name] = merged(result.get(name), each)
+            result[name] = merged(result.get(name), change)
     return result
 
 
