@@ -18,7 +18,7 @@ __all__ = ["CONNECTIONS", "Checksums", "encryption_parameters", "require_encrypt
 CONNECTIONS = 16
 # PUT headers and their boto3 parameters. UploadPart takes none of them:
 # https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutObject.html
-_ENCRYPTION = {
+_ENCRYPTION_PARAMETERS = {
     "x-amz-server-side-encryption": "ServerSideEncryption",
     "x-amz-server-side-encryption-aws-kms-key-id": "SSEKMSKeyId",
 }
@@ -74,12 +74,12 @@ def s3_client(
         verify=ca_file,
         config=s3_config(spec, own_endpoint=endpoint is not None),
     )
-    client.meta.events.register("before-call.s3.HeadBucket", _follow_no_redirect)
+    client.meta.events.register("before-call.s3.HeadBucket", _disable_redirects)
     reject_non_s3_responses(client)
     return client
 
 
-def _follow_no_redirect(params: dict[str, Any], **_: Any) -> None:
+def _disable_redirects(params: dict[str, Any], **_: Any) -> None:
     """Stop botocore from following HeadBucket redirects.
 
     When a redirect names no region, botocore sends HeadBucket to find it. If that request is redirected too, botocore
@@ -90,7 +90,7 @@ def _follow_no_redirect(params: dict[str, Any], **_: Any) -> None:
 
 def encryption_parameters(headers: Mapping[str, str]) -> dict[str, str]:
     """Convert encryption headers to parameters for put_object and create_multipart_upload."""
-    return {_ENCRYPTION[name]: value for name, value in headers.items()}
+    return {_ENCRYPTION_PARAMETERS[name]: value for name, value in headers.items()}
 
 
 def require_encryption(parameters: Mapping[str, str], answer: Mapping[str, Any], where: str) -> None:

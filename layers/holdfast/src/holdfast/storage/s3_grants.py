@@ -41,7 +41,9 @@ class S3Grants:
         self._reader = S3Bucket(client, bucket, checksums=checksums)
         headers = encryption or {}
         self._encryption = encryption_parameters(headers)
-        self._use = replace(use or UrlUse(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items()))
+        self._url_use = replace(
+            use or UrlUse(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items())
+        )
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
         with storage_errors(self._where(key)):
@@ -89,7 +91,7 @@ class S3Grants:
             except ClientError as error:
                 if error_code(error) != "NoSuchUpload":
                     raise
-                return self._completed_before(key, size)
+                return self._recover_completion(key, size)
         stored = self._reader.head(key)
         if stored.size != size:
             raise DamagedError(
@@ -97,7 +99,7 @@ class S3Grants:
             )
         return Completed(checksum=stored.checksum, version_id=version_of(response) or stored.version_id)
 
-    def _completed_before(self, key: str, size: int) -> Completed:
+    def _recover_completion(self, key: str, size: int) -> Completed:
         """Handle a missing upload: an earlier completion may have succeeded even though its response was lost."""
         try:
             stored = self._reader.head(key)
@@ -124,7 +126,7 @@ class S3Grants:
         return self._url("get_object", key, expires_s)
 
     def url_use(self, _key: str, /) -> UrlUse:
-        return self._use
+        return self._url_use
 
     def _url(self, operation: str, key: str, expires_s: int, **parameters: Any) -> SecretStr:
         with storage_errors(self._where(key)):

@@ -34,13 +34,13 @@ class S3Locks:
         until = whole_second(until)
         current = self._retention(key, required=True)
         if needs_lock(current, mode, until, self._where(key)):
-            self._call("put_object_retention", key, Retention={"Mode": mode.upper(), "RetainUntilDate": until})
+            self._put("put_object_retention", key, Retention={"Mode": mode.upper(), "RetainUntilDate": until})
 
     def hold(self, key: str) -> None:
-        self._call("put_object_legal_hold", key, LegalHold={"Status": "ON"})
+        self._put("put_object_legal_hold", key, LegalHold={"Status": "ON"})
 
     def release(self, key: str) -> None:
-        self._call("put_object_legal_hold", key, LegalHold={"Status": "OFF"})
+        self._put("put_object_legal_hold", key, LegalHold={"Status": "OFF"})
 
     def lock_state(self, key: str) -> LockState:
         current = self._retention(key)
@@ -48,12 +48,12 @@ class S3Locks:
         return LockState(current.mode, current.until, held=hold.get("Status") == "ON")
 
     def _retention(self, key: str, *, required: bool = False) -> LockState:
-        found = self._get("get_object_retention", key, "Retention", required=required)
-        if "RetainUntilDate" not in found:
+        retention = self._get("get_object_retention", key, "Retention", required=required)
+        if "RetainUntilDate" not in retention:
             return LockState()
-        return LockState(_MODES[found["Mode"]], found["RetainUntilDate"].astimezone(UTC))
+        return LockState(_MODES[retention["Mode"]], retention["RetainUntilDate"].astimezone(UTC))
 
-    def _get(self, operation: str, key: str, part: str, *, required: bool = False) -> dict[str, Any]:
+    def _get(self, operation: str, key: str, field: str, *, required: bool = False) -> dict[str, Any]:
         """Return the lock setting, or {} if unset. A bucket without Object Lock is an error only if `required`."""
         with storage_errors(self._where(key)):
             try:
@@ -66,9 +66,9 @@ class S3Locks:
                 if required:
                     raise unsupported(self._where(key), error_message(error)) from error
                 return {}
-        return dict(response.get(part, {}))
+        return dict(response.get(field, {}))
 
-    def _call(self, operation: str, key: str, **parameters: Any) -> None:
+    def _put(self, operation: str, key: str, **parameters: Any) -> None:
         with storage_errors(self._where(key)):
             try:
                 getattr(self._client, operation)(Bucket=self._bucket, Key=key, **parameters)

@@ -17,7 +17,7 @@ from holdfast.storage.s3_stores import S3Stores
 
 PROBE = b"holdfast cluster check wrote this, and removes it\n"
 # Codes that AWS, Ceph and moto return for a missing bucket configuration.
-_ABSENT = frozenset(
+_NOT_CONFIGURED = frozenset(
     {
         "NoSuchBucketPolicy",
         "NoSuchObjectLockConfiguration",
@@ -41,9 +41,9 @@ class S3Probe:
             self._stores.client(spec, side), bucket, spec, side, f"{folder}{cluster_id}/check/{check_id}"
         )
         facts = StoreFacts(side=side, bucket=bucket).model_copy(update=check.run())
-        return facts.model_copy(update=self._key(spec, side, facts))
+        return facts.model_copy(update=self._key_facts(spec, side, facts))
 
-    def _key(self, spec: StorageSpec, side: Side, facts: StoreFacts) -> dict[str, Any]:
+    def _key_facts(self, spec: StorageSpec, side: Side, facts: StoreFacts) -> dict[str, Any]:
         """Return the state of the KMS key. Keys of non-AWS stores are not checked."""
         key = spec.encryption.key if side == "snapshots" else spec.encryption.secrets_key
         key = key or facts.key
@@ -63,8 +63,8 @@ class S3Probe:
 class _BucketCheck:
     """One check of one bucket. `run` orders the requests so that each can use earlier results."""
 
-    def __init__(self, client: Any, bucket: str, spec: StorageSpec, side: Side, probe: str) -> None:
-        self._client, self._bucket, self._probe = client, bucket, probe
+    def __init__(self, client: Any, bucket: str, spec: StorageSpec, side: Side, probe_key: str) -> None:
+        self._client, self._bucket, self._probe_key = client, bucket, probe_key
         self._sha256 = spec.checksums == "sha256"
         self._encryption = encryption_parameters(spec.encryption.headers(side))
         self._facts: dict[str, Any] = {"region": client.meta.region_name or ""}
@@ -72,18 +72,18 @@ class _BucketCheck:
         self._leftovers: list[str] = []
 
     def run(self) -> dict[str, Any]:
-        self._head()
+        self._check_bucket()
         if "error" not in self._facts:
-            self._configuration()
+            self._read_configuration()
             self._facts["listing"] = self._try(
-                lambda: self._client.list_objects_v2(Bucket=self._bucket, Prefix=self._probe, MaxKeys=1)
+                lambda: self._client.list_objects_v2(Bucket=self._bucket, Prefix=self._probe_key, MaxKeys=1)
             )
             # A default retention would lock the probe object for as long as a backup.
             if not self._facts.get("default_lock"):
-                self._write()
+                self._test_writes()
         return {**self._facts, "denied": tuple(self._denied)}
 
-    def _head(self) -> None:
+    def _check_bucket(self) -> None:
         try:
             with storage_errors(f"s3://{self._bucket}"):
                 try:
@@ -108,7 +108,7 @@ class _BucketCheck:
         headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
         self._facts["bucket_region"] = headers.get("x-amz-bucket-region", "")
 
-    def _configuration(self) -> None:
+    def _read_configuration(self) -> None:
         facts = self._facts
         versioning = self._get_configuration("get_bucket_versioning", "s3:GetBucketVersioning")
         if versioning is not None:
@@ -139,7 +139,7 @@ class _BucketCheck:
         try:
             response: dict[str, Any] = getattr(self._client, operation)(Bucket=self._bucket)
         except ClientError as error:
-            if error_code(error) in _ABSENT:
+            if error_code(error) in _NOT_CONFIGURED:
                 return {}
             if status_of(error) == 403:
                 self._denied.append(permission)
@@ -150,23 +150,23 @@ class _BucketCheck:
 
     def _try(self, call: Callable[[], Any]) -> ErrorInfo | None:
         try:
-            with storage_errors(f"s3://{self._bucket}/{self._probe}"):
+            with storage_errors(f"s3://{self._bucket}/{self._probe_key}"):
                 call()
         except HoldfastError as error:
             return ErrorInfo.of(error)
         return None
 
-    def _write(self) -> None:
+    def _test_writes(self) -> None:
         facts = self._facts
         try:
             facts["tried"] = True
             facts["writing"] = self._try(lambda: self._put(PROBE))
-            facts["uploading"] = self._try(self._begin_and_abort)
+            facts["uploading"] = self._try(self._test_multipart_upload)
             if facts["writing"] is None:
-                facts["reading"] = self._try(self._read)
+                facts["reading"] = self._try(self._test_read)
                 facts["conditions"] = self._test_conditional_put()
         finally:
-            self._remove()
+            self._remove_probe()
             facts["left"] = tuple(self._leftovers)
 
     def _put(self, body: bytes, **conditions: str) -> None:
@@ -174,14 +174,14 @@ class _BucketCheck:
 
         By default botocore would send a trailing checksum, which would test a different feature of the store.
         """
-        sums = put_checksum_args(body, sha256=self._sha256)
+        checksum_args = put_checksum_args(body, sha256=self._sha256)
         self._client.put_object(
-            Bucket=self._bucket, Key=self._probe, Body=body, **sums, **self._encryption, **conditions
+            Bucket=self._bucket, Key=self._probe_key, Body=body, **checksum_args, **self._encryption, **conditions
         )
 
-    def _begin_and_abort(self) -> None:
+    def _test_multipart_upload(self) -> None:
         """Start and abort an upload with SHA-256, to learn whether the store supports it."""
-        target = {"Bucket": self._bucket, "Key": f"{self._probe}.upload"}
+        target = {"Bucket": self._bucket, "Key": f"{self._probe_key}.upload"}
         try:
             response = self._client.create_multipart_upload(**target, ChecksumAlgorithm="SHA256", **self._encryption)
         except ClientError:
@@ -196,8 +196,8 @@ class _BucketCheck:
             self._leftovers.append(target["Key"])
             raise
 
-    def _read(self) -> None:
-        body = self._client.get_object(Bucket=self._bucket, Key=self._probe)["Body"].read()
+    def _test_read(self) -> None:
+        body = self._client.get_object(Bucket=self._bucket, Key=self._probe_key)["Body"].read()
         self._facts["same_bytes"] = body == PROBE
 
     def _test_conditional_put(self) -> str:
@@ -212,17 +212,21 @@ class _BucketCheck:
             return "unknown"
         return "ignored"
 
-    def _remove(self) -> None:
+    def _remove_probe(self) -> None:
         """Delete every version of the probe, or fall back to a plain delete if versions cannot be listed."""
-        target = {"Bucket": self._bucket, "Key": self._probe}
+        target = {"Bucket": self._bucket, "Key": self._probe_key}
         try:
-            pages = self._client.get_paginator("list_object_versions").paginate(Bucket=self._bucket, Prefix=self._probe)
-            versions = [each for page in pages for part in ("Versions", "DeleteMarkers") for each in page.get(part, ())]
-            for each in versions:
-                if each["Key"] == self._probe:
-                    self._client.delete_object(**target, VersionId=each["VersionId"])
+            pages = self._client.get_paginator("list_object_versions").paginate(
+                Bucket=self._bucket, Prefix=self._probe_key
+            )
+            versions = [
+                version for page in pages for part in ("Versions", "DeleteMarkers") for version in page.get(part, ())
+            ]
+            for version in versions:
+                if version["Key"] == self._probe_key:
+                    self._client.delete_object(**target, VersionId=version["VersionId"])
         except (ClientError, BotoCoreError):
             deleted = self._try(lambda: self._client.delete_object(**target)) is None
             # In a versioned bucket, a plain delete only hides the versions.
             if self._facts["writing"] is None and not (deleted and self._facts.get("versioning") == "off"):
-                self._leftovers.append(self._probe)
+                self._leftovers.append(self._probe_key)

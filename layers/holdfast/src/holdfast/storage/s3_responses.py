@@ -68,8 +68,10 @@ def describe_non_s3_response(operation: str, status: int, headers: Mapping[str, 
         if 300 <= status < 400 and not _is_xml(headers, body):
             target = urlsplit(headers.get("location", "")).hostname
             return "a redirect" + (f" to {target}" if target and re.fullmatch(r"[a-z0-9.:-]{1,253}", target) else "")
-        if kind := _kind(headers, body, stored=operation in {"GetObject", "HeadObject"} and status < 300):
-            return kind
+        if description := _describe_content(
+            headers, body, is_object=operation in {"GetObject", "HeadObject"} and status < 300
+        ):
+            return description
     if status >= 300:
         return ""
     expected = _REQUIRED_ELEMENTS.get(operation)
@@ -81,15 +83,15 @@ def describe_non_s3_response(operation: str, status: int, headers: Mapping[str, 
     return ""
 
 
-def _kind(headers: Mapping[str, str], body: bytes | None, *, stored: bool) -> str:
-    """Classify a response by its body or Content-Type. With `stored`, it is an object, which may be JSON."""
+def _describe_content(headers: Mapping[str, str], body: bytes | None, *, is_object: bool) -> str:
+    """Classify a response by its body or Content-Type. A stored object (`is_object`) may be JSON."""
     if body == b"" and headers.get("content-length", "0") == "0":
         return ""  # some stores label an empty response as text/html
     content_type = headers.get("content-type", "").partition(";")[0].strip().lower()
     start = (body or b"").removeprefix(b"\xef\xbb\xbf").lstrip()
     if content_type == "text/html" or _HTML.search(start):
         return "a web page"
-    if stored or start.startswith(b"<"):
+    if is_object or start.startswith(b"<"):
         return ""
     if start.startswith((b"{", b"[")) or content_type == "application/json":
         return "JSON from another API"

@@ -18,9 +18,9 @@ from holdfast.models.storage import RoleSpec, StoreKeys
 # AWS's maximum for role chaining. It applies here because Lambda functions already run under a role
 # (https://docs.aws.amazon.com/IAM/latest/UserGuide/id_roles.html).
 SESSION_S = 3600
-# botocore starts trying to refresh a session ADVISORY_REFRESH_S before it expires, and must succeed MANDATORY_REFRESH_S
-# before it expires. A presigned URL expires with its session, so refreshing halfway through the session keeps every new
-# URL valid for at least 30 minutes.
+# botocore tries to refresh a session once it has less than ADVISORY_REFRESH_S left. With less than MANDATORY_REFRESH_S
+# left, a failed refresh is an error. A presigned URL expires with its session, so refreshing halfway through the
+# session keeps every new URL valid for at least 30 minutes.
 ADVISORY_REFRESH_S, MANDATORY_REFRESH_S = 35 * 60, 30 * 60
 # Keys are reread after this many seconds. If that fails, the old keys stay in use for one more such period.
 KEYS_TTL_S = 300

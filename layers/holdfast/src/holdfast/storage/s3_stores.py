@@ -45,15 +45,15 @@ class S3Stores:
         self._keys = keys
         self._endpoint_url = endpoint_url
         self._lock = threading.Lock()
-        self._open: dict[tuple[StorageSpec, Side, str], OpenStore] = {}
+        self._cache: dict[tuple[StorageSpec, Side, str], OpenStore] = {}
 
     def open(self, spec: StorageSpec, side: Side, own_bucket: str) -> OpenStore:
         """Open a store without making a request. If the spec names no bucket, the stack's `own_bucket` is used."""
         with self._lock:
-            store = self._open.get((spec, side, own_bucket))
+            store = self._cache.get((spec, side, own_bucket))
             if store is None:
                 store = self._create(spec, side, spec.bucket_of(side) or own_bucket)
-                self._open[spec, side, own_bucket] = store
+                self._cache[spec, side, own_bucket] = store
             return store
 
     def _create(self, spec: StorageSpec, side: Side, bucket: str) -> OpenStore:
@@ -80,7 +80,7 @@ class S3Stores:
 
     def foreign(self, spec: OwnSnapshotsSpec) -> S3Bucket:
         """Open a bucket that Holdfast does not manage."""
-        client = self._client_at(spec, self._session_as(spec.role, spec.credentials))
+        client = self._create_client(spec, self._session_as(spec.role, spec.credentials))
         return S3Bucket(client, spec.bucket, checksums=spec.checksums)
 
     def _session_of(self, spec: StorageSpec, side: Side) -> AwsSession:
@@ -100,9 +100,9 @@ class S3Stores:
 
     def client(self, spec: StorageSpec, side: Side) -> Any:
         """Return a new, uncached S3 client, for checking the store."""
-        return self._client_at(spec, self._session_of(spec, side))
+        return self._create_client(spec, self._session_of(spec, side))
 
-    def _client_at(self, spec: StoreAddress, session: AwsSession) -> Any:
+    def _create_client(self, spec: StoreAddress, session: AwsSession) -> Any:
         return s3_client(
             session,
             spec,
@@ -112,7 +112,7 @@ class S3Stores:
 
 
 @cache
-def _folder() -> TemporaryDirectory[str]:
+def _ca_directory() -> TemporaryDirectory[str]:
     """Return a private directory, which is removed when the process exits."""
     return TemporaryDirectory(prefix="holdfast-ca-")
 
@@ -123,7 +123,7 @@ def ca_file(pem: str) -> str:
     botocore rereads the file for every connection, so it is kept until the process exits.
     """
     with _write_lock:
-        path = Path(_folder().name) / f"{hashlib.sha256(pem.encode()).hexdigest()[:16]}.pem"
+        path = Path(_ca_directory().name) / f"{hashlib.sha256(pem.encode()).hexdigest()[:16]}.pem"
         if not path.exists():
             temporary = path.with_suffix(".new")
             temporary.touch(mode=0o600)

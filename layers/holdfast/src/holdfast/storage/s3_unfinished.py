@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, SNAPSHOT
 
-_AWS = (".amazonaws.com", ".amazonaws.com.cn")
+_AWS_DOMAINS = (".amazonaws.com", ".amazonaws.com.cn")
 
 
 def unfinished_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str, str]]:
@@ -15,9 +15,9 @@ def unfinished_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str,
     seen since it started, across all buckets. So on stores other than AWS, we fall back to one query per key: for each
     key in that list, and for each possible snapshot name. MinIO itself removes an unfinished upload after a day.
     """
-    found = _list_uploads(client, bucket, prefix)
-    if (found and prefix) or (urlsplit(client.meta.endpoint_url).hostname or "").endswith(_AWS):
-        return found
+    uploads = _list_uploads(client, bucket, prefix)
+    if (uploads and prefix) or (urlsplit(client.meta.endpoint_url).hostname or "").endswith(_AWS_DOMAINS):
+        return uploads
     keys = {key for key, _ in _list_uploads(client, bucket, "") if key.startswith(prefix)}
     if prefix.endswith("/"):
         keys |= {prefix + SNAPSHOT, prefix + GZIPPED_SNAPSHOT}

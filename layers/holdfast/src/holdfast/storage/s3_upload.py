@@ -56,7 +56,7 @@ class S3Upload:
                 part["ChecksumSHA256"] = base64_text(self._digests[part["PartNumber"]])
         with storage_errors(self._where):
             response = self._complete_once(parts)
-        return Completed(checksum=self._confirmed(response, numbers), version_id=version_of(response))
+        return Completed(checksum=self._verify_checksum(response, numbers), version_id=version_of(response))
 
     def _complete_once(self, parts: list[dict[str, Any]]) -> dict[str, Any]:
         """Complete the upload and return the response, or the object's HEAD if the response is insufficient.
@@ -85,17 +85,17 @@ class S3Upload:
         )
         return response
 
-    def _confirmed(self, response: dict[str, Any], numbers: list[int]) -> str:
+    def _verify_checksum(self, response: dict[str, Any], numbers: list[int]) -> str:
         digests = [self._digests[number] for number in numbers]
         if self._checksums == "sha256":
             sent = composite_sha256(digests)
             # Only some S3 responses append the part count to the checksum.
-            found = "sha256:" + str(response.get("ChecksumSHA256", "")).partition("-")[0] + f"-{len(numbers)}"
+            stored = "sha256:" + str(response.get("ChecksumSHA256", "")).partition("-")[0] + f"-{len(numbers)}"
         else:
-            found = "etag:" + str(response["ETag"]).strip('"')
-            sent = composite_etag(digests) if self._etags_are_md5 else found
-        if found != sent:
-            message = f"{self._where}: checksum mismatch: sent {sent}, but the store has {found}"
+            stored = "etag:" + str(response["ETag"]).strip('"')
+            sent = composite_etag(digests) if self._etags_are_md5 else stored
+        if stored != sent:
+            message = f"{self._where}: checksum mismatch: sent {sent}, but the store has {stored}"
             raise DamagedError("object_checksum_mismatch", message, hint="do not use this object; take a new backup")
         return sent
 

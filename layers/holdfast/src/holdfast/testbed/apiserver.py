@@ -14,16 +14,16 @@ from holdfast.errors import PermanentError, TransientError
 from holdfast.testbed.certificate import CERTIFICATE, KEY
 from holdfast.testbed.process import Deadline, Process
 
-_READY_WITHIN_S = 180
+_READY_TIMEOUT_S = 180
 _POLL_S = 0.2
 _OVERLOADED = (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 # The restored data includes the real cluster's webhooks and aggregated APIs. Every connection to them is routed to a
 # proxy socket that does not exist, so this server cannot reach anything but its etcd.
-_NO_PROXY = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "no-egress.sock"}}}
+_DEAD_PROXY = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "no-egress.sock"}}}
 _NO_EGRESS = {
     "apiVersion": "apiserver.k8s.io/v1beta1",
     "kind": "EgressSelectorConfiguration",
-    "egressSelections": [{"name": name, "connection": _NO_PROXY} for name in ("cluster", "controlplane")],
+    "egressSelections": [{"name": name, "connection": _DEAD_PROXY} for name in ("cluster", "controlplane")],
 }
 
 
@@ -55,7 +55,7 @@ def configure_apiserver(
         "--egress-selector-config-file=egress.json",
         # Unreachable webhooks would reject the server's own writes at start-up.
         "--disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
-        # The cache would hold every object in memory.
+        # The watch cache would hold every object in memory.
         "--watch-cache=false",
         *(["--encryption-provider-config=encryption.json"] if encryption_config else []),
     ]
@@ -70,7 +70,7 @@ class ApiServerClient:
         self._tls.load_cert_chain(directory / CERTIFICATE, directory / KEY)
 
     def wait_until_ready(self) -> None:
-        end = time.monotonic() + _READY_WITHIN_S
+        ready_by = time.monotonic() + _READY_TIMEOUT_S
         while self._process.wait(_POLL_S) is None:
             try:
                 status, body = self._request("/readyz")
@@ -80,8 +80,8 @@ class ApiServerClient:
                 if status == HTTPStatus.OK:
                     return
                 problem = ", ".join(re.findall(r"\[-\](\S+)", body.decode(errors="replace"))) or f"HTTP {status}"
-            if time.monotonic() > end:
-                text = f"kube-apiserver was not ready after {_READY_WITHIN_S} s: {problem}"
+            if time.monotonic() > ready_by:
+                text = f"kube-apiserver was not ready after {_READY_TIMEOUT_S} s: {problem}"
                 raise PermanentError("drill_apiserver_failed", text)
         raise PermanentError("drill_apiserver_failed", self._process.exit_reason())
 
@@ -97,7 +97,7 @@ class ApiServerClient:
         return status, json.loads(body) if status == HTTPStatus.OK else {}
 
     def _request(self, path: str) -> tuple[int, bytes]:
-        timeout = min(self._deadline.left(), _READY_WITHIN_S)
+        timeout = min(self._deadline.left(), _READY_TIMEOUT_S)
         with closing(HTTPSConnection("127.0.0.1", self._port, timeout=timeout, context=self._tls)) as connection:
             connection.request("GET", path)
             response = connection.getresponse()

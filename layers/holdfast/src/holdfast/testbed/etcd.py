@@ -13,13 +13,13 @@ from holdfast.models.etcd import HashKV
 from holdfast.testbed.certificate import CERTIFICATE, KEY
 from holdfast.testbed.process import POLL_S, Deadline, Process
 
-_MEMBER = ("--name=drill", "--data-dir=data")
+_MEMBER_FLAGS = ("--name=drill", "--data-dir=data")
 # Never contacted: the member has no peers.
 _PEER_URL = "https://127.0.0.1:2380"
 # The cluster's own quota is unknown, and etcd's default of 2 GiB would reject writes to a larger database.
 _QUOTA_BYTES = 64 << 30
 _PAGE_KEYS = 50
-_ANY_KEY = rpc.RangeRequest(key=b"health", count_only=True)
+_HEALTH_REQUEST = rpc.RangeRequest(key=b"health", count_only=True)
 _CHANNEL_OPTIONS = (
     ("grpc.enable_http_proxy", 0),
     ("grpc.max_receive_message_length", -1),
@@ -31,7 +31,7 @@ _CHANNEL_OPTIONS = (
 def restore_flags(token: str, bump: int) -> list[str]:
     """Return the flags that `node/restore/rebuild.sh` passes in a real restore, adapted to a single-member cluster."""
     return [
-        *_MEMBER,
+        *_MEMBER_FLAGS,
         f"--initial-cluster=drill={_PEER_URL}",
         f"--initial-cluster-token={token}",
         f"--initial-advertise-peer-urls={_PEER_URL}",
@@ -42,7 +42,7 @@ def restore_flags(token: str, bump: int) -> list[str]:
 def etcd_flags(client_port: int, peer_port: int) -> list[str]:
     tls = (f"cert-file={CERTIFICATE}", f"key-file={KEY}", f"trusted-ca-file={CERTIFICATE}", "client-cert-auth")
     return [
-        *_MEMBER,
+        *_MEMBER_FLAGS,
         f"--listen-client-urls=https://127.0.0.1:{client_port}",
         f"--advertise-client-urls=https://127.0.0.1:{client_port}",
         f"--listen-peer-urls=https://127.0.0.1:{peer_port}",
@@ -67,7 +67,7 @@ class EtcdClient:
     def wait_until_ready(self) -> None:
         while self._process.wait(POLL_S) is None:
             try:
-                RANGE.on(self._channel)(_ANY_KEY, timeout=self._deadline.left())
+                RANGE.on(self._channel)(_HEALTH_REQUEST, timeout=self._deadline.left())
             except grpc.RpcError as error:
                 if error.code() != grpc.StatusCode.UNAVAILABLE:
                     raise self._failure(error) from error
@@ -76,13 +76,13 @@ class EtcdClient:
         raise DamagedError("drill_restore_failed", self._process.exit_reason())
 
     def revision(self) -> int:
-        return self._call(RANGE, _ANY_KEY).header.revision
+        return self._call(RANGE, _HEALTH_REQUEST).header.revision
 
     def alarms(self) -> list[str]:
         return sorted({rpc.AlarmType.Name(each.alarm) for each in self._call(ALARM, rpc.AlarmRequest()).alarms})
 
     def hash_kv(self, revision: int) -> HashKV | None:
-        # Older releases can hash the compaction revision only if it is requested as revision 0 (the current one).
+        # Try revision 0 (the current revision) first: older releases can hash the compaction revision only that way.
         response = self._call(HASH_KV, rpc.HashKVRequest())
         if response.header.revision != revision:
             try:

@@ -24,7 +24,7 @@ class LocalTestbed:
         self._deadline = Deadline(timeout_s)
         self._workspace = Workspace(parent)
         self._processes: list[Process] = []
-        self._running = ExitStack()
+        self._cleanup = ExitStack()
         self._etcd_port = 0
 
     @property
@@ -36,13 +36,13 @@ class LocalTestbed:
 
     def version_of(self, program: Path) -> str | None:
         process = self._start(program, ["version" if program.name in ("etcdutl", "etcdctl") else "--version"])
-        found = _VERSION.search(process.output) if self._finish(process) == 0 else None
-        return found[1] if found else None
+        match = _VERSION.search(process.output) if self._wait_for_exit(process) == 0 else None
+        return match[1] if match else None
 
     def restore(self, program: Path, snapshot: Path, *, token: str, bump: int) -> Sequence[str]:
         flags = restore_flags(token, bump)
         process = self._start(program, ["snapshot", "restore", str(snapshot), *flags])
-        if self._finish(process) != 0:
+        if self._wait_for_exit(process) != 0:
             raise DamagedError("drill_restore_failed", process.exit_reason())
         return flags
 
@@ -51,7 +51,7 @@ class LocalTestbed:
         self._etcd_port, peer_port = free_ports(2)
         process = self._start(program, etcd_flags(self._etcd_port, peer_port))
         client = EtcdClient(process, self._etcd_port, self.directory, self._deadline)
-        self._running.callback(client.close)
+        self._cleanup.callback(client.close)
         client.wait_until_ready()
         return client
 
@@ -66,7 +66,7 @@ class LocalTestbed:
 
     def close(self) -> Teardown:
         try:
-            self._running.close()
+            self._cleanup.close()
         finally:
             removed = self._workspace.remove()
         log = "".join(f"==> {each.name} <==\n{each.output}\n" for each in self._processes)
@@ -74,11 +74,11 @@ class LocalTestbed:
 
     def _start(self, program: Path, arguments: Sequence[str]) -> Process:
         process = Process(program, arguments, self.directory)
-        self._running.callback(process.kill)
+        self._cleanup.callback(process.kill)
         self._processes.append(process)
         return process
 
-    def _finish(self, process: Process) -> int:
+    def _wait_for_exit(self, process: Process) -> int:
         code = process.wait(self._deadline.left())
         if code is None:
             raise self._deadline.error()

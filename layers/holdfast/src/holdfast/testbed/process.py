@@ -17,8 +17,8 @@ from holdfast.models.words import plain
 from holdfast.testbed.child import dies_with_parent
 
 POLL_S = 0.05
-_LOG_LINES = 200
-_LINE_CHARS = 1000
+_MAX_LOG_LINES = 200
+_MAX_LINE_CHARS = 1000
 _FATAL = re.compile(r'^(?:Error|panic|fatal error):|"level":"(?:fatal|panic)"|"command failed"|^F\d{4} ')
 
 
@@ -29,10 +29,10 @@ class Deadline:
 
     def left(self) -> float:
         """Return the remaining seconds. Raises TransientError `drill_timeout` if there are none."""
-        left = self._end - time.monotonic()
-        if left <= 0:
+        remaining = self._end - time.monotonic()
+        if remaining <= 0:
             raise self.error()
-        return left
+        return remaining
 
     def error(self) -> TransientError:
         return TransientError("drill_timeout", f"the drill did not finish within {self._seconds:g} s")
@@ -46,8 +46,8 @@ class Process:
 
     def __init__(self, program: Path, arguments: Sequence[str], directory: Path) -> None:
         self.name = program.name
-        self._lines: deque[str] = deque(maxlen=_LOG_LINES)
-        self._fatal = ""
+        self._lines: deque[str] = deque(maxlen=_MAX_LOG_LINES)
+        self._fatal_line = ""
         self._child = subprocess.Popen(  # noqa: S603 - a verified release, or a program on the user's own PATH
             dies_with_parent(str(program), *arguments),
             cwd=directory,
@@ -65,9 +65,9 @@ class Process:
         if output := self._child.stdout:
             with output:
                 for line in output:
-                    self._lines.append(line.rstrip()[:_LINE_CHARS])
-                    if not self._fatal and _FATAL.search(line):
-                        self._fatal = line.rstrip()
+                    self._lines.append(line.rstrip()[:_MAX_LINE_CHARS])
+                    if not self._fatal_line and _FATAL.search(line):
+                        self._fatal_line = line.rstrip()
 
     @property
     def output(self) -> str:
@@ -88,7 +88,7 @@ class Process:
 
     def exit_reason(self) -> str:
         """Describe why the process exited. Raises TransientError if the cause is the machine, not the data."""
-        code, text = self._child.returncode, f"{self._fatal}\n{self.output}".lower()
+        code, text = self._child.returncode, f"{self._fatal_line}\n{self.output}".lower()
         if "no space left on device" in text or "disk quota exceeded" in text:
             raise TransientError("drill_disk_full", f"{self.name} ran out of disk space")
         if code == -signal.SIGKILL or "out of memory" in text or "cannot allocate memory" in text:
@@ -97,7 +97,7 @@ class Process:
             raise TransientError("drill_killed", f"{self.name} was stopped by a signal")
         if "address already in use" in text:
             raise TransientError("drill_port_taken", f"another program is using the port chosen for {self.name}")
-        return f"{self.name} exited with code {code}: {plain(self._fatal or self.output.rpartition('\n')[2])}"
+        return f"{self.name} exited with code {code}: {plain(self._fatal_line or self.output.rpartition('\n')[2])}"
 
 
 def free_ports(count: int) -> list[int]:

@@ -1,6 +1,6 @@
 """Wire the concrete adapters into `Services`.
 
-Each adapter is imported on first use, so a function that only starts an execution does not load gRPC.
+Each adapter is imported on first use, so a Lambda function that only starts an execution does not load gRPC.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ class AwsServices:
 
     def __init__(self, settings: Settings, session: AwsSession | None = None, endpoint_url: str | None = None) -> None:
         self._settings = settings
-        self._given_session = session
+        self._session_override = session
         self._endpoint_url = endpoint_url
 
     @cached_property
     def _session(self) -> AwsSession:
         from holdfast.wiring.session import BotocoreSession
 
-        return self._given_session or BotocoreSession()
+        return self._session_override or BotocoreSession()
 
     def _client(self, service: str) -> Any:
         from holdfast.aws import client_config

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class WiredStores:
-    """The routed stores. `clusters` and `keys` are called lazily, since few functions need them."""
+    """The routed stores. `clusters` and `keys` are called lazily, since few Lambda functions need them."""
 
     def __init__(
         self,
@@ -52,8 +52,8 @@ class WiredStores:
 
     def _storage_of(self, cluster_id: str) -> StorageSpec:
         """Return the cluster's storage, or the installation's storage if the cluster has none or was removed."""
-        own = none_on("cluster_unknown", lambda: self._clusters().get(cluster_id).storage)
-        return own or self._settings.storage
+        storage = none_on("cluster_unknown", lambda: self._clusters().get(cluster_id).storage)
+        return storage or self._settings.storage
 
     @cached_property
     def _s3_stores(self) -> S3Stores:
@@ -68,11 +68,11 @@ class WiredStores:
         """
         from holdfast.storage.routing import Place
 
-        own_bucket = self._settings.require(f"{side}_bucket")
+        default_bucket = self._settings.require(f"{side}_bucket")
         self._settings.require("table")
 
         def place_of(cluster_id: str) -> Place[Part]:
-            store = self._s3_stores.open(self.storage_of(cluster_id), side, own_bucket)
+            store = self._s3_stores.open(self.storage_of(cluster_id), side, default_bucket)
             return Place(part(store), store.folder)
 
         return place_of
@@ -102,18 +102,18 @@ class WiredStores:
     def probe(self) -> StoreProbe:
         from holdfast.storage.s3_probing import S3Probe
 
-        own: dict[Side, str] = {
+        default_buckets: dict[Side, str] = {
             "snapshots": self._settings.require("snapshots_bucket"),
             "secrets": self._settings.require("secrets_bucket"),
         }
-        return S3Probe(self._s3_stores, own, self._s3_stores.kms_client)
+        return S3Probe(self._s3_stores, default_buckets, self._s3_stores.kms_client)
 
     @property
     def names(self) -> Callable[[str], Buckets]:
         from holdfast.planning.runbooks.runbook import buckets_of
 
-        own = self._settings.require("snapshots_bucket"), self._settings.require("secrets_bucket")
-        return lambda cluster_id: buckets_of(self.storage_of(cluster_id), *own)
+        default_buckets = self._settings.require("snapshots_bucket"), self._settings.require("secrets_bucket")
+        return lambda cluster_id: buckets_of(self.storage_of(cluster_id), *default_buckets)
 
     def own_snapshots(self, spec: OwnSnapshotsSpec) -> ObjectReader:
         return self._s3_stores.foreign(spec)

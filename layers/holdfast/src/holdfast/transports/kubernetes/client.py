@@ -51,19 +51,19 @@ class KubernetesApi:
         return urlsplit(self._server).netloc
 
     def pods(self, namespace: str, *, labels: str = "") -> list[Object]:
-        path = f"{_pods(namespace)}?{urlencode({'labelSelector': labels})}"
+        path = f"{_pods_path(namespace)}?{urlencode({'labelSelector': labels})}"
         return list(self._request(f"list the pods in {namespace}", "GET", path).get("items") or [])
 
     def pod(self, namespace: str, name: str) -> Object | None:
         """Return the pod, or None if it does not exist."""
         return self._request_or_none(
-            f"read the pod {namespace}/{name}", "GET", f"{_pods(namespace)}/{name}", none_on=(404,)
+            f"read the pod {namespace}/{name}", "GET", f"{_pods_path(namespace)}/{name}", none_on=(404,)
         )
 
     def create_pod(self, namespace: str, body: Object) -> Object | None:
         """Create and return the pod, or return None if the name is taken."""
         action = f"create the pod {namespace}/{body['metadata']['name']}"
-        return self._request_or_none(action, "POST", _pods(namespace), body, none_on=(409,))
+        return self._request_or_none(action, "POST", _pods_path(namespace), body, none_on=(409,))
 
     def delete_pod(self, namespace: str, name: str, *, uid: str = "") -> None:
         """Delete the pod with its default grace period. The pod disappears once its node confirms the shutdown.
@@ -71,7 +71,7 @@ class KubernetesApi:
         A missing pod, or one with a different `uid`, is ignored.
         """
         options: Object = {"preconditions": {"uid": uid}} if uid else {}
-        action, path = f"delete the pod {namespace}/{name}", f"{_pods(namespace)}/{name}"
+        action, path = f"delete the pod {namespace}/{name}", f"{_pods_path(namespace)}/{name}"
         self._request_or_none(action, "DELETE", path, options, none_on=(404, 409))
 
     def nodes(self, *, labels: str) -> list[Object]:
@@ -86,7 +86,7 @@ class KubernetesApi:
         self, namespace: str, pod: str, subresource: str, query: Sequence[tuple[str, str]]
     ) -> websockets.WebSocket:
         """Open a websocket to a pod's `exec` or `portforward`. The query appears in the API server's audit log."""
-        path = f"{urlsplit(self._server).path}{_pods(namespace)}/{pod}/{subresource}?{urlencode(query)}"
+        path = f"{urlsplit(self._server).path}{_pods_path(namespace)}/{pod}/{subresource}?{urlencode(query)}"
         # Omit Accept: the server returns 406 for an upgrade that requests JSON (seen in 1.20).
         headers = [f"{name}: {value}" for name, value in self._headers.items() if name != "Accept"]
         action = f"open {subresource} on the pod {namespace}/{pod}"
@@ -144,7 +144,7 @@ class KubernetesApi:
         return value
 
 
-def _pods(namespace: str) -> str:
+def _pods_path(namespace: str) -> str:
     return f"/api/v1/namespaces/{namespace}/pods"
 
 

@@ -28,12 +28,12 @@ def kubernetes_etcd(
     Pods without a client URL are skipped. Raises PermanentError `kubernetes_no_etcd_pods` if no pod has a URL.
     """
 
-    def find(api: KubernetesApi) -> tuple[EtcdPod, ...]:
-        hosted = transport.etcd_namespace
-        return hosted_etcd_pods(api, hosted) if hosted else etcd_pods(api)
+    def find_pods(api: KubernetesApi) -> tuple[EtcdPod, ...]:
+        namespace = transport.etcd_namespace
+        return hosted_etcd_pods(api, namespace) if namespace else etcd_pods(api)
 
     with KubernetesApi(access) as api:
-        pods = find(api)
+        pods = find_pods(api)
     endpoints = tuple(url for pod in pods for url in pod.urls[:1])
     if not endpoints:
         raise PermanentError(
@@ -45,7 +45,7 @@ def kubernetes_etcd(
     @contextmanager
     def dial(endpoint: str) -> Iterator[tuple[str, int]]:
         with KubernetesApi(access) as api:
-            pod = _pod_of(endpoint, find(api))
+            pod = _pod_of(endpoint, find_pods(api))
             port = urlsplit(endpoint).port or _PORT
             with port_forward(api, pod.container.namespace, pod.container.pod, port) as listener:
                 yield listener

@@ -66,10 +66,10 @@ class Execution:
     def messages(self) -> Iterator[tuple[int, bytes]]:
         """Yield (STDOUT or STDERR, bytes) as output arrives."""
         while True:
-            code, data = self._receive()
-            if code == CLOSE:
+            opcode, data = self._receive()
+            if opcode == CLOSE:
                 raise stream_broken(str(self._container), "closed before the program's exit code arrived")
-            if code not in (BINARY, TEXT) or len(data) < 2:
+            if opcode not in (BINARY, TEXT) or len(data) < 2:
                 continue  # pings, and the empty messages that open each channel
             if data[0] == _STATUS:
                 self.exit_code = _exit_code(self._container, data[1:])
@@ -80,12 +80,12 @@ class Execution:
     def _receive(self) -> tuple[int, bytes]:
         try:
             self._connection.settimeout(self._remaining_s())
-            code, data = self._connection.recv_data()
+            opcode, data = self._connection.recv_data()
         except (TimeoutError, websockets.WebSocketTimeoutException):
             raise self._timeout_error() from None
         except CONNECTION_ERRORS as error:
             raise stream_broken(str(self._container), error) from None
-        return code, data if isinstance(data, bytes) else str(data).encode()
+        return opcode, data if isinstance(data, bytes) else str(data).encode()
 
     def _remaining_s(self) -> float:
         remaining = self._deadline - time.monotonic()

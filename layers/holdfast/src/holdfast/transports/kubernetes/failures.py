@@ -68,13 +68,13 @@ def _message_of(body: bytes) -> str:
 
 
 def _forbidden(message: str, detail: str) -> HoldfastError:
-    found = _RBAC.search(detail)
-    if found is None:
+    match = _RBAC.search(detail)
+    if match is None:
         return PermanentError("kubernetes_pod_refused", message, hint=_ADMISSION_HINT)
-    verb, resource, group, namespace = found["verb"], found["resource"], found["group"], found["namespace"]
+    verb, resource, group, namespace = match["verb"], match["resource"], match["group"], match["namespace"]
     scope = f"in {namespace}" if namespace else "in the whole cluster"
     kind = f"a Role in {namespace}" if namespace else "a ClusterRole"
-    # Websockets open with GET: older servers check the verb get, and newer ones (1.35) also check create.
+    # Websockets open with GET: older servers check the verb `get`, and newer ones (1.35) also check `create`.
     verbs = '"get", "create"' if "/" in resource else f'"{verb}"'
     return PermanentError(
         "kubernetes_forbidden",
@@ -86,15 +86,15 @@ def _forbidden(message: str, detail: str) -> HoldfastError:
 
 def connection_error(server: str, error: BaseException) -> HoldfastError:
     """Return the error for a request that got no response. urllib3 wraps the cause several times."""
-    for each in cause_chain(error):
-        if isinstance(each, ssl.SSLCertVerificationError):
+    for cause in cause_chain(error):
+        if isinstance(cause, ssl.SSLCertVerificationError):
             return PermanentError(
                 "kubernetes_untrusted",
-                f"{server}: cannot verify the server's certificate: {each.verify_message}",
+                f"{server}: cannot verify the server's certificate: {cause.verify_message}",
                 hint="Add the API server's CA to the secret (certificate-authority-data or ca). If the host name "
                 "differs from the one in the certificate, also set tls-server-name.",
             )
-        if isinstance(each, ssl.SSLError) and each.reason in {"WRONG_VERSION_NUMBER", "HTTP_REQUEST"}:
+        if isinstance(cause, ssl.SSLError) and cause.reason in {"WRONG_VERSION_NUMBER", "HTTP_REQUEST"}:
             return PermanentError(
                 "kubernetes_untrusted", f"{server}: the port does not use TLS", hint="Use the API server's HTTPS port."
             )
@@ -115,21 +115,21 @@ def stream_broken(where: str, error: object) -> HoldfastError:
 
 def cause_chain(error: BaseException | None) -> list[BaseException]:
     """Return the error and its chain of causes, nearest first."""
-    found: list[BaseException] = []
+    chain: list[BaseException] = []
     pending = [error]
     while pending:
-        each = pending.pop(0)
-        if isinstance(each, BaseException) and each not in found:
-            found.append(each)
-            pending += [getattr(each, "reason", None), each.__cause__, each.__context__]
-    return found
+        cause = pending.pop(0)
+        if isinstance(cause, BaseException) and cause not in chain:
+            chain.append(cause)
+            pending += [getattr(cause, "reason", None), cause.__cause__, cause.__context__]
+    return chain
 
 
 def reason(error: BaseException) -> str:
     """Return the root cause in a few words, without the URL that urllib3 adds."""
-    for each in cause_chain(error):
-        if isinstance(each, OSError) and each.strerror:
-            return each.strerror
-    if any("timed out" in str(each) for each in cause_chain(error)):
+    for cause in cause_chain(error):
+        if isinstance(cause, OSError) and cause.strerror:
+            return cause.strerror
+    if any("timed out" in str(cause) for cause in cause_chain(error)):
         return "timed out"
     return type(cause_chain(error)[-1]).__name__

@@ -103,7 +103,7 @@ def state_of(pod: Object, now: datetime) -> State:
     since = metadata.get("deletionTimestamp") or metadata["creationTimestamp"]
     phase = status.get("phase", "Pending")
     if phase in ("Succeeded", "Failed") and not metadata.get("deletionTimestamp"):
-        return _ended(subject, status)
+        return _terminal_state(subject, status)
     container = (status.get("containerStatuses") or [{}])[0].get("state") or {}
     _raise_start_failure(subject, container.get("waiting") or {})
     if phase == "Running" and is_ready(pod) and not metadata.get("deletionTimestamp"):
@@ -117,7 +117,7 @@ def state_of(pod: Object, now: datetime) -> State:
     return "waiting"
 
 
-def _ended(subject: str, status: Object) -> State:
+def _terminal_state(subject: str, status: Object) -> State:
     container = (status.get("containerStatuses") or [{}])[0].get("state") or {}
     terminated = container.get("terminated") or {}
     _raise_start_failure(subject, terminated)

@@ -14,14 +14,14 @@ ETCD_POD_SELECTORS = tuple(dict.fromkeys(each.etcd_pods for each in ALL))
 # Node role labels. kubeadm uses `control-plane` since 1.20, and used `master` until 1.24. K3s, RKE2 and RKE1 set `etcd`
 # on etcd servers, which might not run any other control-plane component. RKE1 sets `controlplane` on its other
 # control-plane nodes.
-_CONTROL_PLANE = (
+_CONTROL_PLANE_LABELS = (
     "node-role.kubernetes.io/control-plane",
     "node-role.kubernetes.io/master",
     "node-role.kubernetes.io/etcd",
     "node-role.kubernetes.io/controlplane",
 )
 # GKE on-prem uses `kube-etcd` in control planes that run as pods of another cluster.
-_CONTAINERS = ("etcd", "kube-etcd")
+_ETCD_CONTAINERS = ("etcd", "kube-etcd")
 _CLIENT_URLS_FLAG = "--advertise-client-urls"
 _VARIABLE = re.compile(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)", re.ASCII)
 
@@ -44,13 +44,15 @@ class EtcdPod:
 
 def hosted_etcd_pods(api: KubernetesApi, namespace: str) -> tuple[EtcdPod, ...]:
     """List the etcd pods of a control plane hosted in this cluster. Raises PermanentError `kubernetes_no_etcd_pods`."""
-    pods = (_etcd_pod(namespace, each) for each in api.pods(namespace))
-    found = sorted((each for each in pods if each.container.name in _CONTAINERS), key=lambda each: each.container.pod)
-    if found:
-        return tuple(found)
+    candidates = (_etcd_pod(namespace, each) for each in api.pods(namespace))
+    pods = sorted(
+        (each for each in candidates if each.container.name in _ETCD_CONTAINERS), key=lambda each: each.container.pod
+    )
+    if pods:
+        return tuple(pods)
     raise PermanentError(
         "kubernetes_no_etcd_pods",
-        f"{api.server}: no pod in {namespace} has a container named {' or '.join(_CONTAINERS)}",
+        f"{api.server}: no pod in {namespace} has a container named {' or '.join(_ETCD_CONTAINERS)}",
         hint="Set transport.etcd_namespace to the namespace of the cluster's control plane.",
     )
 
@@ -64,13 +66,13 @@ def etcd_pods(api: KubernetesApi, places: Sequence[tuple[str, str]] = ETCD_POD_S
     denied: PermanentError | None = None
     for namespace, labels in places:
         try:
-            found = api.pods(namespace, labels=labels)
+            resources = api.pods(namespace, labels=labels)
         except PermanentError as error:
             if error.code != "kubernetes_forbidden":
                 raise
             denied = denied or error
             continue
-        pods = sorted((_etcd_pod(namespace, each) for each in found), key=lambda pod: pod.node)
+        pods = sorted((_etcd_pod(namespace, each) for each in resources), key=lambda pod: pod.node)
         if pods:
             return tuple(pods)
     if denied is not None:
@@ -98,7 +100,7 @@ def etcd_pod_on(api: KubernetesApi, node: str) -> EtcdPod:
 
 def control_plane_nodes(api: KubernetesApi) -> tuple[str, ...]:
     """List the control-plane nodes' names. Queries by label, since a full node list can take many megabytes."""
-    return tuple(sorted({_name(node) for label in _CONTROL_PLANE for node in api.nodes(labels=label)}))
+    return tuple(sorted({_name(node) for label in _CONTROL_PLANE_LABELS for node in api.nodes(labels=label)}))
 
 
 def is_ready(thing: Object) -> bool:
@@ -113,7 +115,7 @@ def _name(resource: Object) -> str:
 
 def _etcd_pod(namespace: str, pod: Object) -> EtcdPod:
     containers = pod["spec"].get("containers") or [{}]
-    container = next((each for each in containers if each.get("name") in _CONTAINERS), containers[0])
+    container = next((each for each in containers if each.get("name") in _ETCD_CONTAINERS), containers[0])
     words = [*(container.get("command") or []), *(container.get("args") or [])]
     # Split shell scripts into words too: OpenShift starts etcd from a script that uses the container's variables.
     flags = tuple(_expand_variables(flag, container.get("env") or []) for word in words for flag in str(word).split())
@@ -128,18 +130,18 @@ def _etcd_pod(namespace: str, pod: Object) -> EtcdPod:
 
 def _expand_variables(word: str, environment: Sequence[Object]) -> str:
     """Expand variables as a shell would, but leave undefined ones unchanged."""
-    known = {str(each.get("name")): str(each.get("value", "")) for each in environment}
+    variables = {str(each.get("name")): str(each.get("value", "")) for each in environment}
 
-    def value(found: re.Match[str]) -> str:
-        return known.get(found[1] or found[2] or "", found[0])
+    def value(match: re.Match[str]) -> str:
+        return variables.get(match[1] or match[2] or "", match[0])
 
     return _VARIABLE.sub(value, word).replace('"', "") if "$" in word else word
 
 
 def _advertised_urls(flags: Sequence[str]) -> tuple[str, ...]:
-    for number, flag in enumerate(flags):
+    for index, flag in enumerate(flags):
         name, equals, value = flag.partition("=")
         if name == _CLIENT_URLS_FLAG:
-            text = value if equals else "".join(flags[number + 1 : number + 2])
+            text = value if equals else "".join(flags[index + 1 : index + 2])
             return tuple(url for url in text.split(",") if url and "$" not in url)
     return ()

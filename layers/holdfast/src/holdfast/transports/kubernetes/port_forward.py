@@ -22,7 +22,7 @@ _MAX_MESSAGE_BYTES = 64 * 1024
 _DATA, _ERROR = 0, 1
 
 
-class _Forward:
+class _Forwarder:
     """One listener's open connections, and the first failure among them."""
 
     def __init__(self, api: KubernetesApi, namespace: str, pod: str, port: int, idle_s: float) -> None:
@@ -31,7 +31,7 @@ class _Forward:
         self._target = (namespace, pod)
         self._port = port
         self._lock = threading.Lock()
-        self._open: dict[socket.socket, websockets.WebSocket | None] = {}
+        self._connections: dict[socket.socket, websockets.WebSocket | None] = {}
         self._threads: list[threading.Thread] = []
         self._closed = False
         self.failure: HoldfastError | None = None
@@ -47,7 +47,7 @@ class _Forward:
     def close(self) -> None:
         with self._lock:
             self._closed = True
-            pairs = list(self._open.items())
+            pairs = list(self._connections.items())
         for client, upstream in pairs:
             self._disconnect(client, upstream)
         for thread in list(self._threads):
@@ -70,14 +70,14 @@ class _Forward:
                 if self._closed:
                     hang_up(upstream)
                     return
-                self._open[client] = upstream
+                self._connections[client] = upstream
             upstream.settimeout(None)
             self._start(self._copy_to_pod, client, upstream)
             try:
                 self._copy_from_pod(client, upstream)
             finally:
                 with self._lock:
-                    self._open.pop(client, None)
+                    self._connections.pop(client, None)
                 self._disconnect(client, upstream)
 
     def _copy_from_pod(self, client: socket.socket, upstream: websockets.WebSocket) -> None:
@@ -85,12 +85,12 @@ class _Forward:
         started: set[int] = set()
         while True:
             try:
-                code, data = upstream.recv_data()
+                opcode, data = upstream.recv_data()
             except CONNECTION_ERRORS:
                 return
-            if code == CLOSE:
+            if opcode == CLOSE:
                 return
-            if code != BINARY or not data:
+            if opcode != BINARY or not data:
                 continue
             channel = data[0]
             if channel not in started:  # a channel's first message starts with the port number
@@ -144,18 +144,18 @@ def port_forward(
     If the `with` block fails because forwarding failed, the underlying error is raised instead: `kubernetes_forbidden`
     or similar, or TransientError `kubernetes_forward_failed`.
     """
-    forward = _Forward(api, namespace, pod, port, idle_s)
+    forwarder = _Forwarder(api, namespace, pod, port, idle_s)
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        server_thread = threading.Thread(target=forward.serve, args=(listener,), daemon=True)
+        server_thread = threading.Thread(target=forwarder.serve, args=(listener,), daemon=True)
         server_thread.start()
         try:
             yield listener.getsockname()[:2]
         except (OSError, HoldfastError) as error:
-            if forward.failure is not None:
-                raise forward.failure from error
+            if forwarder.failure is not None:
+                raise forwarder.failure from error
             raise
         finally:
             # close() alone would not wake the thread blocked in accept().
             listener.shutdown(socket.SHUT_RDWR)
             server_thread.join(IDLE_S)
-            forward.close()
+            forwarder.close()

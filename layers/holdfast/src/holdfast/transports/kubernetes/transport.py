@@ -25,9 +25,9 @@ from holdfast.transports.steps import STEPS, cancel_script, read_step, start_scr
 
 # A pod outlives its step's timeout by this much, so that the result can still be read.
 _GRACE_S = 600
-# Lifetime of a pod for files, streams and port-forwards. The pod must start within _START_S.
+# Lifetime of a pod for files, streams and port-forwards. The pod must start within _START_TIMEOUT_S.
 _HELPER_LIFETIME_S = 900
-_START_S = 60.0
+_START_TIMEOUT_S = 60.0
 _POLL_TIMEOUT_S = 30.0
 _BASE_CAPABILITIES: frozenset[Capability] = frozenset({"run", "upload_file", "fetch_file", "stream", "port_forward"})
 
@@ -55,12 +55,12 @@ class KubernetesNodes:
         self._image = transport.image
         self._steps = steps
         self._now = now
-        self._in_containers = transport.via != "pod"
+        self._allows_etcd_exec = transport.via != "pod"
         self._shared_pods: dict[str, Container] = {}
 
     @property
     def capabilities(self) -> frozenset[Capability]:
-        return _BASE_CAPABILITIES | {"exec"} if self._in_containers else _BASE_CAPABILITIES
+        return _BASE_CAPABILITIES | {"exec"} if self._allows_etcd_exec else _BASE_CAPABILITIES
 
     @cached_property
     def nodes(self) -> tuple[str, ...]:
@@ -78,7 +78,7 @@ class KubernetesNodes:
         name = pod_name(node, key)
         pod = self._api.pod(self._namespace, name)
         if pod is None:
-            self._create(node, key, command.timeout_s + _GRACE_S)
+            self._create_pod(node, key, command.timeout_s + _GRACE_S)
             return Running(handle=name)
         with self._deleted_on_failure(pod):
             state = state_of(pod, self._now())
@@ -88,9 +88,9 @@ class KubernetesNodes:
             # The next poll creates a new pod, which reports the step as lost and cleans up its directory.
             self._delete(pod)
             return Running(handle=name)
-        text = start_script(key, command, steps=self._steps)
+        script = start_script(key, command, steps=self._steps)
         try:
-            output = root.run_text(self._api, self._container(name), text, _POLL_TIMEOUT_S)
+            output = root.run_text(self._api, self._container(name), script, _POLL_TIMEOUT_S)
         except HoldfastError:
             if not self._is_gone(pod):
                 raise
@@ -115,8 +115,8 @@ class KubernetesNodes:
     def _cancel_in(self, pod: Object, key: str) -> None:
         try:
             if state_of(pod, self._now()) == "ready":
-                text = cancel_script(key, steps=self._steps)
-                root.run_text(self._api, self._container(pod["metadata"]["name"]), text, _POLL_TIMEOUT_S)
+                script = cancel_script(key, steps=self._steps)
+                root.run_text(self._api, self._container(pod["metadata"]["name"]), script, _POLL_TIMEOUT_S)
         finally:
             self._delete(pod)
 
@@ -156,7 +156,7 @@ class KubernetesNodes:
             yield listener
 
     def exec(self, node: str, argv: tuple[str, ...], *, timeout_s: float = 30.0) -> CommandResult:
-        if not self._in_containers:
+        if not self._allows_etcd_exec:
             raise unsupported_operation("kubernetes with `via: pod`", "run programs in etcd's containers")
         self._require_node(node)
         container = etcd_pod_on(self._api, node).container
@@ -176,12 +176,12 @@ class KubernetesNodes:
                 self._api.delete_pod(pod.namespace, pod.pod)
         self._api.close()
 
-    def _create(self, node: str, key: str, lifetime_s: int) -> None:
-        found = self._api.node(node)
-        if found is None or not is_ready(found):
+    def _create_pod(self, node: str, key: str, lifetime_s: int) -> None:
+        resource = self._api.node(node)
+        if resource is None or not is_ready(resource):
             raise TransientError(
                 "node_unreachable",
-                f"{node}: the API server reports the node as {'missing' if found is None else 'not ready'}",
+                f"{node}: the API server reports the node as {'missing' if resource is None else 'not ready'}",
                 hint="Check the node's kubelet; no pod can start without it.",
             )
         self._sweep()
@@ -204,8 +204,8 @@ class KubernetesNodes:
         """Create a pod for this process and wait until it runs. Raises TransientError `kubernetes_pod_pending`."""
         key = os.urandom(8).hex()
         name = pod_name(node, key)
-        self._create(node, key, _HELPER_LIFETIME_S)
-        deadline = time.monotonic() + _START_S
+        self._create_pod(node, key, _HELPER_LIFETIME_S)
+        deadline = time.monotonic() + _START_TIMEOUT_S
         while time.monotonic() < deadline:
             pod = self._api.pod(self._namespace, name)
             if pod is None:
@@ -217,7 +217,7 @@ class KubernetesNodes:
         self._api.delete_pod(self._namespace, name)
         raise TransientError(
             "kubernetes_pod_pending",
-            f"the pod {self._namespace}/{name} on {node} did not start within {_START_S:g} s",
+            f"the pod {self._namespace}/{name} on {node} did not start within {_START_TIMEOUT_S:g} s",
             hint="Check the node's kubelet, and whether the image pull is slow.",
         )
 
@@ -238,10 +238,10 @@ class KubernetesNodes:
     def _is_gone(self, pod: Object) -> bool:
         """Return whether this pod is deleted, replaced or terminating."""
         metadata = pod["metadata"]
-        found = self._api.pod(self._namespace, metadata["name"])
-        if found is None or found["metadata"].get("uid") != metadata.get("uid"):
+        current = self._api.pod(self._namespace, metadata["name"])
+        if current is None or current["metadata"].get("uid") != metadata.get("uid"):
             return True
-        return bool(found["metadata"].get("deletionTimestamp"))
+        return bool(current["metadata"].get("deletionTimestamp"))
 
     def _container(self, name: str) -> Container:
         return Container(self._namespace, name)

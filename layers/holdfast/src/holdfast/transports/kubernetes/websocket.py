@@ -34,9 +34,9 @@ class _TlsSocket:
     socket is non-blocking, and our own lock is released while we wait for the socket.
     """
 
-    def __init__(self, secure: ssl.SSLSocket) -> None:
-        secure.setblocking(False)
-        self._secure = secure
+    def __init__(self, tls_socket: ssl.SSLSocket) -> None:
+        tls_socket.setblocking(False)
+        self._socket = tls_socket
         self._lock = threading.Lock()
         self._timeout_s: float | None = CONNECT_S
 
@@ -47,13 +47,13 @@ class _TlsSocket:
         return self._timeout_s
 
     def fileno(self) -> int:
-        return self._secure.fileno()
+        return self._socket.fileno()
 
     def recv(self, size: int) -> bytes:
         while True:
             try:
                 with self._lock:
-                    return self._secure.recv(size)
+                    return self._socket.recv(size)
             except ssl.SSLWantReadError:
                 events = select.POLLIN
             except ssl.SSLWantWriteError:
@@ -66,7 +66,7 @@ class _TlsSocket:
         while True:
             try:
                 with self._lock:
-                    return self._secure.send(data)
+                    return self._socket.send(data)
             except ssl.SSLWantWriteError:
                 events = select.POLLOUT
             except ssl.SSLWantReadError:
@@ -80,7 +80,7 @@ class _TlsSocket:
             remaining = _SLICE_S if self._timeout_s is None else since + self._timeout_s - time.monotonic()
             if remaining <= 0:
                 raise TimeoutError(f"no data for {self._timeout_s:g} s")
-            descriptor = self._secure.fileno()
+            descriptor = self._socket.fileno()
             if descriptor < 0:
                 raise OSError(errno.EBADF, "the connection was closed")
             poll = select.poll()
@@ -90,10 +90,10 @@ class _TlsSocket:
 
     def shutdown(self, how: int) -> None:
         """Shut down the TCP socket to wake blocked threads. SSLSocket.shutdown would leave an unencrypted socket."""
-        socket.socket.shutdown(self._secure, how)
+        socket.socket.shutdown(self._socket, how)
 
     def close(self) -> None:
-        self._secure.close()
+        self._socket.close()
 
 
 def connect(
@@ -106,10 +106,10 @@ def connect(
     parts = urlsplit(server)
     host, port = parts.hostname or "", parts.port or 443
     try:
-        plain = socket.create_connection((host, port), timeout=CONNECT_S)
-        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        plain.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        secure = context.wrap_socket(plain, server_hostname=server_name or host)
+        tcp_socket = socket.create_connection((host, port), timeout=CONNECT_S)
+        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        tcp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        tls_socket = context.wrap_socket(tcp_socket, server_hostname=server_name or host)
     except OSError as error:
         raise connection_error(server, error) from error
     connection = websockets.WebSocket(enable_multithread=True, skip_utf8_validation=True)
@@ -117,7 +117,7 @@ def connect(
     try:
         connection.connect(  # type: ignore[no-untyped-call]  # untyped library
             f"wss://{parts.netloc}{path}",
-            socket=_TlsSocket(secure),
+            socket=_TlsSocket(tls_socket),
             header=headers,
             subprotocols=[PROTOCOL],
             suppress_origin=True,
@@ -130,7 +130,7 @@ def connect(
         failure = connection_error(server, error)
     else:
         return connection
-    secure.close()
+    tls_socket.close()
     raise failure
 
 

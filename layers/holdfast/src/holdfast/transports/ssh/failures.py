@@ -70,19 +70,19 @@ def host_key_refused(where: str, seen: list[tuple[str, str]], *, pinned: bool) -
 
     `seen` holds the (type, fingerprint) of each key that the host presented.
     """
-    shown = ", ".join(f"{kind} {fingerprint}" for kind, fingerprint in seen)
+    presented = ", ".join(f"{kind} {fingerprint}" for kind, fingerprint in seen)
     kind, fingerprint = seen[0]
     file = f"/etc/ssh/ssh_host_{kind.removeprefix('ssh-').split('-')[0]}_key.pub"
     pin = f'verify the key on the host with `ssh-keygen -lf {file}`, then pin it: host_keys: ["{fingerprint}"]'
     if pinned:
         return PermanentError(
             "ssh_host_key_changed",
-            f"{where}: the host presented {shown}, which is not pinned",
+            f"{where}: the host presented {presented}, which is not pinned",
             hint=f"This may be a man-in-the-middle attack. If the host was rebuilt, {pin}",
         )
     return PermanentError(
         "ssh_host_key_unknown",
-        f"{where}: no host key is pinned; the host presented {shown}",
+        f"{where}: no host key is pinned; the host presented {presented}",
         hint=pin[0].upper() + pin[1:],
     )
 

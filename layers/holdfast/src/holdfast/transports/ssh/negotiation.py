@@ -30,16 +30,16 @@ class Connection(paramiko.Transport):
         """
         if self._offered is None:
             return None
-        ours = self.get_security_options()
-        for purpose, option, mine, names in (
-            ("key exchange", "KexAlgorithms", ours.kex, ("kex_algo_list",)),
-            ("host key", "HostKeyAlgorithms", ours.key_types, ("server_key_algo_list",)),
-            ("cipher", "Ciphers", ours.ciphers, ("client_encrypt_algo_list", "server_encrypt_algo_list")),
-            ("MAC", "MACs", ours.digests, ("client_mac_algo_list", "server_mac_algo_list")),
+        options = self.get_security_options()
+        for purpose, option, ours, names in (
+            ("key exchange", "KexAlgorithms", options.kex, ("kex_algo_list",)),
+            ("host key", "HostKeyAlgorithms", options.key_types, ("server_key_algo_list",)),
+            ("cipher", "Ciphers", options.ciphers, ("client_encrypt_algo_list", "server_encrypt_algo_list")),
+            ("MAC", "MACs", options.digests, ("client_mac_algo_list", "server_mac_algo_list")),
         ):
             for theirs in (self._offered[name] for name in names):
-                if not set(mine) & set(theirs):
-                    return Mismatch(purpose, option, tuple(mine), tuple(theirs))
+                if not set(ours) & set(theirs):
+                    return Mismatch(purpose, option, tuple(ours), tuple(theirs))
         return None
 
     def _really_parse_kex_init(self, m: Any, ignore_first_byte: bool = False) -> dict[str, Any]:
@@ -49,5 +49,5 @@ class Connection(paramiko.Transport):
         return offered
 
     def _log(self, _level: int, msg: Any, *args: Any) -> None:
-        """Log at DEBUG only. paramiko logs each traceback line and then raises the exception, which we report once."""
+        """Log at DEBUG only, so that errors are reported once: paramiko logs each traceback before raising."""
         super()._log(logging.DEBUG, msg, *args)  # type: ignore[misc]

@@ -15,11 +15,11 @@ from holdfast.transports.ssh.failures import sudo_refused, unreachable
 
 _CHUNK = 256 * 1024
 # Our commands print this line first, so that we can skip whatever a login script printed before it.
-_BEGIN = b"holdfast-begin\n"
+_MARKER = b"holdfast-begin\n"
 _WITH_MARKER = 'echo holdfast-begin; exec "$@"'
-_LOGIN_OUTPUT_LIMIT = 16 * 1024
+_MAX_LOGIN_OUTPUT_BYTES = 16 * 1024
 # More than step.sh ever prints.
-_RESPONSE_LIMIT = 64 * 1024
+_MAX_RESPONSE_BYTES = 64 * 1024
 _RESPONSE_START = '{"holdfast":"step"'
 # stdin stays open while we read the output, and closing it kills the program. A broken pipe would not be enough,
 # because a program that prints nothing never notices one.
@@ -44,7 +44,7 @@ class Shell:
 
     def run_step_script(self, text: str) -> str:
         """Run a step script and return its response, skipping any login script output."""
-        exit_code, stdout, stderr = self.communicate("/bin/sh -s", text.encode(), limit=_RESPONSE_LIMIT)
+        exit_code, stdout, stderr = self.communicate("/bin/sh -s", text.encode(), limit=_MAX_RESPONSE_BYTES)
         output = stdout.decode("ascii", "replace")
         begin = output.find(_RESPONSE_START)
         if begin >= 0:
@@ -54,9 +54,9 @@ class Shell:
     def output(self, argv: tuple[str, ...], data: bytes = b"", *, limit: int) -> tuple[int, bytes, bytes]:
         """Run a program as root and return (exit code, stdout, stderr), skipping any login script output."""
         command = shlex.join(["/bin/sh", "-c", _WITH_MARKER, "sh", *argv])
-        exit_code, stdout, stderr = self.communicate(command, data, limit=limit + _LOGIN_OUTPUT_LIMIT)
-        _, started, printed = stdout.partition(_BEGIN)
-        if not started:
+        exit_code, stdout, stderr = self.communicate(command, data, limit=limit + _MAX_LOGIN_OUTPUT_BYTES)
+        _, marker, printed = stdout.partition(_MARKER)
+        if not marker:
             raise self.refused(stderr) or self._no_response(exit_code, stderr)
         return exit_code, printed[:limit], stderr
 
@@ -85,9 +85,9 @@ class Shell:
             while data := channel.recv(_CHUNK):
                 if not started:
                     login_output += data
-                    _, found, data = login_output.partition(_BEGIN)
-                    started = bool(found)
-                    if not started and len(login_output) > _LOGIN_OUTPUT_LIMIT:
+                    _, marker, data = login_output.partition(_MARKER)
+                    started = bool(marker)
+                    if not started and len(login_output) > _MAX_LOGIN_OUTPUT_BYTES:
                         break
                 if started and data:
                     yield data
@@ -149,12 +149,12 @@ def _has_ended(channel: paramiko.Channel) -> bool:
     return channel.exit_status_ready() and bool(channel.eof_received)
 
 
-def _drain(channel: paramiko.Channel, limit: int, deadline_s: float) -> tuple[bytes, bytes]:
+def _drain(channel: paramiko.Channel, limit: int, timeout_s: float) -> tuple[bytes, bytes]:
     """Read stdout and stderr alternately until EOF, so that a full window on one cannot block the other."""
     stdout, stderr = bytearray(), bytearray()
-    deadline = time.monotonic() + deadline_s
+    deadline = time.monotonic() + timeout_s
 
-    def take(ready: Callable[[], bool], receive: Callable[[int], bytes], into: bytearray) -> bool:
+    def read_if_ready(ready: Callable[[], bool], receive: Callable[[int], bytes], into: bytearray) -> bool:
         if not ready():
             return False
         into += receive(_CHUNK)
@@ -162,8 +162,8 @@ def _drain(channel: paramiko.Channel, limit: int, deadline_s: float) -> tuple[by
 
     while True:
         ended = _has_ended(channel)
-        received = take(channel.recv_ready, channel.recv, stdout)
-        received |= take(channel.recv_stderr_ready, channel.recv_stderr, stderr)
+        received = read_if_ready(channel.recv_ready, channel.recv, stdout)
+        received |= read_if_ready(channel.recv_stderr_ready, channel.recv_stderr, stderr)
         del stdout[limit:], stderr[:-STDERR_LIMIT]
         if ended and not received:
             return bytes(stdout), bytes(stderr)
@@ -171,5 +171,5 @@ def _drain(channel: paramiko.Channel, limit: int, deadline_s: float) -> tuple[by
             if channel.closed and not _has_ended(channel):
                 raise EOFError("the connection was interrupted")
             if time.monotonic() > deadline:
-                raise TimeoutError(f"timed out after {deadline_s:g} s")
+                raise TimeoutError(f"timed out after {timeout_s:g} s")
             channel.status_event.wait(0.02)

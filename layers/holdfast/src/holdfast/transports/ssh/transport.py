@@ -95,16 +95,16 @@ class SshNodes:
             self._jump.close()
             self._jump = None
 
-    def _run_script(self, node: str, text: str) -> str:
+    def _run_script(self, node: str, script: str) -> str:
         """Run a script as root and return its output. Steps are idempotent, so a retry is safe."""
         reused = node in self._connections
         try:
-            return self._shell(node).run_step_script(text)
+            return self._shell(node).run_step_script(script)
         except HoldfastError as error:
             if not reused or error.code != "node_unreachable":
                 raise
         self._drop(node)
-        return self._shell(node).run_step_script(text)
+        return self._shell(node).run_step_script(script)
 
     def _shell(self, node: str) -> Shell:
         return Shell(node, self._transport(node), self._spec.user, self._deadlines)

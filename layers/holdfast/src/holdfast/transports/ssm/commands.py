@@ -106,8 +106,10 @@ class RunCommand:
         if state is None:
             raise PermanentError("ssm_command_failed", f"{where}: the command ended with status {details}")
         unmarked = output.rstrip().removesuffix(_TRUNCATED)
-        cut = unmarked != output.rstrip()
-        return Invocation(state, details, int(response.get("ResponseCode", -1)), unmarked if cut else output, cut)
+        truncated = unmarked != output.rstrip()
+        return Invocation(
+            state, details, int(response.get("ResponseCode", -1)), unmarked if truncated else output, truncated
+        )
 
     def cancel(self, where: str, instance: str, command: str) -> None:
         with _ERRORS.translate(f"cancel a command on {where}"):

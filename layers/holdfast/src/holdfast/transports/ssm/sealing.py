@@ -8,8 +8,8 @@ command.
 """
 
 import base64
+import binascii
 import secrets
-from binascii import Error as NoBase64
 from collections.abc import Mapping
 
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -45,7 +45,7 @@ def seal(where: str, values: Mapping[str, SecretStr], public_key: str) -> Sealed
 def _load_public_key(where: str, public_key: str) -> rsa.RSAPublicKey:
     try:
         key = serialization.load_der_public_key(base64.b64decode(public_key, validate=True))
-    except (ValueError, NoBase64, UnsupportedAlgorithm):
+    except (ValueError, binascii.Error, UnsupportedAlgorithm):
         raise _refused(where, "the node sent an invalid public key") from None
     if not isinstance(key, rsa.RSAPublicKey) or key.key_size < MIN_KEY_BITS:
         raise _refused(where, f"the node's key is not an RSA key of at least {MIN_KEY_BITS} bits")
@@ -61,9 +61,9 @@ def _encrypt(password: bytes, data: bytes) -> bytes:
     return b"Salted__" + salt + encryptor.update(padded) + encryptor.finalize()
 
 
-def _refused(where: str, what: str) -> PermanentError:
+def _refused(where: str, problem: str) -> PermanentError:
     return PermanentError(
         "ssm_key_refused",
-        f"{where}: {what}; no secret was sent",
+        f"{where}: {problem}; no secret was sent",
         hint="Check the node's OpenSSL: openssl version",
     )

@@ -58,7 +58,7 @@ class SsmNodes:
         self._commands = RunCommand(client)
         self._steps = steps
         self._clock = clock
-        self._sent: dict[tuple[str, str], str] = {}
+        self._last_command_ids: dict[tuple[str, str], str] = {}
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -74,7 +74,7 @@ class SsmNodes:
         if not handle:
             return self._start_or_poll(node, key, command, wait=True)
         previous = read_handle(handle)
-        self._sent[node, key] = previous.command
+        self._last_command_ids[node, key] = previous.command
         invocation = self._commands.poll(node, self._instance(node), previous.command)
         return self._advance(node, key, command, previous, invocation)
 
@@ -84,7 +84,7 @@ class SsmNodes:
         age = self._clock() - previous.sent
         match invocation.state:
             case "ended":
-                return self._ended(node, key, command, previous, invocation)
+                return self._handle_ended(node, key, command, previous, invocation)
             case "unknown" | "waiting" | "running":
                 limit_s = {"unknown": UNKNOWN_FOR_S, "running": SILENT_FOR_S}.get(invocation.state, OFFLINE_LIMIT_S)
                 if age <= limit_s:
@@ -94,7 +94,7 @@ class SsmNodes:
                 # The command timed out; the step's directory has the real outcome.
                 return self._start_or_poll(node, key, command)
             case "undelivered":
-                return self._undelivered(node, key, command, previous, invocation)
+                return self._handle_undelivered(node, key, command, previous, invocation)
             case "busy":
                 raise TransientError("ssm_unavailable", f"{node}: Systems Manager reports {invocation.details}")
             case "denied":
@@ -120,22 +120,22 @@ class SsmNodes:
             return None
         return datetime.fromtimestamp(since, UTC)
 
-    def _ended(
+    def _handle_ended(
         self, node: str, key: str, command: Command, previous: Handle, invocation: Invocation
     ) -> Running | CommandResult:
         output = invocation.output if invocation.cut else invocation.output + _PADDING
         if not invocation.output.strip():
-            return self._no_output(node, key, command, previous, invocation)
+            return self._handle_no_output(node, key, command, previous, invocation)
         response = read_key(node, output) if previous.phase == "key" else read_step(node, output)
         if isinstance(response, str):
             sealed = seal(node, command.secrets, response)
-            text = start_script(key, command, steps=self._steps, wait=True, sealed=sealed)
-            return Running(self._send(node, key, text, "step", command.timeout_s).text())
+            script = start_script(key, command, steps=self._steps, wait=True, sealed=sealed)
+            return Running(self._send(node, key, script, "step", command.timeout_s).text())
         if isinstance(response, CommandResult):
             return response
-        return self._start_or_poll(node, key, command, found=response)
+        return self._start_or_poll(node, key, command, progress=response)
 
-    def _no_output(
+    def _handle_no_output(
         self, node: str, key: str, command: Command, previous: Handle, invocation: Invocation
     ) -> Running | CommandResult:
         """Handle empty output. An agent restart kills its commands, but the step survives in its own session."""
@@ -148,7 +148,9 @@ class SsmNodes:
             )
         return self._start_or_poll(node, key, command, failures=previous.failures + 1)
 
-    def _undelivered(self, node: str, key: str, command: Command, previous: Handle, invocation: Invocation) -> Running:
+    def _handle_undelivered(
+        self, node: str, key: str, command: Command, previous: Handle, invocation: Invocation
+    ) -> Running:
         """Resend an undelivered command for a limited time, at most once a minute.
 
         This is safe: a step whose directory exists is not started again.
@@ -171,38 +173,38 @@ class SsmNodes:
         command: Command,
         *,
         wait: bool = False,
-        found: Running = _NO_PROGRESS,
+        progress: Running = _NO_PROGRESS,
         away_since: int = 0,
         failures: int = 0,
     ) -> Running:
         """Send a command that starts or finds the step.
 
-        With `wait`, the command lasts as long as the step. `found` is the latest known progress.
+        With `wait`, the command lasts as long as the step. `progress` is the latest known progress.
         """
         if command.secrets:
-            sent = self._send(node, key, key_script(key, steps=self._steps), "key", POLL_TIMEOUT_S)
+            handle = self._send(node, key, key_script(key, steps=self._steps), "key", POLL_TIMEOUT_S)
         else:
-            text = start_script(key, command, steps=self._steps, wait=wait)
-            sent = self._send(node, key, text, "step", command.timeout_s if wait else POLL_TIMEOUT_S)
-        sent = sent.model_copy(update={"away_since": away_since, "failures": failures})
-        return replace(found, handle=sent.text())
+            script = start_script(key, command, steps=self._steps, wait=wait)
+            handle = self._send(node, key, script, "step", command.timeout_s if wait else POLL_TIMEOUT_S)
+        handle = handle.model_copy(update={"away_since": away_since, "failures": failures})
+        return replace(progress, handle=handle.text())
 
-    def _send(self, node: str, key: str, text: str, phase: Phase, timeout_s: int) -> Handle:
+    def _send(self, node: str, key: str, script: str, phase: Phase, timeout_s: int) -> Handle:
         now = int(self._clock())
         comment = f"holdfast {key}"
-        sent = self._commands.send(node, self._instance(node), text, comment=comment, timeout_s=timeout_s)
-        self._sent[node, key] = sent
-        return Handle(phase=phase, command=sent, sent=now)
+        command_id = self._commands.send(node, self._instance(node), script, comment=comment, timeout_s=timeout_s)
+        self._last_command_ids[node, key] = command_id
+        return Handle(phase=phase, command=command_id, sent=now)
 
     def cancel(self, node: str, key: str) -> None:
         """Send a cancellation without waiting. An offline node gets it if it reconnects within two minutes."""
         instance = self._instance(node)
-        if command := self._sent.pop((node, key), ""):
+        if command_id := self._last_command_ids.pop((node, key), ""):
             with _best_effort():
-                self._commands.cancel(node, instance, command)
-        text = cancel_script(key, steps=self._steps)
+                self._commands.cancel(node, instance, command_id)
+        script = cancel_script(key, steps=self._steps)
         with _best_effort():
-            self._commands.send(node, instance, text, comment=f"holdfast cancel {key}", timeout_s=POLL_TIMEOUT_S)
+            self._commands.send(node, instance, script, comment=f"holdfast cancel {key}", timeout_s=POLL_TIMEOUT_S)
 
     def upload_file(self, node: str, path: str, data: bytes, *, mode: int = 0o600) -> None:
         del node, path, data, mode
