@@ -35,37 +35,37 @@ class UnreachableService(Model):
 
 def unreachable_services(network: Network) -> tuple[UnreachableService, ...]:
     """Return the services that at least one subnet cannot reach. Lambda may run a function in any of the subnets."""
-    found: dict[str, UnreachableService] = {}
+    by_service: dict[str, UnreachableService] = {}
     for subnet in network.subnets:
-        table = _table_of(network, subnet)
+        table = _route_table_of(network, subnet)
         if table is not None and not _has_egress(table):
-            for each in _missing(network, table):
-                found.setdefault(each.service, each)
-    return tuple(found.values())
+            for each in _without_usable_endpoint(network, table):
+                by_service.setdefault(each.service, each)
+    return tuple(by_service.values())
 
 
-def _table_of(network: Network, subnet: str) -> RouteTable | None:
+def _route_table_of(network: Network, subnet: str) -> RouteTable | None:
     """Return the subnet's route table, or else the VPC's main one."""
-    own = (each for each in network.route_tables if subnet in each.subnets)
-    return next(own, next((each for each in network.route_tables if each.main), None))
+    associated = (each for each in network.route_tables if subnet in each.subnets)
+    return next(associated, next((each for each in network.route_tables if each.main), None))
 
 
 def _has_egress(table: RouteTable) -> bool:
     return bool(table.default_route) and not table.default_route.startswith("igw-")
 
 
-def _missing(network: Network, table: RouteTable) -> Iterator[UnreachableService]:
+def _without_usable_endpoint(network: Network, table: RouteTable) -> Iterator[UnreachableService]:
     for service in SERVICES:
         endpoints = [each for each in network.endpoints if each.service == service and each.available]
         if not any(_serves(each, table) for each in endpoints):
-            yield UnreachableService(service=service, why=_why(endpoints))
+            yield UnreachableService(service=service, why=_unreachable_reason(endpoints))
 
 
 def _serves(endpoint: VpcEndpoint, table: RouteTable) -> bool:
     return table.table in endpoint.route_tables if endpoint.gateway else endpoint.private_dns
 
 
-def _why(endpoints: list[VpcEndpoint]) -> Literal["missing", "no private DNS", "not routed"]:
+def _unreachable_reason(endpoints: list[VpcEndpoint]) -> Literal["missing", "no private DNS", "not routed"]:
     if not endpoints:
         return "missing"
     return "not routed" if all(each.gateway for each in endpoints) else "no private DNS"

@@ -77,18 +77,21 @@ def _policy(bucket: BucketState, facts: InstallationFacts, stack: StackState) ->
             "Assume BreakGlassRole and restore the template's policy. Check CloudTrail for who removed it.",
         )
     elif bucket.policy is not None:
-        weaker = policy_weaknesses(
-            bucket.policy, bucket.bucket, secrets=bucket.name == "SecretsBucket", exempt=_own_roles(facts, stack)
+        weaknesses = policy_weaknesses(
+            bucket.policy,
+            bucket.bucket,
+            secrets=bucket.name == "SecretsBucket",
+            exempt=_stack_role_prefixes(facts, stack),
         )
-        if weaker:
+        if weaknesses:
             yield warn(
                 "bucket_policy_differs",
-                f"the policy of the bucket {bucket.bucket} differs from the template: {'; '.join(weaker)}",
+                f"the policy of the bucket {bucket.bucket} differs from the template: {'; '.join(weaknesses)}",
                 "Assume BreakGlassRole and restore the template's policy. Check CloudTrail for who changed it.",
             )
 
 
-def _own_roles(facts: InstallationFacts, stack: StackState) -> tuple[str, ...]:
+def _stack_role_prefixes(facts: InstallationFacts, stack: StackState) -> tuple[str, ...]:
     """Return the ARN prefixes of the stack's roles. CloudFormation truncates the stack name in role names."""
     partition = stack.outputs.get("TopicArn", "arn:aws").split(":")[1]
     roles = f"arn:{partition}:iam::{facts.account}:role/{facts.stack_name[:24]}"
@@ -108,7 +111,7 @@ def _required_services(stack: StackState, specs: Sequence[ClusterSpec]) -> froze
     store_in_vpc = stack.parameters.get("StoreInVpc") == "yes"
     api_in_vpc = store_in_vpc and stack.parameters.get("HttpApi") == "yes"
     optional = {"ssm": uses_ssm, "sts": uses_role, "states": store_in_vpc, "lambda": api_in_vpc}
-    return frozenset(SERVICES) - {service for service, wanted in optional.items() if not wanted}
+    return frozenset(SERVICES) - {service for service, is_needed in optional.items() if not is_needed}
 
 
 def _routes(facts: InstallationFacts, needed: frozenset[str]) -> Iterator[Finding]:
@@ -130,9 +133,9 @@ def _routes(facts: InstallationFacts, needed: frozenset[str]) -> Iterator[Findin
 
 
 def _format_services(unreachable: Sequence[UnreachableService]) -> str:
-    why = {"missing": "", "no private DNS": " (its endpoint has private DNS off)"}
+    notes = {"missing": "", "no private DNS": " (its endpoint has private DNS off)"}
     return ", ".join(
-        SERVICES[each.service] + why.get(each.why, " (its endpoint is not in their route table)")
+        SERVICES[each.service] + notes.get(each.why, " (its endpoint is not in their route table)")
         for each in unreachable
     )
 
@@ -141,8 +144,8 @@ def _endpoints_hint(unreachable: Sequence[UnreachableService]) -> str:
     gateways = [each.service for each in unreachable if each.service in ("s3", "dynamodb")]
     interfaces = [each.service for each in unreachable if each.service not in gateways]
     kinds = {"gateway endpoints": gateways, "interface endpoints with private DNS": interfaces}
-    wanted = " and ".join(f"{kind} for {', '.join(names)}" for kind, names in kinds.items() if names)
-    return f"Give the subnets a route to a NAT gateway, or create {wanted}."
+    endpoints = " and ".join(f"{kind} for {', '.join(names)}" for kind, names in kinds.items() if names)
+    return f"Give the subnets a route to a NAT gateway, or create {endpoints}."
 
 
 def _subscriptions(facts: InstallationFacts) -> Iterator[Finding]:
@@ -163,16 +166,16 @@ def _subscriptions(facts: InstallationFacts) -> Iterator[Finding]:
 
 
 def _alarms(facts: InstallationFacts) -> Iterator[Finding]:
-    for each in facts.alarms:
-        since = f" since {each.since:%Y-%m-%d %H:%M} UTC" if each.since else ""
-        yield warn("alarm_rings", f"{each.name} is in alarm{since}", each.description.strip())
+    for alarm in facts.alarms:
+        since = f" since {alarm.since:%Y-%m-%d %H:%M} UTC" if alarm.since else ""
+        yield warn("alarm_rings", f"{alarm.name} is in alarm{since}", alarm.description.strip())
 
 
 def _queues(facts: InstallationFacts) -> Iterator[Finding]:
-    for each in facts.queues:
-        if each.messages:
+    for queue in facts.queues:
+        if queue.messages:
             yield warn(
                 "events_undelivered",
-                f"the queue {each.name} has {each.messages} undelivered events",
+                f"the queue {queue.name} has {queue.messages} undelivered events",
                 "Read them with aws sqs receive-message: each describes an action that did not happen.",
             )

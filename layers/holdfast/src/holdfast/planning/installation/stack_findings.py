@@ -25,7 +25,7 @@ OUTPUTS = frozenset(
 )
 # Statuses of a stack whose creation never completed.
 _NEVER_CREATED = ("CREATE_FAILED", "REVIEW_IN_PROGRESS", "ROLLBACK_")
-_MEMORY = re.compile(r"'MemorySize'.*less than or equal to (\d+)", re.DOTALL)
+_MEMORY_LIMIT_ERROR = re.compile(r"'MemorySize'.*less than or equal to (\d+)", re.DOTALL)
 
 
 def stack_findings(facts: InstallationFacts, release: str) -> Iterator[Finding]:
@@ -37,24 +37,24 @@ def stack_findings(facts: InstallationFacts, release: str) -> Iterator[Finding]:
 
 
 def _no_stack(facts: InstallationFacts) -> Finding:
-    where = f"in the account {facts.account}, region {facts.region}"
+    location = f"in the account {facts.account}, region {facts.region}"
     similar = f"Found {summarize(facts.alike)}: pass --stack." if facts.alike else ""
     if facts.saw("stack"):
         deleted = f": it was deleted at {facts.deleted_at:%Y-%m-%d %H:%M} UTC" if facts.deleted_at else ""
         if not deleted and not similar:
             return info(
                 "stack_missing",
-                f"Holdfast is not deployed {where} (stack {facts.stack_name})",
+                f"Holdfast is not deployed {location} (stack {facts.stack_name})",
                 "To deploy it: holdfast deploy. If it is elsewhere, pass --region, --profile or --stack.",
             )
         return refuse(
             "stack_missing",
-            f"there is no stack {facts.stack_name} {where}{deleted}",
+            f"there is no stack {facts.stack_name} {location}{deleted}",
             similar or "To deploy it again: holdfast deploy. The old buckets and table were kept.",
         )
     return refuse(
         "stack_not_seen",
-        f"you do not have permission to describe the stack {facts.stack_name} {where}",
+        f"you do not have permission to describe the stack {facts.stack_name} {location}",
         similar or "Attach the stack's AuditorPolicy to your role or user: every command needs this permission.",
     )
 
@@ -63,14 +63,14 @@ def _status(name: str, stack: StackState) -> Iterator[Finding]:
     status = stack.status
     if "ROLLBACK" in status or "FAILED" in status or status == "REVIEW_IN_PROGRESS":
         reasons = f": {'; '.join(stack.failures)}" if stack.failures else ""
-        what = "was never created" if status.startswith(_NEVER_CREATED) else "failed its last operation"
+        problem = "was never created" if status.startswith(_NEVER_CREATED) else "failed its last operation"
         yield Finding(
             level="warn" if status.startswith("UPDATE_ROLLBACK") and "FAILED" not in status else "refuse",
             code="stack_failed",
-            text=f"the stack {name} {what}: it is {status}{reasons}",
+            text=f"the stack {name} {problem}: it is {status}{reasons}",
             hint=_recovery_hint(name, status),
         )
-        if limit := _MEMORY.search(reasons):
+        if limit := _MEMORY_LIMIT_ERROR.search(reasons):
             yield refuse(
                 "function_memory_limited",
                 f"this account limits functions to {limit[1]} MB, as many new accounts do",

@@ -35,10 +35,10 @@ def store_findings(spec: StorageSpec, facts: StoreFacts, *, locks: bool = False)
         _public,
         _leftovers,
     )
-    found = [finding for check in checks for finding in check(spec, facts)]
+    findings = [finding for check in checks for finding in check(spec, facts)]
     if locks:
-        found += _required_locks(facts)
-    return in_order(found) or (_success(facts),)
+        findings += _required_locks(facts)
+    return in_order(findings) or (_success(facts),)
 
 
 def _from_error(facts: StoreFacts, error: ErrorInfo, level: str) -> Finding:
@@ -48,11 +48,11 @@ def _from_error(facts: StoreFacts, error: ErrorInfo, level: str) -> Finding:
 
 
 def _success(facts: StoreFacts) -> Finding:
-    text = f"{_where(facts)}: a probe was written, read back and removed"
+    text = f"{_location(facts)}: a probe was written, read back and removed"
     return info("store_works", text)
 
 
-def _where(facts: StoreFacts) -> str:
+def _location(facts: StoreFacts) -> str:
     return f"{facts.side} in {facts.bucket}"
 
 
@@ -63,10 +63,10 @@ def _region(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
             level="warn" if spec.endpoint else "refuse",
             code="store_region_differs",
             text=(
-                f"{_where(facts)} is in {facts.bucket_region}, but requests are signed for {facts.region}; nodes "
+                f"{_location(facts)} is in {facts.bucket_region}, but requests are signed for {facts.region}; nodes "
                 "cannot upload to it"
             ),
-            hint=f"Under storage, set region: {facts.bucket_region}",
+            hint=f"Under storage, set `region: {facts.bucket_region}`.",
         )
 
 
@@ -76,20 +76,20 @@ def _clock(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
         yield Finding(
             level="refuse" if abs(offset) > CLOCK_REFUSE_S else "warn",
             code="store_clock_off",
-            text=f"{_where(facts)}: this machine's clock differs from the store's by {offset:+.0f} s",
+            text=f"{_location(facts)}: this machine's clock differs from the store's by {offset:+.0f} s",
             hint="Sync the clock (NTP): stores reject requests at a skew of 15 minutes.",
         )
 
 
 def _operations(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     """Report failed operations. With the user's own credentials, a denied operation is merely counted as untested."""
-    own_identity = spec.role is not None or spec.credentials is not None
+    has_store_identity = spec.role is not None or spec.credentials is not None
     operations = {"list": facts.listing, "write": facts.writing, "upload": facts.uploading, "read": facts.reading}
     untested = list(facts.denied)
     for operation, error in operations.items():
         if error is None:
             continue
-        if error.code == "storage_access_denied" and not own_identity:
+        if error.code == "storage_access_denied" and not has_store_identity:
             untested.append(operation)
         else:
             yield _from_error(facts, error, "refuse")
@@ -98,8 +98,8 @@ def _operations(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if untested:
         yield info(
             "store_not_tried",
-            f"{_where(facts)}: not tested (skipped, or you lack permission): {', '.join(dict.fromkeys(untested))}",
-            "" if own_identity else "The functions use their own roles: run a backup to test those.",
+            f"{_location(facts)}: not tested (skipped, or you lack permission): {', '.join(dict.fromkeys(untested))}",
+            "" if has_store_identity else "The functions use their own roles: run a backup to test those.",
         )
 
 
@@ -107,7 +107,7 @@ def _round_trip(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if not facts.same_bytes:
         yield refuse(
             "store_changes_bytes",
-            f"{_where(facts)}: the probe object changed between writing and reading",
+            f"{_location(facts)}: the probe object changed between writing and reading",
             "Check proxies and gateways: something between this machine and the store modifies objects.",
         )
 
@@ -116,14 +116,14 @@ def _checksums(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if spec.checksums == "sha256" and facts.checksums == "off":
         yield refuse(
             "store_checksums_missing",
-            f"{_where(facts)} does not support SHA-256 checksums",
+            f"{_location(facts)} does not support SHA-256 checksums",
             "Under storage, set `checksums: none`. MD5 sums, size checks and verification still apply.",
         )
     if spec.checksums == "none" and facts.checksums == "on":
         yield info(
             "store_checksums_unused",
-            f"{_where(facts)} supports SHA-256 checksums, but they are turned off",
-            "Under storage, set checksums: sha256",
+            f"{_location(facts)} supports SHA-256 checksums, but they are turned off",
+            "Under storage, set `checksums: sha256`.",
         )
 
 
@@ -133,15 +133,15 @@ def _conditions(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
         yield Finding(
             level="warn" if ignored else "refuse",
             code="store_conditions_ignored" if ignored else "store_conditions_refused",
-            text=f"{_where(facts)} {'ignores' if ignored else 'refuses'} If-None-Match"
+            text=f"{_location(facts)} {'ignores' if ignored else 'refuses'} If-None-Match"
             + (": a manifest could be silently overwritten" if ignored else ": manifests cannot be written"),
             hint="Under storage, set `conditional_puts: false`. Holdfast then checks for an existing manifest first.",
         )
     if not spec.conditional_puts and facts.conditions == "honoured":
         yield info(
             "store_conditions_unused",
-            f"{_where(facts)} honours If-None-Match, but conditional_puts is turned off",
-            "Under storage, set conditional_puts: true",
+            f"{_location(facts)} honours If-None-Match, but conditional_puts is turned off",
+            "Under storage, set `conditional_puts: true`.",
         )
 
 
@@ -149,13 +149,13 @@ def _locks(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if spec.object_lock and facts.object_lock == "off":
         yield info(
             "store_lock_off",
-            f"{_where(facts)} has no Object Lock: anyone with delete permission can delete backups",
+            f"{_location(facts)} has no Object Lock: anyone with delete permission can delete backups",
             "Enable Object Lock when you create the bucket, or set `object_lock: false` under storage.",
         )
     if facts.default_lock:
         yield warn(
             "store_lock_default",
-            f"{_where(facts)} locks every object by default ({facts.default_lock}), including incomplete backups",
+            f"{_location(facts)} locks every object by default ({facts.default_lock}), including incomplete backups",
             "Remove the bucket's default retention: Holdfast locks backups itself.",
         )
 
@@ -164,7 +164,7 @@ def _required_locks(facts: StoreFacts) -> Iterator[Finding]:
     if facts.object_lock == "off":
         yield refuse(
             "store_lock_missing",
-            f"{_where(facts)} has no Object Lock, which the cluster file requires",
+            f"{_location(facts)} has no Object Lock, which the cluster file requires",
             "Create a bucket with Object Lock enabled, or remove `lock` from the cluster file.",
         )
 
@@ -173,7 +173,7 @@ def _versioning(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if facts.versioning == "off":
         yield warn(
             "store_versioning_off",
-            f"{_where(facts)} has versioning off: deleted or overwritten objects cannot be recovered",
+            f"{_location(facts)} has versioning off: deleted or overwritten objects cannot be recovered",
             "Enable versioning on the bucket, with a lifecycle rule that expires old versions.",
         )
 
@@ -182,13 +182,13 @@ def _encryption(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if spec.encryption.kind == "bucket" and facts.encryption == "":
         yield warn(
             "store_encryption_none",
-            f"{_where(facts)} has no default encryption, and uploads request none",
+            f"{_location(facts)} has no default encryption, and uploads request none",
             f"Enable default encryption on the bucket, or set `encryption` under storage ({_DOCS_PAGE}).",
         )
     if facts.key_state not in ("", "Enabled"):
         yield refuse(
             "store_key_unusable",
-            f"{_where(facts)}: the key {facts.key} is {facts.key_state}: objects encrypted with it cannot be read",
+            f"{_location(facts)}: the key {facts.key} is {facts.key_state}: objects encrypted with it cannot be read",
             "Enable the key or cancel its deletion immediately: without it, the backups are lost.",
         )
 
@@ -197,13 +197,13 @@ def _public(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if facts.public:
         yield refuse(
             "store_public",
-            f"{_where(facts)} has a public bucket policy",
+            f"{_location(facts)} has a public bucket policy",
             "Remove the public statement from the bucket policy: a snapshot contains every Secret.",
         )
     elif facts.public_blocked == "off" and spec.endpoint is None:
         yield warn(
             "store_public_possible",
-            f"{_where(facts)} does not block public access",
+            f"{_location(facts)} does not block public access",
             "Enable all four Block Public Access settings.",
         )
 
@@ -212,6 +212,6 @@ def _leftovers(_: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     for key in facts.left:
         yield info(
             "store_probe_left",
-            f"{_where(facts)}: the probe {key} could not be removed with all its versions",
+            f"{_location(facts)}: the probe {key} could not be removed with all its versions",
             "Remove it manually. It contains no secrets.",
         )

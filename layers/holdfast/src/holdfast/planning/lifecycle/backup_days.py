@@ -34,7 +34,7 @@ def backup_days(
     verified_by_runs = {moment.date() for moment in _verified_by_runs(runs)}
     backup_times = sorted({*(each.taken_at for each in backups if each.state == "verified"), *_verified_by_runs(runs)})
     window = timedelta(minutes=schedule.flexible_minutes if schedule else 0)
-    begin = _known_since(backups, runs, now, window, all_runs=all_runs)
+    known_since = _known_since(backups, runs, now, window, all_runs=all_runs)
     firings = parse_expression(schedule.expression, schedule.timezone) if schedule and schedule.enabled else None
     cutoff = now - GRACE - window
 
@@ -45,9 +45,9 @@ def backup_days(
             return "damaged"
         if day in verified_by_runs:
             return "removed"
-        if day < begin.date():
+        if day < known_since.date():
             return "unknown"
-        return "none" if firings and _was_due(firings, day, begin, cutoff, backup_times) else "not expected"
+        return "none" if firings and _was_due(firings, day, known_since, cutoff, backup_times) else "not expected"
 
     days = [now.date() - _DAY * days_ago for days_ago in reversed(range(DAYS))]
     return tuple(Day(date=day, state=state(day)) for day in days)

@@ -19,9 +19,9 @@ from holdfast.planning.naming import parse_backup_id
 
 # If a backup has several keys, the state listed last here wins. "damaged" is final unless the damage report was
 # withdrawn, which catalog.py checks.
-_LETTERS: dict[str, State] = {"s": "sealed", "v": "verified", "d": "damaged"}
+_STATE_BY_LETTER: dict[str, State] = {"s": "sealed", "v": "verified", "d": "damaged"}
 _DIRTY = "dirty"
-_RANKS = {state: rank for rank, state in enumerate(_LETTERS.values())}
+_RANKS = {state: rank for rank, state in enumerate(_STATE_BY_LETTER.values())}
 _NUMBER = r"(0|[1-9][0-9]{0,14})"
 _NAME = re.compile(rf"([0-9A-Za-z-]+)\.([svd])\.{_NUMBER}\.{_NUMBER}\.{_NUMBER}\.(-|dirty|[0-9a-f]{{6}})")
 _HOLD, _ACCEPT = "hold", "accept"
@@ -31,8 +31,8 @@ _HOLD, _ACCEPT = "hold", "accept"
 class Catalog:
     """A parsed catalogue, with one entry per backup, newest first.
 
-    `superseded` are outdated keys, `strangers` are keys that Holdfast did not write, and `held` and `accepted` are
-    backup ids.
+    `held` and `accepted` contain backup ids. `superseded` lists outdated keys, and `strangers` lists keys that Holdfast
+    did not write.
     """
 
     entries: tuple[BackupEntry, ...]
@@ -61,7 +61,7 @@ def accept_key(cluster_id: str, backup: str) -> str:
 
 def catalog_key(entry: BackupEntry) -> str:
     """Return an entry's key. Holds and acceptances have separate keys, and unsealed backups have no key."""
-    letter = next(letter for letter, state in _LETTERS.items() if state == entry.state)
+    letter = next(letter for letter, state in _STATE_BY_LETTER.items() if state == entry.state)
     resources = _DIRTY if entry.possibly_dirty else entry.resources or "-"
     statistics = f"{entry.size}.{entry.raw_size}.{entry.live_keys}.{resources}"
     return f"{names_prefix(entry.cluster_id, entry.backup_id)}{letter}.{statistics}"
@@ -76,12 +76,12 @@ def read_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     for key in keys:
         name = key.removeprefix(catalog_prefix(cluster_id))
         backup, _, marker = name.partition(".")
-        entry = _entry(cluster_id, name)
+        entry = _parse_entry(cluster_id, name)
         if entry:
-            found = (_RANKS[entry.state], key, entry)
-            before = best.get(backup)
-            best[backup] = found if before is None else max(before, found, key=lambda each: each[:2])
-            superseded += [each[1] for each in (before, found) if each and each is not best[backup]]
+            candidate = (_RANKS[entry.state], key, entry)
+            previous = best.get(backup)
+            best[backup] = candidate if previous is None else max(previous, candidate, key=lambda each: each[:2])
+            superseded += [each[1] for each in (previous, candidate) if each and each is not best[backup]]
         elif marker in marked and _is_backup_id(backup):
             marked[marker].add(backup)
         else:
@@ -101,25 +101,25 @@ def read_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     )
 
 
-def _entry(cluster_id: str, name: str) -> BackupEntry | None:
-    found = _NAME.fullmatch(name)
-    if found is None:
+def _parse_entry(cluster_id: str, name: str) -> BackupEntry | None:
+    match = _NAME.fullmatch(name)
+    if match is None:
         return None
     try:
-        taken_at, kind = parse_backup_id(found[1])
+        taken_at, kind = parse_backup_id(match[1])
     except InvalidInputError:
         return None
     return BackupEntry(
         cluster_id=cluster_id,
-        backup_id=found[1],
+        backup_id=match[1],
         kind=kind,
         taken_at=taken_at,
-        size=int(found[3]),
-        state=_LETTERS[found[2]],
-        possibly_dirty=found[6] == _DIRTY,
-        raw_size=int(found[4]),
-        live_keys=int(found[5]),
-        resources="" if found[6] in ("-", _DIRTY) else found[6],
+        size=int(match[3]),
+        state=_STATE_BY_LETTER[match[2]],
+        possibly_dirty=match[6] == _DIRTY,
+        raw_size=int(match[4]),
+        live_keys=int(match[5]),
+        resources="" if match[6] in ("-", _DIRTY) else match[6],
     )
 
 

@@ -27,38 +27,38 @@ class ReplicaObject:
 
 
 def compare_copies(pairs: tuple[tuple[ExpectedObject, ReplicaObject | None], ...]) -> CopyState:
-    """Return the worst state of any object, in the order: differs, missing, pending, there."""
-    for wanted, found in pairs:
-        if found is not None and (why := _difference(wanted, found)):
-            return CopyState(kind="differs", reason=f"the copy of {wanted.name} {why}")
-    absent = [wanted for wanted, found in pairs if found is None]
-    for wanted in absent:
-        if wanted.replication != _PENDING:
+    """Return the worst state of any object, in the order: `differs`, `missing`, `pending`, `there`."""
+    for expected, actual in pairs:
+        if actual is not None and (difference := _difference(expected, actual)):
+            return CopyState(kind="differs", reason=f"the copy of {expected.name} {difference}")
+    absent = [expected for expected, actual in pairs if actual is None]
+    for expected in absent:
+        if expected.replication != _PENDING:
             return CopyState(
-                kind="missing", reason=f"there is no copy of {wanted.name}, {_missing_reason(wanted.replication)}"
+                kind="missing", reason=f"there is no copy of {expected.name}, {_missing_reason(expected.replication)}"
             )
     if absent:
-        return CopyState(kind="pending", reason=f"{_names(absent)} not copied yet")
-    compared = all(found is not None and _comparable(wanted.checksum, found.checksum) for wanted, found in pairs)
+        return CopyState(kind="pending", reason=f"{_names_with_verb(absent)} not copied yet")
+    compared = all(actual is not None and _comparable(expected.checksum, actual.checksum) for expected, actual in pairs)
     subject = "size and checksum match" if compared else "the size matches"
     return CopyState(kind="there", reason=f"{subject} the manifest", compared=compared)
 
 
-def _difference(wanted: ExpectedObject, found: ReplicaObject) -> str:
-    if found.size != wanted.size:
-        return f"has {found.size} bytes, but the manifest has {wanted.size}"
-    if _comparable(wanted.checksum, found.checksum) and found.checksum != wanted.checksum:
-        return f"has the checksum {found.checksum}, but the manifest has {wanted.checksum}"
+def _difference(expected: ExpectedObject, actual: ReplicaObject) -> str:
+    if actual.size != expected.size:
+        return f"has {actual.size} bytes, but the manifest has {expected.size}"
+    if _comparable(expected.checksum, actual.checksum) and actual.checksum != expected.checksum:
+        return f"has the checksum {actual.checksum}, but the manifest has {expected.checksum}"
     return ""
 
 
-def _comparable(wanted: str, found: str) -> bool:
+def _comparable(expected: str, actual: str) -> bool:
     """Return whether two checksums use the same algorithm.
 
     ETags are never comparable: with KMS, an ETag is not a content hash and differs between buckets.
     """
-    algorithm = wanted.partition(":")[0]
-    return bool(wanted) and algorithm != "etag" and algorithm == found.partition(":")[0]
+    algorithm = expected.partition(":")[0]
+    return bool(expected) and algorithm != "etag" and algorithm == actual.partition(":")[0]
 
 
 def _missing_reason(replication: str) -> str:
@@ -71,5 +71,5 @@ def _missing_reason(replication: str) -> str:
     return f"although S3 reports {replication}: it was removed from the replica"
 
 
-def _names(wanted: list[ExpectedObject]) -> str:
-    return f"{', '.join(each.name for each in wanted)} {'is' if len(wanted) == 1 else 'are'}"
+def _names_with_verb(expected: list[ExpectedObject]) -> str:
+    return f"{', '.join(each.name for each in expected)} {'is' if len(expected) == 1 else 'are'}"

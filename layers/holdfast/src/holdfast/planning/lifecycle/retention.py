@@ -23,7 +23,7 @@ _PERIODS: Mapping[RuleName, Callable[[datetime], Hashable]] = {
     "monthly": lambda moment: (moment.year, moment.month),
     "yearly": lambda moment: moment.year,
 }
-_SHORT: dict[RuleName, str] = {"last": "the newest {number}"}
+_RULE_LABELS: dict[RuleName, str] = {"last": "the newest {number}"}
 _REASONS: dict[RuleName, str] = {
     "last": "one of the newest {number}",
     "days": "no more than {number} days older than the newest",
@@ -62,8 +62,8 @@ def decide(
     holds the cluster's lease, so an unsealed entry other than `current` must have been left by a run that has ended.
     """
     ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
-    paused = next((each.text for each in findings if each.level == "refuse"), "")
-    policy = _build_policy(ordered, spec, current, paused, restored)
+    pause_reason = next((each.text for each in findings if each.level == "refuse"), "")
+    policy = _build_policy(ordered, spec, current, pause_reason, restored)
     return tuple(policy.verdict(entry, (locks or {}).get(entry.backup_id), now) for entry in ordered)
 
 
@@ -93,24 +93,27 @@ def lock_reason(lock: Lock | None, now: datetime) -> str:
 class _Policy:
     """The inputs of all verdicts.
 
-    Without a verified backup, `unverified_since` is None and every backup is kept.
+    The ages of unverified backups are measured from `age_reference`. If there is no verified backup, it is None and
+    every backup is kept.
     """
 
     spec: RetentionSpec
     current: str
-    paused: str
+    pause_reason: str
     floor: frozenset[str]
-    accepted: str
-    restored: str
+    newest_accepted: str
+    last_drilled: str
     rules: Mapping[str, tuple[RuleName, ...]]
-    newest: str
-    unverified_since: datetime | None
+    newest_verified: str
+    age_reference: datetime | None
 
     def verdict(self, entry: BackupEntry, lock: Lock | None, now: datetime) -> Verdict:
         verified = entry.state == "verified"
-        kept = self._kept(entry)
+        policy_reason = self._keep_reason(entry)
         keep_reason = (
-            kept or (verified and self.paused and f"removal is paused: {self.paused}") or lock_reason(lock, now)
+            policy_reason
+            or (verified and self.pause_reason and f"removal is paused: {self.pause_reason}")
+            or lock_reason(lock, now)
         )
         return Verdict(
             backup_id=entry.backup_id,
@@ -118,41 +121,41 @@ class _Policy:
             state=entry.state,
             size=entry.size,
             keep=bool(keep_reason),
-            reason=keep_reason or self._why_removed(entry),
+            reason=keep_reason or self._removal_reason(entry),
             kept_by=self.rules.get(entry.backup_id, ()),
         )
 
-    def _kept(self, entry: BackupEntry) -> str:
+    def _keep_reason(self, entry: BackupEntry) -> str:
         if entry.held:
             return "held by a person"
         if entry.backup_id == self.current:
             return "the backup of this run"
-        return self._verified_kept(entry) if entry.state == "verified" else self._unverified_kept(entry)
+        return self._verified_keep_reason(entry) if entry.state == "verified" else self._unverified_keep_reason(entry)
 
-    def _verified_kept(self, entry: BackupEntry) -> str:
+    def _verified_keep_reason(self, entry: BackupEntry) -> str:
         names = self.rules.get(entry.backup_id)
         if names:
             return why_kept(self.spec.rule_of(entry.kind), names, entry.kind)
         if entry.backup_id in self.floor:
             return f"{entry.kind}: one of the newest {self.spec.keep_at_least}, which are always kept"
-        if entry.backup_id == self.restored:
+        if entry.backup_id == self.last_drilled:
             return "the newest that passed a restore drill"
-        if entry.backup_id == self.accepted:
+        if entry.backup_id == self.newest_accepted:
             return "the newest accepted backup, which is the baseline for newer ones"
         return ""
 
-    def _unverified_kept(self, entry: BackupEntry) -> str:
-        if self.unverified_since is None:
+    def _unverified_keep_reason(self, entry: BackupEntry) -> str:
+        if self.age_reference is None:
             return f"{entry.state}, and there is no verified backup"
-        if entry.backup_id > self.newest:
+        if entry.backup_id > self.newest_verified:
             return f"{entry.state}, and newer than every verified backup"
-        if entry.state != "unsealed" and not older(entry, self.unverified_since, self.spec.unverified_days):
+        if entry.state != "unsealed" and not older(entry, self.age_reference, self.spec.unverified_days):
             return (
                 f"{entry.state}, and no more than {self.spec.unverified_days} days older than the newest verified one"
             )
         return ""
 
-    def _why_removed(self, entry: BackupEntry) -> str:
+    def _removal_reason(self, entry: BackupEntry) -> str:
         if entry.state == "verified":
             return why_removed(self.spec.rule_of(entry.kind), entry.kind)
         if entry.state == "unsealed":
@@ -161,7 +164,7 @@ class _Policy:
 
 
 def _build_policy(
-    ordered: Sequence[BackupEntry], spec: RetentionSpec, current: str, paused: str, restored: str
+    ordered: Sequence[BackupEntry], spec: RetentionSpec, current: str, pause_reason: str, last_drilled: str
 ) -> _Policy:
     verified = [entry for entry in ordered if entry.state == "verified"]
     rules: dict[str, tuple[RuleName, ...]] = {}
@@ -171,13 +174,13 @@ def _build_policy(
     return _Policy(
         spec=spec,
         current=current,
-        paused=paused,
+        pause_reason=pause_reason,
         floor=frozenset(entry.backup_id for entry in floor(verified, spec)),
-        accepted=next((entry.backup_id for entry in verified if entry.accepted), ""),
-        restored=restored,
+        newest_accepted=next((entry.backup_id for entry in verified if entry.accepted), ""),
+        last_drilled=last_drilled,
         rules=rules,
-        newest=verified[0].backup_id if verified else "",
-        unverified_since=counted_from(verified, spec.unverified_days, at_least=spec.keep_at_least),
+        newest_verified=verified[0].backup_id if verified else "",
+        age_reference=counted_from(verified, spec.unverified_days, at_least=spec.keep_at_least),
     )
 
 
@@ -186,23 +189,23 @@ def kept_by(rule: RetentionRule, verified: Sequence[BackupEntry], *, at_least: i
 
     Periods without a backup are not counted: a daily rule of 7 keeps the last seven days that have a backup.
     """
-    found: dict[str, list[RuleName]] = {}
+    rules_by_backup: dict[str, list[RuleName]] = {}
     for name, number in rule.numbers.items():
-        for entry in _kept(name, number, verified, at_least):
-            found.setdefault(entry.backup_id, []).append(name)
-    return {backup: tuple(names) for backup, names in found.items()}
+        for entry in _kept_by_rule(name, number, verified, at_least):
+            rules_by_backup.setdefault(entry.backup_id, []).append(name)
+    return {backup: tuple(names) for backup, names in rules_by_backup.items()}
 
 
-def _kept(name: RuleName, number: int, verified: Sequence[BackupEntry], at_least: int) -> Sequence[BackupEntry]:
+def _kept_by_rule(name: RuleName, number: int, verified: Sequence[BackupEntry], at_least: int) -> Sequence[BackupEntry]:
     if name == "last":
         return verified[:number]
     if name == "days":
         since = counted_from(verified, number, at_least=at_least)
         return [] if since is None else [entry for entry in verified if not older(entry, since, number)]
-    return _last_of_each(_PERIODS[name], number, verified)
+    return _newest_per_period(_PERIODS[name], number, verified)
 
 
-def _last_of_each(
+def _newest_per_period(
     period: Callable[[datetime], Hashable], number: int, verified: Sequence[BackupEntry]
 ) -> list[BackupEntry]:
     newest: dict[Hashable, BackupEntry] = {}
@@ -235,7 +238,8 @@ def counted_from(verified: Sequence[BackupEntry], days: int, *, at_least: int) -
 def describe_rule(rule: RetentionRule) -> str:
     """Describe a rule, such as `the newest 30, 90 days, 7 daily`."""
     return ", ".join(
-        _SHORT.get(name, "{number} {name}").format(number=number, name=name) for name, number in rule.numbers.items()
+        _RULE_LABELS.get(name, "{number} {name}").format(number=number, name=name)
+        for name, number in rule.numbers.items()
     )
 
 

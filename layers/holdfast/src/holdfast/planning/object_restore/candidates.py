@@ -50,7 +50,7 @@ class Candidate:
     encryption: str = ""
     obstacle: Obstacle | None = None
     named: bool = False  # requested as KIND/NAME
-    dependency: bool = False  # not requested, but needed by an object that is
+    dependency: bool = False  # included only because a requested object needs it
 
     @property
     def group_kind(self) -> str:
@@ -72,7 +72,7 @@ def candidate_of(value: StoredObject, place: Place, *, allow_unknown_fields: boo
     if value.encryption:
         return replace(undecoded, encryption=value.encryption)
     try:
-        return _decoded(value, place, allow_unknown_fields)
+        return _decode(value, place, allow_unknown_fields)
     except (DamagedError, AttributeError, LookupError, TypeError, RecursionError):
         # The built-in exceptions occur when a value decodes, but lacks the structure that its kind requires.
         return replace(undecoded, obstacle=Obstacle("object_damaged", "the stored value is not a valid object"))
@@ -89,7 +89,7 @@ def restore_order(candidate: Candidate) -> tuple[int, Place]:
     return _ORDER.index(resource if resource in _ORDER else _OTHER), candidate.place
 
 
-def _decoded(value: StoredObject, place: Place, allow_unknown_fields: bool) -> Candidate:
+def _decode(value: StoredObject, place: Place, allow_unknown_fields: bool) -> Candidate:
     stored, unknown = value.decoded()
     if (stored["metadata"].get("namespace", ""), stored["metadata"]["name"]) != (place.namespace, place.name):
         raise DamagedError("object_damaged", "the value belongs to another key")

@@ -31,7 +31,7 @@ def overwrite_patch(manifest: Object, live: Object) -> Object:
 
 
 def version_of(live: Object) -> str:
-    """Return a value that changes when the object changes. If the object has a generation, its status is ignored."""
+    """Return a value that changes when the object changes. Status changes are ignored if it has a generation."""
     metadata = live["metadata"]
     if not metadata.get("generation"):
         return f"{metadata.get('uid')}/{metadata['resourceVersion']}"

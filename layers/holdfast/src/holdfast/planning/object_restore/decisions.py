@@ -32,7 +32,7 @@ def decide(
     candidates: Sequence[Candidate], cluster: ClusterView, request: ObjectRequest, keys: Collection[str] | None
 ) -> tuple[PlannedObject, ...]:
     """Return one decision per candidate. `keys` are the backup's encryption keys, or None if they are not known."""
-    return tuple(map(_Decisions(candidates, cluster, request, keys).decide, candidates))
+    return tuple(map(_Decider(candidates, cluster, request, keys).decide, candidates))
 
 
 def wanted_manifest(candidate: Candidate, item: PlannedObject, api_version: str) -> Object:
@@ -49,7 +49,7 @@ def with_origin(body: Object, backup_id: str) -> Object:
     return body | {"metadata": body["metadata"] | {"labels": labels}}
 
 
-class _Decisions:
+class _Decider:
     def __init__(
         self,
         candidates: Sequence[Candidate],
@@ -66,16 +66,16 @@ class _Decisions:
         if reason := self._generated.skip_reason(candidate):
             return self._item(candidate, "unchecked", "skip", reason=reason)
         live = self._cluster.current(candidate)
-        if candidate.group_kind == "PersistentVolume" and (volume := self._volume(candidate, live)):
+        if candidate.group_kind == "PersistentVolume" and (volume := self._decide_volume(candidate, live)):
             return volume
         if live is None:
-            return self._write(candidate, "missing", "create", **self._claim(candidate))
+            return self._decide_write(candidate, "missing", "create", **self._claim_details(candidate))
         if live["metadata"].get("deletionTimestamp"):
             reason = "is being deleted; restore it when it is gone"
             return self._item(candidate, "present", "blocked", code="object_terminating", reason=reason)
-        return self._existing(candidate, live)
+        return self._decide_existing(candidate, live)
 
-    def _existing(self, candidate: Candidate, live: Object) -> PlannedObject:
+    def _decide_existing(self, candidate: Candidate, live: Object) -> PlannedObject:
         state: ObjectState = "present"
         fields: tuple[str, ...] = ()
         if candidate.manifest and not (candidate.obstacle or candidate.opaque):
@@ -85,9 +85,11 @@ class _Decisions:
             state = "different" if live["metadata"].get("uid") == candidate.metadata.get("uid") else "newer"
         if candidate.dependency or not self._request.overwrite:
             return self._item(candidate, state, "keep", fields=fields)
-        return self._write(candidate, state, "overwrite", fields=fields, live_version=version_of(live))
+        return self._decide_write(candidate, state, "overwrite", fields=fields, live_version=version_of(live))
 
-    def _write(self, candidate: Candidate, state: ObjectState, action: ObjectAction, **details: Any) -> PlannedObject:
+    def _decide_write(
+        self, candidate: Candidate, state: ObjectState, action: ObjectAction, **details: Any
+    ) -> PlannedObject:
         version = self._cluster.served_version(candidate)
         if not version and candidate.place.resource in self._definitions:
             version = candidate.api_version
@@ -108,7 +110,7 @@ class _Decisions:
             return Obstacle("object_key_missing", f"encrypted with {key}, which is not in the backup's secrets bundle")
         return None if self._request.decrypt else Obstacle("object_encrypted", f"encrypted with {key}; add --decrypt")
 
-    def _volume(self, volume: Candidate, live: Object | None) -> PlannedObject | None:
+    def _decide_volume(self, volume: Candidate, live: Object | None) -> PlannedObject | None:
         """Decide what to do with a PersistentVolume whose claim is restored. Return None if the general rules apply."""
         reference = volume.spec.get("claimRef", {})
         claim = self._selected.get(Place("persistentvolumeclaims", reference.get("namespace"), reference.get("name")))
@@ -120,10 +122,10 @@ class _Decisions:
             return self._item(volume, "present" if live else "missing", "lost", code="volume_lost", reason=reason)
         if live and live["spec"].get("claimRef", {}).get("uid"):
             reason = f"released; reserved again for {claim.place.name}"
-            return self._write(volume, "different", "rebind", reason=reason, live_version=version_of(live))
+            return self._decide_write(volume, "different", "rebind", reason=reason, live_version=version_of(live))
         return None
 
-    def _claim(self, claim: Candidate) -> dict[str, Any]:
+    def _claim_details(self, claim: Candidate) -> dict[str, Any]:
         if claim.group_kind != "PersistentVolumeClaim" or not (name := claim.spec.get("volumeName")):
             return {}
         volume = self._selected.get(Place("persistentvolumes", "", name))

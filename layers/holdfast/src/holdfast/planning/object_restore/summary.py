@@ -44,9 +44,11 @@ _VOLUMES = ("persistentvolumeclaims", "persistentvolumes")
 
 def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], hidden: int) -> Iterator[Finding]:
     """Warn about objects that the selection may have missed. `hidden` counts objects with encrypted labels."""
-    for each in candidates:
-        if each.group_kind == "Namespace" and each.metadata.get("deletionTimestamp"):
-            text = plain(f"namespace {each.place.name} was being deleted during the backup, so objects may be missing")
+    for candidate in candidates:
+        if candidate.group_kind == "Namespace" and candidate.metadata.get("deletionTimestamp"):
+            text = plain(
+                f"namespace {candidate.place.name} was being deleted during the backup, so objects may be missing"
+            )
             yield warn("backup_during_deletion", text, f"Consider an earlier backup: holdfast backup list {cluster_id}")
     if hidden:
         text = f"the label selector cannot match encrypted objects ({hidden} left out)"

@@ -12,7 +12,7 @@ Reports = Mapping[str, Mapping[str, Any]]
 
 
 def check(name: str, step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
-    """Run the check `name`, one of those in `step.agree`, on the results that the nodes reported.
+    """Run one of the checks listed in `step.agree` on the results that the nodes reported.
 
     Raises PermanentError `members_differ`, `hash_differs`, `hash_not_compared`, `counts_differ` or `leaders_differ`.
     """
@@ -61,12 +61,12 @@ def _same_hash(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
         )
     expected = plan.expected_hash
     if expected and {command.values.get("at", "0") for command in step.commands} == {str(expected.revision)}:
-        restored = hashes.get((expected.revision, _compacted(expected.compact_revision)), {})
-        if others := {node: value for node, value in restored.items() if value != expected.hash}:
+        restored = hashes.get((expected.revision, _normalize_compact_revision(expected.compact_revision)), {})
+        if mismatched := {node: value for node, value in restored.items() if value != expected.hash}:
             raise PermanentError(
                 "hash_differs",
                 f"the restored data does not match the backup: expected HashKV {expected.hash}, got "
-                f"{_format_by_node(others)}",
+                f"{_format_by_node(mismatched)}",
                 hint="Do not start the API servers. Verify the backup again; the old data is kept.",
             )
 
@@ -74,10 +74,10 @@ def _same_hash(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
 def _hash_revisions(report: Mapping[str, Any]) -> tuple[int, int]:
     """Return the revision and compact revision that a hash applies to."""
     revision = int(report.get("at") or report.get("revision", 0))
-    return revision, _compacted(report.get("compact_revision"))
+    return revision, _normalize_compact_revision(report.get("compact_revision"))
 
 
-def _compacted(revision: Any) -> int:
+def _normalize_compact_revision(revision: Any) -> int:
     """Normalize a compact revision: before the first compaction, it is -1 in files and absent from etcdctl's output."""
     return max(int(revision or 0), 0)
 
@@ -88,13 +88,13 @@ def _same_counts(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None
     if not plan.counts:
         return
     for node, report in reports.items():
-        found = dict(KeyCounts.model_validate(report).resources)
-        found[OTHER_KEYS] = int(report.get("other", 0))
-        names = sorted(set(found) | set(plan.counts))
-        mismatched = [name for name in names if found.get(name, 0) != plan.counts.get(name, 0)]
+        counts = dict(KeyCounts.model_validate(report).resources)
+        counts[OTHER_KEYS] = int(report.get("other", 0))
+        names = sorted(set(counts) | set(plan.counts))
+        mismatched = [name for name in names if counts.get(name, 0) != plan.counts.get(name, 0)]
         if mismatched:
             details = ", ".join(
-                f"{name} {found.get(name, 0)} of {plan.counts.get(name, 0)}" for name in mismatched[:10]
+                f"{name} {counts.get(name, 0)} of {plan.counts.get(name, 0)}" for name in mismatched[:10]
             )
             raise PermanentError(
                 "counts_differ",

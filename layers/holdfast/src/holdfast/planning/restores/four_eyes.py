@@ -36,7 +36,7 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
         )
     if requester.kind == approver.kind:
         return
-    for code, caller, name, instead in (
+    for code, caller, name, other_channel in (
         ("approval_requester_unknown", requester, requested_by, "on the command line: holdfast restore approve"),
         ("approval_approver_unknown", approver, approved_by, "in the chat"),
     ):
@@ -47,7 +47,7 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
                 f"person with the identity {name}",
                 hint=(
                     f"Add {name} to a person in the access file, then run holdfast access apply -f FILE. Or have "
-                    f"another person approve the run {instead}."
+                    f"another person approve the run {other_channel}."
                 ),
             )
 

@@ -55,8 +55,8 @@ def initial_cluster(members: Iterable[TaskNode]) -> str:
 
 
 def rebuild(task: RestoreTask, nodes: Nodes, members: Nodes) -> RestoreStep | None:
-    def command(each: TaskNode) -> NodeCommand:
-        return node_command(each, data_paths(task.run_id, each), new_member(task, each, members))
+    def command(node: TaskNode) -> NodeCommand:
+        return node_command(node, data_paths(task.run_id, node), new_member(task, node, members))
 
     return unless_empty(
         RestoreStep(

@@ -12,8 +12,8 @@ from holdfast.planning.restores.quorum import healthy_voters, tally
 from holdfast.planning.restores.replace_findings import QuorumForecast, forecast_quorum
 from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, node_names
 
-_NO_LIST = "the member list is unavailable: only responding members are counted"
-_NO_NODES = "replacing a member requires transport ssh or ssm"
+_NO_MEMBER_LIST_NOTE = "the member list is unavailable: only responding members are counted"
+_NO_NODE_TRANSPORT_NOTE = "replacing a member requires transport ssh or ssm"
 
 
 def nodes_without_files(spec: ClusterSpec, seen: ObservedCluster) -> tuple[str, ...]:
@@ -35,7 +35,7 @@ def member_report(
     `planner` is None if the nodes cannot be inspected, in which case the report lists no replacements. `files` maps
     each node in `nodes_without_files` to a backup that has its files.
     """
-    through_nodes = isinstance(spec.transport, SshTransport | SsmTransport)
+    has_node_transport = isinstance(spec.transport, SshTransport | SsmTransport)
     member_nodes = _member_nodes(planner, spec, seen)
     counts = tally(seen.etcd) if seen.etcd else None
     voters, healthy = (counts.voters, counts.healthy) if counts else (0, 0)
@@ -47,8 +47,13 @@ def member_report(
         healthy=healthy,
         needed=needed,
         may_fail=healthy - needed,
-        replacements=tuple(_replacements(planner, spec, seen, now, files or {})) if planner and through_nodes else (),
-        notes=(*((_NO_LIST,) if not seen.member_list() else ()), *(() if through_nodes else (_NO_NODES,))),
+        replacements=tuple(_replacements(planner, spec, seen, now, files or {}))
+        if planner and has_node_transport
+        else (),
+        notes=(
+            *((_NO_MEMBER_LIST_NOTE,) if not seen.member_list() else ()),
+            *(() if has_node_transport else (_NO_NODE_TRANSPORT_NOTE,)),
+        ),
     )
 
 
@@ -120,18 +125,18 @@ def _replacements(
     healthy = healthy_voters(seen.etcd) if seen.etcd else frozenset[str]()
     for node in node_names(spec, seen):
         forecast, survey = _forecast(planner, spec, seen, node), seen.survey_of(node)
-        gone = forecast.gone if forecast else None
-        if gone is None and (survey is None or survey.etcd is None):
+        outgoing = forecast.gone if forecast else None
+        if outgoing is None and (survey is None or survey.etcd is None):
             continue
-        if gone and (gone.member_id in healthy or _is_healthy_learner(seen, gone)):
+        if outgoing and (outgoing.member_id in healthy or _is_healthy_learner(seen, outgoing)):
             continue
         request = ChangeRequest(cluster=spec.id, replace=node)
-        found = planner.findings(spec, seen, files.get(node), request, now)
+        findings = planner.findings(spec, seen, files.get(node), request, now)
         cause = planner.cause(spec, seen, node, now)
         yield Replacement(
             node=node,
-            member=(gone.name or gone.member_id) if gone else "",
-            refusals=tuple(finding for finding in found if finding.level == "refuse"),
+            member=(outgoing.name or outgoing.member_id) if outgoing else "",
+            refusals=tuple(finding for finding in findings if finding.level == "refuse"),
             command=f"holdfast member replace {spec.id} {node}",
             cause=cause.word if cause else "",
             reason=cause.reason if cause else "",

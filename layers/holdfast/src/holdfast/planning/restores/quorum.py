@@ -44,8 +44,9 @@ def healthy_voters(facts: EtcdFacts) -> frozenset[str]:
 def tally(facts: EtcdFacts, *, without: str = "", member_nodes: int = 0) -> Tally:
     """Count the voters, treating the member with the id `without` as unhealthy.
 
-    If the member list is unavailable, the responding members are counted, or `member_nodes` if that is more: for a few
-    seconds after the quorum is lost, the last member cannot list the others but still reports a leader.
+    If the member list is unavailable, the count is the number of responding voters or `member_nodes`, whichever is
+    greater. Responses alone would mislead: for a few seconds after the quorum is lost, the last member cannot list the
+    others but still reports a leader.
     """
     listed = {member.member_id for member in facts.members if not member.is_learner}
     voters = listed or {status.member_id for status in facts.statuses if not status.is_learner}

@@ -47,13 +47,13 @@ def forecast_quorum(
     members = seen.member_list()
     if seen.etcd is None or not members:
         return None
-    gone = _member_of(seen, node, members, backup, name)
-    staying = tuple(member for member in members if member is not gone)
-    voters = sum(not member.is_learner for member in staying)
-    before = tally(seen.etcd, without=gone.member_id if gone else "")
+    outgoing = _member_of(seen, node, members, backup, name)
+    remaining = tuple(member for member in members if member is not outgoing)
+    voters = sum(not member.is_learner for member in remaining)
+    before = tally(seen.etcd, without=outgoing.member_id if outgoing else "")
     return QuorumForecast(
-        gone=gone,
-        staying=staying,
+        gone=outgoing,
+        staying=remaining,
         before=before,
         removed=Tally(voters, before.healthy),
         promoted=Tally(voters + 1, before.healthy + 1),
@@ -64,19 +64,19 @@ def _member_of(
     seen: ObservedCluster, node: str, members: tuple[Member, ...], backup: ChosenBackup | None, name: str
 ) -> Member | None:
     """Find a node's member by reported id, then by peer URL, then by name. An unstarted member has no name."""
-    reported_ids = {member for member, where in seen.nodes.items() if where == node}
+    reported_ids = {member for member, member_node in seen.nodes.items() if member_node == node}
     current = seen.survey_of(node)
     survey = target_layout(current, backup) if current else None
     urls = set(survey.etcd.peer_urls) if survey and survey.etcd else set()
     names = {node, name or node} | (
         {survey.etcd.name} if survey and survey.etcd else {survey.hostname} if survey else set()
     )
-    found = (
+    matches = (
         *(member for member in members if member.member_id in reported_ids),
         *(member for member in members if urls & set(member.peer_urls)),
         *(member for member in members if member.name in names),
     )
-    return next(iter(found), None)
+    return next(iter(matches), None)
 
 
 def replacement_findings(
@@ -91,20 +91,20 @@ def replacement_findings(
 ) -> tuple[Finding, ...]:
     """Check a replacement. Findings are sorted by level, then in the order of the checks."""
     forecast, facts = forecast_quorum(seen, node, backup), seen.facts.get(node)
-    found = (
+    findings = (
         *unknown_node(spec, seen, node),
         *_unreachable_nodes(spec, seen, node),
         *root(seen),
         *unfinished(seen),
         *quorum_loss(node, forecast, _RESTORE_HINT),
-        *_healthy(seen, node, forecast),
+        *_check_member_health(seen, node, forecast),
         *joining_members(forecast, "Start and promote it, or remove it: etcdctl member remove ID."),
-        *_layout(seen, node, backup),
+        *_check_layout(seen, node, backup),
         *(space_for_copy(seen, node, facts.data_free) if facts else ()),
-        *_certificates(driver, seen, node, backup, now),
-        *_files(seen, node, backup),
+        *_check_certificates(driver, seen, node, backup, now),
+        *_check_lost_files(seen, node, backup),
     )
-    return ordered(request.allow, found)
+    return ordered(request.allow, findings)
 
 
 def unknown_node(spec: ClusterSpec, seen: ObservedCluster, node: str) -> Iterator[Finding]:
@@ -147,7 +147,7 @@ def quorum_loss(node: str, forecast: QuorumForecast | None, hint: str) -> Iterat
     yield refuse("quorum_would_be_lost", text, hint)
 
 
-def _healthy(seen: ObservedCluster, node: str, forecast: QuorumForecast | None) -> Iterator[Finding]:
+def _check_member_health(seen: ObservedCluster, node: str, forecast: QuorumForecast | None) -> Iterator[Finding]:
     if forecast and forecast.gone and seen.etcd and forecast.gone.member_id in healthy_voters(seen.etcd):
         yield refuse(
             "member_healthy",
@@ -168,7 +168,7 @@ def joining_members(forecast: QuorumForecast | None, hint: str) -> Iterator[Find
         yield refuse("member_half_joined", f"another member has not finished joining: {details}", hint)
 
 
-def _layout(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
+def _check_layout(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
     survey, facts = seen.survey_of(node), seen.facts.get(node)
     if survey is None:
         return
@@ -195,8 +195,8 @@ def _layout(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> It
 
 def target_layout(survey: NodeSurvey, backup: ChosenBackup | None) -> NodeSurvey:
     """Return the node's layout, taken from the backup if the node lost its manifests."""
-    before = backup.survey_of(survey.node) if backup and backup.bundle_of(survey.node) else None
-    return restored(survey, before) if before and survey.etcd is None else survey
+    backed_up = backup.survey_of(survey.node) if backup and backup.bundle_of(survey.node) else None
+    return restored(survey, backed_up) if backed_up and survey.etcd is None else survey
 
 
 def space_for_copy(seen: ObservedCluster, node: str, free: int) -> Iterator[Finding]:
@@ -211,7 +211,7 @@ def space_for_copy(seen: ObservedCluster, node: str, free: int) -> Iterator[Find
         )
 
 
-def _certificates(
+def _check_certificates(
     driver: RestoreDriver, seen: ObservedCluster, node: str, backup: ChosenBackup | None, now: datetime
 ) -> Iterator[Finding]:
     """Check the certificates that the member will use: the node's own, or those restored from its secrets bundle."""
@@ -224,7 +224,7 @@ def _certificates(
     yield from expiring({f"{node}: {path}": expiry for path, expiry in expiries.items()}, now, driver.renewal)
 
 
-def _files(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
+def _check_lost_files(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
     survey = seen.survey_of(node)
     if backup and survey and target_layout(survey, backup) is not survey:
         yield info(

@@ -41,20 +41,20 @@ def plan_replacement(
     """
     survey = seen.survey_of(node)
     forecast = forecast_quorum(seen, node, backup)
-    helper = _helper(seen, node)
+    helper = _choose_helper(seen, node)
     if survey is None or forecast is None or helper is None or seen.etcd is None:
         raise no_plan(findings, "node_unreachable", f"{node} is unreachable, or no healthy member responded")
     layout = target_layout(survey, backup)
-    files = backup if layout is not survey else None
-    new = node_with_files(driver, layout, seen.facts.get(node, RestoreFacts()), files)
+    files_backup = backup if layout is not survey else None
+    target = node_with_files(driver, layout, seen.facts.get(node, RestoreFacts()), files_backup)
     others = tuple(each for each in _healthy_nodes(seen, node) if each.node != helper.node)
     task = ReplaceTask(
         run_id=run_id,
-        node=new,
+        node=target,
         helper=helper,
         others=(helper, *others),
         member_id=forecast.gone.member_id if forecast.gone else "",
-        initial_cluster=_initial_cluster(forecast, new),
+        initial_cluster=_initial_cluster(forecast, target),
         voters=forecast.promoted.voters,
         raw_size=max((status.db_size for status in seen.etcd.statuses), default=0),
         tallies=(str(forecast.before), str(forecast.removed), str(forecast.promoted)),
@@ -68,26 +68,26 @@ def plan_replacement(
         driver=spec.driver,
         transport=spec.transport.kind,
         emergency=emergency,
-        signature=files.signature if files else "unchecked",
-        manifest_sha256=files.manifest_sha256 if files else "",
-        bundle_keys={new.node: new.bundle.key} if new.bundle else {},
+        signature=files_backup.signature if files_backup else "unchecked",
+        manifest_sha256=files_backup.manifest_sha256 if files_backup else "",
+        bundle_keys={target.node: target.bundle.key} if target.bundle else {},
         allowed=request.allow,
         findings=findings,
         steps=driver.replace_steps(task),
     )
 
 
-def _healthy_nodes(seen: ObservedCluster, without: str) -> tuple[TaskNode, ...]:
+def _healthy_nodes(seen: ObservedCluster, excluded_node: str) -> tuple[TaskNode, ...]:
     """Return the nodes of healthy voters, sorted by name."""
     healthy = healthy_voters(seen.etcd) if seen.etcd else frozenset[str]()
-    names = sorted(node for member, node in seen.nodes.items() if member in healthy and node != without)
+    names = sorted(node for member, node in seen.nodes.items() if member in healthy and node != excluded_node)
     surveys = [survey for name in names if (survey := seen.survey_of(name)) and survey.etcd]
     return tuple(task_node(survey, seen.facts.get(survey.node, RestoreFacts())) for survey in surveys)
 
 
-def _helper(seen: ObservedCluster, without: str) -> TaskNode | None:
+def _choose_helper(seen: ObservedCluster, excluded_node: str) -> TaskNode | None:
     """Choose the node that runs the membership commands. Prefer a follower; etcd forwards its calls to the leader."""
-    healthy = _healthy_nodes(seen, without)
+    healthy = _healthy_nodes(seen, excluded_node)
     leaders = _leaders(seen.etcd) if seen.etcd else frozenset[str]()
     leader_nodes = {node for member, node in seen.nodes.items() if member in leaders}
     return min(healthy, key=lambda node: (node.node in leader_nodes, node.node), default=None)
@@ -97,8 +97,8 @@ def _leaders(etcd: EtcdFacts) -> frozenset[str]:
     return frozenset(status.leader_id for status in etcd.statuses)
 
 
-def _initial_cluster(forecast: QuorumForecast, new: TaskNode) -> str:
-    members = [*forecast.staying, _as_member(new)]
+def _initial_cluster(forecast: QuorumForecast, target: TaskNode) -> str:
+    members = [*forecast.staying, _as_member(target)]
     return ",".join(f"{member.name}={url}" for member in members for url in member.peer_urls)
 
 

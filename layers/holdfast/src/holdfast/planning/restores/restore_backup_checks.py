@@ -56,12 +56,13 @@ def members(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
 
     The members may only have been renamed, but the backup may also belong to another cluster.
     """
-    before = set(backup.manifest.database.members)
-    after = {survey.etcd.name for survey in seen.surveys if survey.etcd}
-    if before and after and not before & after:
+    backup_names = set(backup.manifest.database.members)
+    current_names = {survey.etcd.name for survey in seen.surveys if survey.etcd}
+    if backup_names and current_names and not backup_names & current_names:
         yield warn(
             "members_renamed",
-            f"the backup has members {', '.join(sorted(before))}, but the nodes have {', '.join(sorted(after))}",
+            f"the backup has members {', '.join(sorted(backup_names))}, "
+            f"but the nodes have {', '.join(sorted(current_names))}",
             "Check that the backup belongs to this cluster.",
         )
 
@@ -93,7 +94,7 @@ def bundles(
         yield refuse(
             "bundle_missing",
             f"the backup has no secrets bundle for {', '.join(incomplete)}",
-            "Choose a backup that has a bundle. If the nodes still have their files, use mode etcd instead.",
+            "Choose a backup that has a bundle. If the nodes still have their files, use `--mode etcd` instead.",
         )
     lost = {node: paths for node in nodes if (paths := _missing_kubelet_files(seen, backup, node))}
     if lost:
@@ -165,7 +166,7 @@ def certificates(
         now,
         driver.renewal
         if request.mode not in WITH_FILES
-        else f"Use mode etcd: the bundle's certificates are too old. {driver.renewal}",
+        else f"Use `--mode etcd`: the bundle's certificates are too old. {driver.renewal}",
     )
 
 

@@ -10,7 +10,7 @@ from holdfast.planning.text.failure import AWS_ERRORS, error_of, phase_of
 # How an error message refers to a step. The engine writes it, and `at_step` recognizes it.
 STEP_LABEL = "the step"
 _DECLINED = "Holdfast.Declined"
-_ANOTHER: dict[Change, str] = {"replace-member": "another replacement"}
+_ANOTHER_RUN_BY_JOB: dict[Change, str] = {"replace-member": "another replacement"}
 
 
 def innermost(caught: CaughtError) -> CaughtError:
@@ -67,7 +67,7 @@ def advice(
     means that it was rolled back. `half` means that a rollback has started, so the run cannot be resumed. `again` is
     the command that starts an equivalent run.
     """
-    start_again = f"start a new one: {again}" if again else f"start {_ANOTHER.get(job, 'another run')}"
+    start_again = f"start a new one: {again}" if again else f"start {_ANOTHER_RUN_BY_JOB.get(job, 'another run')}"
     if not begun:
         next_step = "Nothing was changed."
     elif taken_back:

@@ -27,10 +27,10 @@ def restore_findings(
     now: datetime,
 ) -> tuple[Finding, ...]:
     """Check a restore. Findings are sorted by level, then in the order of the checks."""
-    return ordered(request.allow, _all(driver, spec, seen, backup, request, now))
+    return ordered(request.allow, _run_checks(driver, spec, seen, backup, request, now))
 
 
-def _all(
+def _run_checks(
     driver: RestoreDriver,
     spec: ClusterSpec,
     seen: ObservedCluster,
@@ -65,7 +65,7 @@ def _all(
 def emergency_findings(
     seen: ObservedCluster, made: str | None, failure: EndpointFailure | None, allow: tuple[Allowance, ...]
 ) -> tuple[Finding, ...]:
-    """Return findings about the emergency backup. `made` is its id if it succeeded, `failure` its error if not."""
+    """Return findings about the emergency backup, given its id if it succeeded or its error if it failed."""
     if made is not None:
         return ()
     if seen.etcd is None or not seen.etcd.statuses:

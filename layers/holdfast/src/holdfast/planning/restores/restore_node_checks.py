@@ -38,7 +38,7 @@ def why_unreachable(seen: ObservedCluster, node: str) -> str:
 
 
 def owners(seen: ObservedCluster) -> Iterator[Finding]:
-    """Warn if etcd's files have the wrong owner. chown can fix that and, unlike a restore, loses no data."""
+    """Warn if etcd's files have the wrong owner. `chown` fixes that without the data loss of a restore."""
     details = [failure.message for failure in seen.failures if failure.code == "etcd_data_owner"]
     if details:
         yield warn(
@@ -53,13 +53,14 @@ def root(seen: ObservedCluster) -> Iterator[Finding]:
 
 
 def unfinished(seen: ObservedCluster) -> Iterator[Finding]:
-    found = {node: facts.unfinished for node, facts in seen.facts.items() if facts.unfinished}
-    if found:
-        runs = sorted({run for each in found.values() for run in each})
+    runs_by_node = {node: facts.unfinished for node, facts in seen.facts.items() if facts.unfinished}
+    if runs_by_node:
+        runs = sorted({run for each in runs_by_node.values() for run in each})
         yield refuse(
             "unfinished_restore",
             "; ".join(
-                f"{node} still has manifests that were moved aside by {', '.join(each)}" for node, each in found.items()
+                f"{node} still has manifests that were moved aside by {', '.join(each)}"
+                for node, each in runs_by_node.items()
             ),
             f"Finish that run first: holdfast restore resume {runs[0]}, or abort it if it has not reached its point "
             "of no return. If the run no longer exists, move the manifests back to the static pod folder manually.",
@@ -145,7 +146,7 @@ def mode_fits(seen: ObservedCluster, backup: ChosenBackup, request: ChangeReques
         yield refuse(
             "mode_unsupported",
             "mode one-first edits etcd's manifests, but etcd runs under systemd here",
-            "Use mode etcd, which restores all members at once.",
+            "Use `--mode etcd`, which restores all members at once.",
         )
     elif request.mode == "one-first" and len(members) == 1:
         yield info("one_member", "with a single member, mode one-first is the same as mode etcd")
@@ -168,8 +169,8 @@ def etcd_tools(seen: ObservedCluster, backup: ChosenBackup, request: ChangeReque
         compression = backup.manifest.snapshot.compression
         if layout.etcd and compression not in survey.tools:
             reasons[survey.node] = f"no {compression} to decompress the snapshot"
-        fetches = layout.etcd or (request.mode in WITH_FILES and backup.bundle_of(survey.node))
-        if fetches and (missing := lacks_tools(survey)):
+        needs_download = layout.etcd or (request.mode in WITH_FILES and backup.bundle_of(survey.node))
+        if needs_download and (missing := lacks_tools(survey)):
             reasons[survey.node] = missing
     if reasons:
         yield refuse(

@@ -8,7 +8,7 @@ from holdfast.planning.restores.restore_task import MemberRestorer, TaskNode
 
 # The data directory assumed for a node without an etcd member. The node's downloads are stored next to this directory.
 DATA_DIR = "/var/lib/etcd"
-# Only these static pods are stopped. Others keep running, such as kube-vip, which holds the API server's address.
+# Only these static pods are stopped. The rest keep running; kube-vip, for example, holds the API server's address.
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 WITH_FILES: tuple[RestoreMode, ...] = ("full", "new-hosts")
 
@@ -25,15 +25,15 @@ def _restore_node(
 ) -> TaskNode:
     """Build one task node. Workers keep their files, because only the control plane is restored."""
     layout = expected(mode, survey, backup)
-    files = mode in WITH_FILES and layout.topology != "none"
+    restores_files = mode in WITH_FILES and layout.topology != "none"
     facts = seen.facts.get(survey.node, RestoreFacts(kubelet=False))
-    return node_with_files(driver, layout, facts, backup if files else None)
+    return node_with_files(driver, layout, facts, backup if restores_files else None)
 
 
 def node_with_files(
     driver: MemberRestorer, survey: NodeSurvey, facts: RestoreFacts, files: ChosenBackup | None
 ) -> TaskNode:
-    """Build a task node whose files are restored from the backup `files`. With None, the node keeps its files."""
+    """Build a task node whose files are restored from a backup. Without a backup, the node keeps its own files."""
     bundle = files.bundle_of(survey.node) if files else None
     return task_node(survey, facts, bundle, driver.assumed_facts(survey, "").pods if bundle else ())
 

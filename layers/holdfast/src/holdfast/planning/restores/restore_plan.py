@@ -13,9 +13,9 @@ from holdfast.planning.restores.restored_hash import hash_after_restore
 # A restore raises the revision at least this far above the backup's revision and that of any running member. Watchers
 # that are ahead of the backup then get a "compacted" error and list again.
 BUMP = 1_000_000_000
-# More writes per second than any etcd can handle. A restore raises the revision to at least this rate times the Unix
-# time. That exceeds every revision that the cluster has reached, even after earlier restores, so earlier bumps need not
-# be recorded.
+# More writes per second than any etcd can handle. A restore raises the revision to at least this rate multiplied by the
+# current Unix time. The result exceeds every revision that the cluster has reached, even after earlier restores, so
+# earlier bumps need not be recorded.
 REVISIONS_PER_S = 10_000
 # The entry in a plan's counts for keys that belong to no resource.
 OTHER_KEYS = "other keys"

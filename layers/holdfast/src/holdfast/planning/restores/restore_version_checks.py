@@ -16,8 +16,8 @@ _TAG = re.compile(r":v?(\d+\.\d+\.\d+)")
 def versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Check the backup's version. Only tested upgrades are accepted, and an older etcd cannot read newer data."""
     backup_version = backup.manifest.source.etcd_version
-    found = _node_versions(seen, backup, request)
-    if incompatible := [text for text, version in found.items() if not can_read_data(version, backup_version)]:
+    node_versions = _node_versions(seen, backup, request)
+    if incompatible := [text for text, version in node_versions.items() if not can_read_data(version, backup_version)]:
         yield refuse(
             "version_differs",
             f"the backup is from etcd {backup_version}, which is incompatible with these nodes: "
@@ -25,7 +25,7 @@ def versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
             "Restore with the same minor version of etcd, then upgrade.",
         )
         return
-    newer = [text for text, version in found.items() if not same_minor(version, backup_version)]
+    newer = [text for text, version in node_versions.items() if not same_minor(version, backup_version)]
     if newer and not any(tools_fit(seen, backup, request)):
         yield info(
             "version_newer",
@@ -42,9 +42,9 @@ def _node_versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeR
     """
     from_bundle = _bundle_images(seen, backup, request)
     surveys = [survey for survey in seen.surveys if expected(request.mode, survey, backup).etcd]
-    found = {each.node: seen.facts[each.node].etcd_tool for each in surveys if each.node in seen.facts}
-    found |= {node: _version_of(image) for node, image in from_bundle.items()}
-    tools = {f"{node} restores with {version}": version for node, version in found.items()}
+    tool_versions = {each.node: seen.facts[each.node].etcd_tool for each in surveys if each.node in seen.facts}
+    tool_versions |= {node: _version_of(image) for node, image in from_bundle.items()}
+    tools = {f"{node} restores with {version}": version for node, version in tool_versions.items()}
     statuses = seen.etcd.statuses if seen.etcd and not from_bundle else ()
     running = {f"{status.endpoint} runs {status.version}": status.version for status in statuses}
     return {text: version for text, version in (tools | running).items() if version}
@@ -117,5 +117,5 @@ def flags(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -
             "etcd_flags_removed",
             f"the backup's manifests are for etcd {backup_version}, but {', '.join(nodes)} would start a newer "
             "version, and etcd 3.7 and later reject all --experimental-* flags",
-            "If the manifests have such flags, use mode etcd, which keeps the nodes' current manifests.",
+            "If the manifests have such flags, use `--mode etcd`, which keeps the nodes' current manifests.",
         )

@@ -5,13 +5,13 @@ import re
 from holdfast.models.words import plain
 
 # Characters that start emphasis, code, a link, HTML, a cell or an entity. An underscore inside a word is safe.
-_MARKS = re.compile(r"[\\`*\[\]<>|~]|(?<![A-Za-z0-9])_|_(?![A-Za-z0-9])|&(?=#?\w+;)")
-_LIMIT = 4000
+_SPECIAL_CHARS = re.compile(r"[\\`*\[\]<>|~]|(?<![A-Za-z0-9])_|_(?![A-Za-z0-9])|&(?=#?\w+;)")
+_MAX_TEXT_LENGTH = 4000
 
 
 def prose(text: str) -> str:
     """Escape inline text. Line breaks and control characters become spaces."""
-    return _MARKS.sub(r"\\\g<0>", plain(text, _LIMIT))
+    return _SPECIAL_CHARS.sub(r"\\\g<0>", plain(text, _MAX_TEXT_LENGTH))
 
 
 def fenced(text: str, language: str) -> str:

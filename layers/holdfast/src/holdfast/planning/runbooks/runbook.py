@@ -12,12 +12,12 @@ from holdfast.planning.runbooks.runbook_prepare import prepare, prepare_bundles
 from holdfast.planning.runbooks.runbook_rollback import after_no_return, before_no_return, restoring_again
 from holdfast.planning.runbooks.runbook_store import store_lines
 
-_NO_RETURN = (
+_NO_RETURN_WARNING = (
     "> **Point of no return.** Everything so far can be undone: see *Rolling back*. The next step moves the old data "
     "aside. The old data is kept, but from then on you should roll back only if the new data is wrong."
 )
 # The introduction to each phase.
-_PHASES = {
+_PHASE_INTRODUCTIONS = {
     "Shutdown": (
         "All writers and old members must be stopped while the data is replaced. Do not continue until every block "
         "in this section has succeeded on every node."
@@ -153,11 +153,11 @@ def _steps(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
         if not steps:
             continue
         yield f"## {phase}"
-        yield _PHASES[phase]
+        yield _PHASE_INTRODUCTIONS[phase]
         for step in steps:
             if step.no_return and not warned:
                 warned = True
-                yield _NO_RETURN
+                yield _NO_RETURN_WARNING
             yield from _step(numbers[step.name], step, plan)
     yield (
         f"Once the cluster works, remove `{MANUAL_DIR}` (functions, snapshot and bundles) from every node, and the "
@@ -173,7 +173,11 @@ def _step(number: int, step: RestoreStep, plan: RestorePlan) -> Iterator[str]:
     where = nodes if len(step.commands) == 1 else f"{nodes}: {order}"
     yield f"{step.title}. Where: {where}. It may take up to {_duration(step.timeout_s)}."
     yield from blocks_of(step)
-    yield f"Continue when {step.done_when}" + "".join(f"; {_agreement(name, step, plan)}" for name in step.agree) + "."
+    yield (
+        f"Continue when {step.done_when}"
+        + "".join(f"; {_describe_agreement_check(name, step, plan)}" for name in step.agree)
+        + "."
+    )
 
 
 def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
@@ -200,7 +204,7 @@ def _duration(seconds: int) -> str:
     return f"{seconds} seconds" if seconds < 120 else f"{-(-seconds // 60)} minutes"
 
 
-def _agreement(name: str, step: RestoreStep, plan: RestorePlan) -> str:
+def _describe_agreement_check(name: str, step: RestoreStep, plan: RestorePlan) -> str:
     if name == "same-members":
         bump = step.commands[0].values.get("bump") or "0"
         return f"`members` must be the same list on every node, and `bumped` must be {bump} on each"
@@ -208,12 +212,12 @@ def _agreement(name: str, step: RestoreStep, plan: RestorePlan) -> str:
         return "`cluster_id` and `leader` must be the same on every node"
     if name == "same-counts":
         return "the counts must match *Counts* (an unverified backup has no such section)"
-    at = step.commands[0].values.get("at", "0")
-    if at == "0":
+    revision = step.commands[0].values.get("at", "0")
+    if revision == "0":
         return f"`alike` must be {len(step.commands)} on every node"
     same = "`hash` must be the same on every node (if `at` is 0, `alike` must equal the number of nodes)"
     expected = plan.expected_hash
-    if expected and at == str(expected.revision):
+    if expected and revision == str(expected.revision):
         return f"{same}, and must be {expected.hash}, the backup's hash at this revision"
     return same
 

@@ -52,7 +52,7 @@ def prepare_bundles(plan: RestorePlan, secrets: str) -> Iterator[str]:
         lines += [
             f'aws s3 cp "s3://$SECRETS/"{shlex.quote(plan.bundle_keys[command.node])} {compressed}',
             f"echo '{command.values['bundle_sha256']}  {compressed}' | sha256sum -c",
-            f"{_unpack(command)} {compressed} >bundle-{command.node}.tar",
+            f"{_decompress_command(command)} {compressed} >bundle-{command.node}.tar",
         ]
     yield command_group(lines)
     yield "Continue when every line says `OK`."
@@ -65,14 +65,14 @@ def _commands(plan: RestorePlan, name: str) -> tuple[NodeCommand, ...]:
     return next((step.commands for step in plan.steps if step.name == name), ())
 
 
-def _unpack(command: NodeCommand) -> str:
+def _decompress_command(command: NodeCommand) -> str:
     return "gzip -dc" if command.values.get("compression") == "gzip" else "zstd -dc"
 
 
-def _bucket(name: str, variable: str, what: str) -> Iterator[str]:
+def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
     """Set the bucket variable in a separate block, because the operator may need to edit it."""
     if not name:
-        yield f"Replace BUCKET with the name of {what}:"
+        yield f"Replace BUCKET with the name of {description}:"
     yield code(f"{variable}={shlex.quote(name) if name else 'BUCKET'}")
 
 
@@ -83,7 +83,7 @@ def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[
     yield command_group(
         [
             f'aws s3 cp "s3://$SNAPSHOTS/"{shlex.quote(plan.snapshot_key)} {compressed}',
-            f"{_unpack(command)} {compressed} >snapshot.db",
+            f"{_decompress_command(command)} {compressed} >snapshot.db",
             "wc -c <snapshot.db",
             "head -c -32 snapshot.db | sha256sum",
             "tail -c 32 snapshot.db | od -An -v -t x1 | tr -d ' \\n'; echo",

@@ -77,14 +77,15 @@ def after_no_return(plan: RestorePlan) -> Iterator[str]:
     yield "2. Swap the data back on every node that had data:"
     moved = [command for step in plan.steps if step.script in ("swap", "put_aside") for command in step.commands]
     yield from blocks(moved, SWAP_BACK)
-    files = next((step for step in plan.steps if step.script == "swap_files"), None)
-    if files:
+    swap_files = next((step for step in plan.steps if step.script == "swap_files"), None)
+    if swap_files:
         yield "3. Put the replaced files back (only possible before step `tidy`):"
-        yield from undo_blocks_of(files)
-    starts = ("start_pods", "start_unit", "start_containers", "start_api")
-    start = [step for step in plan.steps_of("RestartCluster") if step.script.rpartition("/")[2] in starts]
+        yield from undo_blocks_of(swap_files)
+    start_scripts = ("start_pods", "start_unit", "start_containers", "start_api")
+    start = [step for step in plan.steps_of("RestartCluster") if step.script.rpartition("/")[2] in start_scripts]
     start_steps = ", ".join(f"{numbers[step.name]} ({step.name})" for step in start)
-    yield f"{(4 if files else 3)}. Start everything with the blocks of steps {start_steps}, then restart the kubelets."
+    item_number = 4 if swap_files else 3
+    yield f"{item_number}. Start everything with the blocks of steps {start_steps}, then restart the kubelets."
 
 
 def restoring_again(plan: RestorePlan) -> Iterator[str]:

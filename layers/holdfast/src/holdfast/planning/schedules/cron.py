@@ -73,10 +73,10 @@ def _days_in_month(text: str, day: str, weekday: str) -> tuple[str, str] | None:
     relative = weekday_in_month(weekday, crontab=True)
     if is_day_in_month(day):
         if relative or CRON_WEEKDAY.values(weekday) != CRON_WEEKDAY.full:
-            raise _two_restrictions(text, "and")
+            raise _both_days_restricted_error(text, "and")
         return day.upper(), "?"
     if relative and DAY.values(day) != DAY.full:
-        raise _two_restrictions(text, "and")
+        raise _both_days_restricted_error(text, "and")
     return ("?", relative) if relative else None
 
 
@@ -98,13 +98,13 @@ def _days(text: str, day: str, weekday: str) -> tuple[str, str]:
         return _render(DAY, day), "?"
     if every_day:
         return "?", _weekdays(CRON_WEEKDAY.values(weekday))
-    raise _two_restrictions(text, "and" if both_must_match else "or")
+    raise _both_days_restricted_error(text, "and" if both_must_match else "or")
 
 
-def _two_restrictions(text: str, keyword: str) -> InvalidInputError:
+def _both_days_restricted_error(text: str, conjunction: str) -> InvalidInputError:
     return not_convertible(
         text,
-        f"restricts the day of the month {keyword} the day of the week; EventBridge can restrict only one of them",
+        f"restricts the day of the month {conjunction} the day of the week; EventBridge can restrict only one of them",
         "keep one of the two fields and write * in the other; a cluster has one schedule, so trigger any other "
         "backups externally",
     )
@@ -128,14 +128,14 @@ def _render(field: Field, text: str) -> str:
 def _compact(values: frozenset[int], names: tuple[str, ...]) -> str:
     """Format numbers or names as a list, with a range for three or more consecutive values."""
     parts: list[str] = []
-    for first, last in _runs(values):
+    for first, last in _consecutive_ranges(values):
         numbers = range(first, last + 1)
         labels = [names[number] if names else str(number) for number in numbers]
         parts += [f"{labels[0]}-{labels[-1]}"] if len(labels) > 2 else labels
     return ",".join(parts)
 
 
-def _runs(values: frozenset[int]) -> list[tuple[int, int]]:
+def _consecutive_ranges(values: frozenset[int]) -> list[tuple[int, int]]:
     runs: list[tuple[int, int]] = []
     for value in sorted(values):
         if runs and runs[-1][1] == value - 1:

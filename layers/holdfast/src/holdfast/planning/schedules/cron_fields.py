@@ -15,8 +15,9 @@ _ITEM = re.compile(r"(\*|[0-9A-Z]+)(?:-([0-9A-Z]+))?(?:/([0-9]{1,4}))?")
 class Field:
     """The syntax of a field.
 
-    `names` stand for consecutive values starting at `first_name`. `wraps` is the number of values if ranges may wrap
-    around (Friday to Monday), and 0 otherwise. `open_steps` allows "5/15", which only EventBridge defines.
+    `names` stand for consecutive values, starting at the value `first_name`. If ranges may wrap around (Friday to
+    Monday), `wraps` is the number of distinct values; otherwise it is 0. `open_steps` allows a step without a range,
+    such as "5/15", which only EventBridge defines.
     """
 
     label: str
@@ -29,10 +30,10 @@ class Field:
 
     def values(self, text: str) -> frozenset[int]:
         """Return the matching values. Raises InvalidInputError `cron_invalid`, naming the field and the part."""
-        found: set[int] = set()
+        values: set[int] = set()
         for item in text.upper().split(","):
-            found.update(self._item(item))
-        return frozenset(value % self.wraps for value in found) if self.wraps else frozenset(found)
+            values.update(self._item(item))
+        return frozenset(value % self.wraps for value in values) if self.wraps else frozenset(values)
 
     @property
     def full(self) -> frozenset[int]:
@@ -82,8 +83,8 @@ class Field:
             raise self.wrong(text, "is not a number or a three-letter name" if self.names else "is not a number")
         # Four digits are enough for a year. The limit keeps int() from parsing huge input.
         if len(text) > 4 or not self.low <= int(text) <= self.high:
-            first = f"{self.first_name} is {self.names[0]} here" if self.names else ""
-            raise self.wrong(text, f"is outside {self.low}-{self.high}", first)
+            hint = f"{self.first_name} is {self.names[0]} here" if self.names else ""
+            raise self.wrong(text, f"is outside {self.low}-{self.high}", hint)
         return int(text)
 
     def wrong(self, part: str, why: str, hint: str = "") -> InvalidInputError:
