@@ -44,10 +44,10 @@ def proxied(url: str, cluster: str) -> str:
 
 def behind_rancher(server: str) -> tuple[str, str] | None:
     """Split a proxied API server URL into Rancher's URL and the cluster id; return None for any other server."""
-    before, found, cluster = server.rstrip("/").partition(_PROXY)
-    if not found or not cluster or "/" in cluster:
+    base_url, separator, cluster = server.rstrip("/").partition(_PROXY)
+    if not separator or not cluster or "/" in cluster:
         return None
     try:
-        return rancher_url(before), cluster
+        return rancher_url(base_url), cluster
     except InvalidInputError:
         return None

@@ -25,9 +25,9 @@ PAGE = 100
 MAX_PAGES = 100
 _MAX_RESPONSE_BYTES = 128 << 20
 _TIMEOUT = urllib3.Timeout(connect=10.0, read=60.0)
-_ETCD = "node-role.kubernetes.io/etcd"
+_ETCD_ROLE_LABEL = "node-role.kubernetes.io/etcd"
 _ADDED_METADATA = ("fields", "relationships", "state")
-_ABSENT = {"rancher_not_found", "rancher_forbidden"}
+_ABSENT_CODES = {"rancher_not_found", "rancher_forbidden"}
 _EMPTY_BODIES = (b"", b"null")
 
 
@@ -68,7 +68,7 @@ class RancherClient:
         try:
             self._request(f"check for {kind}", "GET", f"{_path(kind)}?limit=1")
         except PermanentError as error:
-            if error.code not in _ABSENT:
+            if error.code not in _ABSENT_CODES:
                 raise
             return False
         return True
@@ -87,7 +87,7 @@ class RancherClient:
 
     def etcd_nodes(self, cluster: str) -> tuple[str, ...]:
         with KubernetesApi(self.access(cluster)) as api:
-            return tuple(str(each["metadata"]["name"]) for each in api.nodes(labels=_ETCD))
+            return tuple(str(each["metadata"]["name"]) for each in api.nodes(labels=_ETCD_ROLE_LABEL))
 
     def _pages(
         self, kind: str, path: str, fields: Mapping[str, str], next_query: Callable[[Object], dict[str, str]]

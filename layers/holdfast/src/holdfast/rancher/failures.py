@@ -52,15 +52,15 @@ def unreadable(url: str, doing: str, status: int) -> PermanentError:
 
 
 def connection_error(url: str, error: BaseException) -> HoldfastError:
-    for each in cause_chain(error):
-        if isinstance(each, ssl.SSLCertVerificationError):
+    for cause in cause_chain(error):
+        if isinstance(cause, ssl.SSLCertVerificationError):
             return PermanentError(
                 "rancher_untrusted",
-                f"{url}: certificate verification failed: {each.verify_message}",
+                f"{url}: certificate verification failed: {cause.verify_message}",
                 hint="For a private CA, pass --ca FILE. Rancher serves its CA at /v3/settings/cacerts; confirm it "
                 "with the administrator.",
             )
-        if isinstance(each, ssl.SSLError) and each.reason in {"WRONG_VERSION_NUMBER", "HTTP_REQUEST"}:
+        if isinstance(cause, ssl.SSLError) and cause.reason in {"WRONG_VERSION_NUMBER", "HTTP_REQUEST"}:
             hint = "Use Rancher's HTTPS port."
             return PermanentError("rancher_untrusted", f"{url}: the port does not use TLS", hint=hint)
     return TransientError(
@@ -71,19 +71,19 @@ def connection_error(url: str, error: BaseException) -> HoldfastError:
 def object_in(body: bytes) -> dict[str, object] | None:
     """Return the last JSON object in the body: `/v3` may write a generic error before the specific one."""
     try:
-        found = json.loads(body)
+        value = json.loads(body)
     except ValueError:
-        found = _last_json_value(body.decode(errors="replace"))
-    return found if isinstance(found, dict) else None
+        value = _last_json_value(body.decode(errors="replace"))
+    return value if isinstance(value, dict) else None
 
 
 def _last_json_value(text: str) -> object:
     """Return the last of several concatenated JSON values, or None if the text contains anything else."""
-    decoder, rest, found = json.JSONDecoder(), text.strip(), None
+    decoder, rest, value = json.JSONDecoder(), text.strip(), None
     while rest:
         try:
-            found, end = decoder.raw_decode(rest)
+            value, end = decoder.raw_decode(rest)
         except ValueError:
             return None
         rest = rest[end:].lstrip()
-    return found
+    return value

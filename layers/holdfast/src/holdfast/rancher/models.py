@@ -57,7 +57,7 @@ class Operation(Model):
 class Progress(Model):
     """The progress of an operation.
 
-    `phase` is Rancher's phase name ("" until it starts); `words` is its status message.
+    `phase` is Rancher's phase name ("" until the operation starts); `words` is Rancher's status message.
     """
 
     phase: str

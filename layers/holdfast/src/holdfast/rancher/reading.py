@@ -15,7 +15,7 @@ _DRIVERS = {"k3s": "k3s", "rke2": "rke2", "rke": "rke1"}
 _RESTORABLE = ("k3s", "rke2")
 _HOSTED = {"eks": "Amazon", "aks": "Microsoft", "gke": "Google", "alibaba": "Alibaba"}
 # The servers' default snapshot schedule and retention (K3s, pkg/cli/cmds/server.go).
-_SCHEDULE, _RETENTION = "0 */12 * * *", 5
+_DEFAULT_SCHEDULE, _DEFAULT_RETENTION = "0 */12 * * *", 5
 
 
 def text_at(value: object, *path: str) -> str:
@@ -46,21 +46,21 @@ def clusters_of(managed: Iterable[Object], provisioned: Iterable[Object]) -> tup
     Rancher has two objects per cluster. `managed` lists the management objects. `provisioned` lists the provisioning
     objects, which hold the configuration. For an imported cluster, that configuration is empty.
     """
-    configured = {text_at(each, "status", "clusterName"): each for each in provisioned}
-    found = [_cluster(each, configured.get(text_at(each, "metadata", "name"), {})) for each in managed]
-    return tuple(sorted(found, key=lambda each: (each.name, each.id)))
+    configs = {text_at(each, "status", "clusterName"): each for each in provisioned}
+    clusters = [_cluster(each, configs.get(text_at(each, "metadata", "name"), {})) for each in managed]
+    return tuple(sorted(clusters, key=lambda each: (each.name, each.id)))
 
 
-def _cluster(managed: Object, configured: Object) -> ManagedCluster:
+def _cluster(managed: Object, config: Object) -> ManagedCluster:
     cluster_id = text_at(managed, "metadata", "name")
     version = text_at(managed, "status", "version", "gitVersion")
     distribution = _distribution(managed, version)
-    settings = at(configured, "spec", "rkeConfig")
+    settings = at(config, "spec", "rkeConfig")
     is_provisioned = isinstance(settings, dict)
     # RKE1 keeps the snapshot settings in the management object.
     rke1_settings = at(managed, "spec", "rancherKubernetesEngineConfig", "services", "etcd", "backupConfig")
     origin = _origin(managed, distribution, provisioned=is_provisioned)
-    place = f"{text_at(configured, 'metadata', 'namespace')}/{text_at(configured, 'metadata', 'name')}"
+    place = f"{text_at(config, 'metadata', 'namespace')}/{text_at(config, 'metadata', 'name')}"
     return ManagedCluster(
         id=cluster_id,
         name=text_at(managed, "spec", "displayName") or cluster_id,
@@ -68,7 +68,7 @@ def _cluster(managed: Object, configured: Object) -> ManagedCluster:
         distribution=distribution,
         version=version,
         origin=origin,
-        place=place if configured else "",
+        place=place if config else "",
         own_snapshots=_own_snapshots(section_at(settings, "etcd"))
         if is_provisioned
         else _own_snapshots_of_rke1(rke1_settings),
@@ -86,8 +86,8 @@ def _cluster(managed: Object, configured: Object) -> ManagedCluster:
 def _distribution(managed: Object, version: str) -> str:
     """Return Rancher's name for the distribution, falling back to the version's suffix, such as +rke2r1."""
     provider = text_at(managed, "status", "provider").lower().partition(".")[0]
-    by_release = re.search(r"\+(k3s|rke2)", version)
-    return provider or (by_release[1] if by_release else "") or text_at(managed, "status", "driver").lower()
+    suffix = re.search(r"\+(k3s|rke2)", version)
+    return provider or (suffix[1] if suffix else "") or text_at(managed, "status", "driver").lower()
 
 
 def _origin(managed: Object, distribution: str, *, provisioned: bool) -> Origin:
@@ -129,8 +129,8 @@ def list_at(value: object, *path: str) -> list[object]:
 def _own_snapshots(etcd: Object) -> OwnSnapshots:
     disabled = etcd.get("disableSnapshots") is True
     return OwnSnapshots(
-        schedule="" if disabled else text_at(etcd, "snapshotScheduleCron") or _SCHEDULE,
-        keeps=number_at(etcd, "snapshotRetention") or _RETENTION,
+        schedule="" if disabled else text_at(etcd, "snapshotScheduleCron") or _DEFAULT_SCHEDULE,
+        keeps=number_at(etcd, "snapshotRetention") or _DEFAULT_RETENTION,
         place=_location(section_at(etcd, "s3")),
     )
 
@@ -155,5 +155,5 @@ def _location(s3: Object) -> str:
     if not s3:
         return "on its servers"
     bucket, folder, endpoint = (text_at(s3, each).strip("/") for each in ("bucket", "folder", "endpoint"))
-    place = f"s3://{bucket}{f'/{folder}' if folder else ''}" if bucket else "in the bucket of its cloud credential"
-    return place + (f" at {endpoint}" if endpoint else "")
+    location = f"s3://{bucket}{f'/{folder}' if folder else ''}" if bucket else "in the bucket of its cloud credential"
+    return location + (f" at {endpoint}" if endpoint else "")

@@ -19,13 +19,13 @@ LONG_AGO = datetime.min.replace(tzinfo=UTC)
 def snapshots_of(cluster: ManagedCluster, objects: Iterable[Object]) -> tuple[RancherSnapshot, ...]:
     """Return the cluster's snapshots, newest first. An imported cluster keeps them in its own namespace."""
     namespace, _, name = cluster.place.partition("/")
-    places = {(namespace, name), (cluster.id, cluster.id)}
-    found = [
+    owners = {(namespace, name), (cluster.id, cluster.id)}
+    snapshots = [
         _snapshot(each)
         for each in objects
-        if (text_at(each, "metadata", "namespace"), text_at(each, "spec", "clusterName")) in places
+        if (text_at(each, "metadata", "namespace"), text_at(each, "spec", "clusterName")) in owners
     ]
-    return tuple(sorted(found, key=lambda each: (each.taken_at or LONG_AGO, each.name), reverse=True))
+    return tuple(sorted(snapshots, key=lambda each: (each.taken_at or LONG_AGO, each.name), reverse=True))
 
 
 def _snapshot(resource: Object) -> RancherSnapshot:
@@ -48,10 +48,10 @@ def _snapshot(resource: Object) -> RancherSnapshot:
 
 def parse_time(text: str) -> datetime | None:
     try:
-        found = datetime.fromisoformat(text)
+        parsed = datetime.fromisoformat(text)
     except ValueError:
         return None
-    return found.astimezone(UTC) if found.tzinfo else None
+    return parsed.astimezone(UTC) if parsed.tzinfo else None
 
 
 def _unusable_reason(resource: Object, file: Object) -> str:

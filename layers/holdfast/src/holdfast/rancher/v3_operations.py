@@ -17,8 +17,8 @@ RESTORING = "Restore"
 
 def snapshots_by_action(objects: Iterable[Object]) -> tuple[RancherSnapshot, ...]:
     """Parse `/v3` backup objects, newest first."""
-    found = map(_snapshot, objects)
-    return tuple(sorted(found, key=lambda each: (each.taken_at or LONG_AGO, each.name), reverse=True))
+    snapshots = map(_snapshot, objects)
+    return tuple(sorted(snapshots, key=lambda each: (each.taken_at or LONG_AGO, each.name), reverse=True))
 
 
 def _snapshot(resource: Object) -> RancherSnapshot:

@@ -17,8 +17,8 @@ _ERRORS = AwsErrors(
     refused="schedule_refused",
     denied_hint="grant the role this Scheduler action on the schedule group, and iam:PassRole on the schedule's role",
 )
-# The scheduler replaces this with the scheduled time, not the delivery time. The execution is named after that time, so
-# duplicate deliveries of an event result in one backup.
+# The scheduler replaces this with the scheduled time, not the delivery time. The execution is named after the scheduled
+# time, so duplicate deliveries of an event result in one backup.
 SCHEDULED_TIME = "<aws.scheduler.scheduled-time>"
 # Drop events after an hour; by then, the next scheduled backup or a manual one should take their place.
 _RETRIES = {"MaximumRetryAttempts": 3, "MaximumEventAgeInSeconds": 3600}
@@ -51,19 +51,19 @@ class EventBridgeSchedules:
         """Return the schedule, or None if it is missing or if its target or role does not belong to this stack."""
         with _ERRORS.translate(f"read the schedule of {cluster_id}"):
             try:
-                found = self._client.get_schedule(GroupName=self._group, Name=schedule_name(cluster_id, purpose))
+                schedule = self._client.get_schedule(GroupName=self._group, Name=schedule_name(cluster_id, purpose))
             except self._client.exceptions.ResourceNotFoundException:
                 return None
-        if (found["Target"]["Arn"], found["Target"]["RoleArn"]) != (self._target_arn, self._role_arn):
+        if (schedule["Target"]["Arn"], schedule["Target"]["RoleArn"]) != (self._target_arn, self._role_arn):
             return None
-        payload = json.loads(found["Target"].get("Input") or "{}")
+        payload = json.loads(schedule["Target"].get("Input") or "{}")
         return ScheduleRequest(
             cluster_id=cluster_id,
             purpose=purpose,
-            expression=found["ScheduleExpression"],
-            timezone=found.get("ScheduleExpressionTimezone", "UTC"),
-            flexible_minutes=found["FlexibleTimeWindow"].get("MaximumWindowInMinutes", 0),
-            enabled=found.get("State", "ENABLED") == "ENABLED",
+            expression=schedule["ScheduleExpression"],
+            timezone=schedule.get("ScheduleExpressionTimezone", "UTC"),
+            flexible_minutes=schedule["FlexibleTimeWindow"].get("MaximumWindowInMinutes", 0),
+            enabled=schedule.get("State", "ENABLED") == "ENABLED",
             adopt=bool(payload.get("adopt")),
             group=bool(payload.get("group")),
         )

@@ -73,7 +73,7 @@ class FreshnessNotes(Protocol):
     """
 
     def told(self) -> dict[str, tuple[str, ...]]:
-        """Return the sorted reported codes by cluster id, omitting clusters that have none."""
+        """Map each cluster id to its reported codes, sorted. Clusters without codes are omitted."""
 
     def remember(self, cluster_id: str, codes: tuple[str, ...]) -> None:
         """Replace the cluster's reported codes. If `codes` is empty, remove the cluster's entry."""

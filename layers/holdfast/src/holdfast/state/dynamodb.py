@@ -154,9 +154,9 @@ class DynamoLeases(_Table):
                     ReturnValuesOnConditionCheckFailure="ALL_OLD",
                 )
             except self._client.exceptions.ConditionalCheckFailedException as error:
-                held = error.response["Item"]
-                until = items.moment_of(held["expires_at"]["N"])
-                raise failures.lease_held(cluster_id, held["owner"]["S"], until) from None
+                current = error.response["Item"]
+                until = items.moment_of(current["expires_at"]["N"])
+                raise failures.lease_held(cluster_id, current["owner"]["S"], until) from None
 
     def renew(self, cluster_id: str, owner: str, *, expires_at: datetime) -> None:
         with self._call(f"renew the lease of {cluster_id}"):
@@ -188,10 +188,10 @@ class DynamoFreshnessNotes(_Table):
 
     def told(self) -> dict[str, tuple[str, ...]]:
         with self._call("read the reported freshness findings"):
-            found = self._query(
+            entries = self._query(
                 KeyConditionExpression="pk = :reported", ExpressionAttributeValues={":reported": {"S": items.REPORTED}}
             )
-            return dict(items.reported_from(item) for item in found)
+            return dict(items.reported_from(item) for item in entries)
 
     def remember(self, cluster_id: str, codes: tuple[str, ...]) -> None:
         with self._call(f"record the reported findings of {cluster_id}"):
@@ -236,11 +236,11 @@ class DynamoRuns(_Table):
 
     def open(self, record: RunRecord) -> None:
         with self._call(f"open the run {record.run_id}"), self._ignore_failed_condition():
-            item, new = items.item_of(record), "attribute_not_exists(pk)"
-            self._client.put_item(TableName=self._table, Item=item, ConditionExpression=new)
+            item, condition = items.item_of(record), "attribute_not_exists(pk)"
+            self._client.put_item(TableName=self._table, Item=item, ConditionExpression=condition)
 
     def reopen(self, record: RunRecord, *, was: RunRecord) -> bool:
-        ended = "attribute_exists" if was.outcome else "attribute_not_exists"
+        outcome_check = "attribute_exists" if was.outcome else "attribute_not_exists"
         with self._call(f"reopen the run {record.run_id}"):
             try:
                 self._client.put_item(
@@ -248,7 +248,7 @@ class DynamoRuns(_Table):
                     Item=items.item_of(record),
                     ConditionExpression="attribute_not_exists(pk) OR ("
                     "(attribute_not_exists(#execution) OR #execution = :execution) AND "
-                    f"{ended}(#outcome))",
+                    f"{outcome_check}(#outcome))",
                     ExpressionAttributeNames={"#execution": "execution", "#outcome": "outcome"},
                     ExpressionAttributeValues={":execution": {"S": was.execution}},
                 )
@@ -346,7 +346,7 @@ class DynamoRuns(_Table):
                 "ExclusiveStartKey": items.run_key(cluster_id, after[1]) | {"started_at": items.started_at(after[0])}
             }
         with self._call(f"list the runs of {cluster_id}"):
-            found = islice(
+            run_items = islice(
                 self._query(
                     IndexName=items.BY_START,
                     KeyConditionExpression="pk = :cluster",
@@ -357,4 +357,4 @@ class DynamoRuns(_Table):
                 ),
                 limit,
             )
-            return [record for record in map(items.readable_run, found) if record]
+            return [record for record in map(items.readable_run, run_items) if record]

@@ -51,9 +51,9 @@ BOUND = "bound:"
 KEEP_RUNS = timedelta(days=400)
 ACCESS = "ACCESS"
 CHAT = "CHAT"
-# Longer than any run's approval wait and execution combined.
+# Longer than any run can take, including the wait for approval.
 KEEP_CLAIMS = timedelta(days=7)
-_KEEP_MESSAGES = timedelta(days=30)
+_MESSAGE_TTL = timedelta(days=30)
 
 
 def key(pk: str, sk: str) -> Item:
@@ -85,7 +85,7 @@ def chat_key(name: str) -> Item:
 
 
 def chat_item(message: ChatMessage, now: datetime) -> Item:
-    attributes: Item = {"message": {"S": message.model_dump_json()}, "remove_after": until(now + _KEEP_MESSAGES)}
+    attributes: Item = {"message": {"S": message.model_dump_json()}, "remove_after": until(now + _MESSAGE_TTL)}
     return chat_key(f"message {message.run_id}") | attributes
 
 
@@ -211,10 +211,10 @@ def spec_from(item: Item) -> ClusterSpec:
         return ClusterSpec.model_validate_json(item["spec"]["S"])
     except ValidationError as error:
         first = error.errors(include_input=False, include_url=False)[0]
-        where = ".".join(map(str, first["loc"]))
+        field = ".".join(map(str, first["loc"]))
         raise PermanentError(
             "cluster_unreadable",
-            f"the stored spec of {item['sk']['S']} is not valid for this version: {where}: {first['msg']}",
+            f"the stored spec of {item['sk']['S']} is not valid for this version: {field}: {first['msg']}",
             hint="use the version of Holdfast that wrote it, or apply its file again with --replace",
         ) from error
 
@@ -227,9 +227,9 @@ def access_from(item: Item) -> AccessSpec:
         return AccessSpec.model_validate_json(item["spec"]["S"])
     except ValidationError as error:
         first = error.errors(include_input=False, include_url=False)[0]
-        where = ".".join(map(str, first["loc"]))
+        field = ".".join(map(str, first["loc"]))
         raise PermanentError(
             "access_unreadable",
-            f"the stored access file is not valid for this version: {where}: {first['msg']}",
+            f"the stored access file is not valid for this version: {field}: {first['msg']}",
             hint="replace it: holdfast access apply -f FILE",
         ) from error

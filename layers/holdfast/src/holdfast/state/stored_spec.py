@@ -43,16 +43,16 @@ def stored_text(spec: ClusterSpec) -> str:
 def _omitted_fields(value: object) -> dict[Any, Any]:
     """Return the fields to omit, in the format of pydantic's `exclude`."""
     if isinstance(value, tuple):
-        inner = {number: _omitted_fields(each) for number, each in enumerate(value)}
-        return {number: found for number, found in inner.items() if found}
+        inner = {index: _omitted_fields(each) for index, each in enumerate(value)}
+        return {index: fields for index, fields in inner.items() if fields}
     if not isinstance(value, BaseModel):
         return {}
     original = _ORIGINAL_FIELDS.get(type(value).__name__, "").split()
-    found: dict[Any, Any] = {}
+    omitted: dict[Any, Any] = {}
     for name, field in type(value).model_fields.items():
         current = getattr(value, name)
         if name not in original and current == field.get_default(call_default_factory=True):
-            found[name] = True
+            omitted[name] = True
         elif inner := _omitted_fields(current):
-            found[name] = inner
-    return found
+            omitted[name] = inner
+    return omitted

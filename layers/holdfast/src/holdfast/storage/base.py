@@ -1,11 +1,11 @@
-"""The contract of an object store. Like the Lambda functions' permissions, it is split into read, write and remove.
+"""The contract of an object store. It is split into read, write and remove, like the Lambda functions' permissions.
 
 Requirements for every implementation, enforced by tests/contract/test_storage_contract.py:
 
 - Raise only Holdfast errors: PermanentError `object_not_found`, `bucket_not_found`, `storage_access_denied` or
   `storage_clock_skew`; TransientError `storage_unavailable` (5xx, throttling or a reset connection, after the client's
   own retries); RefusedError `object_exists` (a conditional put found an existing object).
-- An upload is not visible before `complete`. After `abort` nothing is left, not even parts.
+- An upload is not visible before `complete`. `abort` leaves nothing behind, not even parts.
 - Parts may be sent from several threads. `complete` and `abort` are called only when no part is in flight.
 - `complete` returns the checksum that the store confirmed. If it differs from what was sent, `complete` raises
   DamagedError `object_checksum_mismatch`.
@@ -105,7 +105,7 @@ class Bucket(ObjectReader, ObjectWriter, ObjectRemover, Protocol):
 
 @dataclass(frozen=True)
 class LockState:
-    """An object's protection: a retention period, a legal hold, both or neither."""
+    """An object's protection: a retention period (`mode`, `until`), a legal hold (`held`), both or neither."""
 
     mode: LockMode | None = None
     until: datetime | None = None

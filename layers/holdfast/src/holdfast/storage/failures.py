@@ -55,7 +55,7 @@ _BUSY = frozenset(
      "ConditionalRequestConflict"}
 )  # fmt: skip
 _DIGEST = frozenset({"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"})
-_NAMED_REGION = re.compile(r"expecting '([a-z0-9-]+)'")
+_EXPECTED_REGION = re.compile(r"expecting '([a-z0-9-]+)'")
 _FULL = frozenset({"QuotaExceeded", "InsufficientStorage"})
 
 
@@ -134,7 +134,7 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
     if error.operation_name == "AssumeRole":
         return _role_error(error, code, status)
     message = error_message(error)
-    if code == "RequestTimeTooSkewed" or (code in _DENIED and _clock_differs(error)):
+    if code == "RequestTimeTooSkewed" or (code in _DENIED and _has_clock_skew(error)):
         return clock_skew(where)
     if code == "NoSuchBucket":
         return bucket_not_found(where)
@@ -179,8 +179,8 @@ def named_region(error: ClientError) -> str:
     response = error.response
     headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
     details = response.get("Error", {})
-    found = _NAMED_REGION.search(str(details.get("Message", "")))
-    return str(headers.get("x-amz-bucket-region") or details.get("Region") or (found.group(1) if found else ""))
+    match = _EXPECTED_REGION.search(str(details.get("Message", "")))
+    return str(headers.get("x-amz-bucket-region") or details.get("Region") or (match.group(1) if match else ""))
 
 
 def _role_error(error: ClientError, code: str, status: int) -> HoldfastError:
@@ -241,7 +241,7 @@ def _credentials_error(where: str, message: str) -> PermanentError:
     return PermanentError("storage_credentials", f"{where}: invalid credentials: {message}", hint=hint)
 
 
-def _clock_differs(error: ClientError) -> bool:
+def _has_clock_skew(error: ClientError) -> bool:
     offset = clock_off_s(error.response)
     return offset is not None and abs(offset) > _MAX_SKEW_SECONDS
 

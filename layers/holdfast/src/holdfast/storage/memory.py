@@ -95,10 +95,10 @@ class MemoryBucket:
                 self._store(upload.key, body, checksum, upload.content_type)
 
     def abort_uploads(self, prefix: str) -> int:
-        found = [upload for upload in self.unfinished if upload.key.startswith(prefix)]
-        for upload in found:
+        uploads = [upload for upload in self.unfinished if upload.key.startswith(prefix)]
+        for upload in uploads:
             upload.abort()
-        return len(found)
+        return len(uploads)
 
     def remove(self, keys: Iterable[str]) -> int:
         with self._lock:
@@ -107,13 +107,13 @@ class MemoryBucket:
     def _remove_one(self, key: str) -> bool:
         current = self.locks.get(key, LockState())
         if blocks_removal(current, self._clock()):
-            raise locked(self._where(key), "protected by object lock")
+            raise locked(self._uri(key), "protected by object lock")
         self.locks.pop(key, None)
         return self.objects.pop(key, None) is not None
 
     def lock(self, key: str, mode: LockMode, until: datetime) -> None:
         current, until = self._lockable(key), whole_second(until)
-        if needs_lock(current, mode, until, self._where(key)):
+        if needs_lock(current, mode, until, self._uri(key)):
             self.locks[key] = replace(current, mode=mode, until=until)
 
     def hold(self, key: str) -> None:
@@ -129,10 +129,10 @@ class MemoryBucket:
     def _lockable(self, key: str) -> LockState:
         current = self.lock_state(key)
         if not self.object_lock:
-            raise unsupported(self._where(key))
+            raise unsupported(self._uri(key))
         return current
 
-    def _where(self, key: str) -> str:
+    def _uri(self, key: str) -> str:
         return f"memory://{self.name}/{key}"
 
 

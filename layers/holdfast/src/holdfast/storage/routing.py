@@ -55,7 +55,7 @@ class Place[Adapter]:
 class SpecCache:
     """A one-minute cache of each cluster's storage settings. Errors are not cached.
 
-    Settings passed to `keep` stay cached until it is called again, so that every phase of a run uses the same store.
+    Settings passed to `keep` stay cached until the next `keep`, so that every phase of a run uses the same store.
     """
 
     def __init__(self, look: Callable[[str], StorageSpec], *, clock: Callable[[], float] = time.monotonic) -> None:
@@ -130,8 +130,8 @@ class RoutedBucket(_Routed[Bucket]):
         return place.adapter.abort_uploads(place.key(prefix))
 
     def remove(self, keys: Iterable[str]) -> int:
-        placed = groupby(((self._route(key), key) for key in keys), key=lambda pair: pair[0])
-        return sum(place.adapter.remove([place.key(key) for _, key in group]) for place, group in placed)
+        groups = groupby(((self._route(key), key) for key in keys), key=lambda pair: pair[0])
+        return sum(place.adapter.remove([place.key(key) for _, key in group]) for place, group in groups)
 
 
 class RoutedLocks(_Routed[ObjectLocks]):

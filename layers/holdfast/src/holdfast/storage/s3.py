@@ -58,17 +58,17 @@ class S3Bucket:
         self._conditional_puts = conditional_puts
         self._encryption = encryption_parameters(encryption or {})
 
-    def _where(self, key: str) -> str:
+    def _uri(self, key: str) -> str:
         return f"s3://{self._bucket}/{key}"
 
     def head(self, key: str) -> ObjectInfo:
         options = {"ChecksumMode": "ENABLED"} if self._checksums == "sha256" else {}
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             try:
                 response = self._client.head_object(Bucket=self._bucket, Key=key, **options)
             except ClientError as error:
                 if status_of(error) == 404 and not self._bucket_exists():
-                    raise bucket_not_found(self._where(key)) from error
+                    raise bucket_not_found(self._uri(key)) from error
                 raise
         return ObjectInfo(
             key=key,
@@ -92,7 +92,7 @@ class S3Bucket:
 
     def read(self, key: str, *, start: int = 0, end: int | None = None) -> bytes:
         options = {} if start == 0 and end is None else {"Range": f"bytes={start}-{'' if end is None else end - 1}"}
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             for attempt in range(1, _BODY_ATTEMPTS + 1):
                 response = self._client.get_object(Bucket=self._bucket, Key=key, **options)
                 try:
@@ -103,20 +103,20 @@ class S3Bucket:
                     continue
                 if end is not None and len(body) != end - start:
                     raise unavailable(
-                        self._where(key), f"short read: requested bytes {start} to {end}, received {len(body)}"
+                        self._uri(key), f"short read: requested bytes {start} to {end}, received {len(body)}"
                     )
                 return body
         raise AssertionError("every attempt returns or raises")
 
     def list(self, prefix: str) -> Iterator[ObjectInfo]:
-        with storage_errors(self._where(prefix)):
+        with storage_errors(self._uri(prefix)):
             for page in self._client.get_paginator("list_objects_v2").paginate(Bucket=self._bucket, Prefix=prefix):
                 for entry in page.get("Contents", ()):
                     yield ObjectInfo(key=entry["Key"], size=entry["Size"], modified=entry["LastModified"])
 
     def folders(self, prefix: str) -> Iterator[str]:
         pages = self._client.get_paginator("list_objects_v2")
-        with storage_errors(self._where(prefix)):
+        with storage_errors(self._uri(prefix)):
             for page in pages.paginate(Bucket=self._bucket, Prefix=prefix, Delimiter="/"):
                 for entry in page.get("CommonPrefixes", ()):
                     yield entry["Prefix"]
@@ -128,7 +128,7 @@ class S3Bucket:
                 if self._exists(key)
                 else self.put(key, body, content_type=content_type)
             )
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             for attempt in range(1, _CONFLICT_ATTEMPTS + 1):
                 try:
                     return self._put(key, body, content_type, {"IfNoneMatch": "*"})
@@ -153,11 +153,11 @@ class S3Bucket:
     def _require_identical(self, key: str, body: bytes) -> str | None:
         if self.read(key) != body:
             hint = "inspect the existing object; nothing was overwritten"
-            raise RefusedError("object_exists", f"{self._where(key)} already exists with different content", hint=hint)
+            raise RefusedError("object_exists", f"{self._uri(key)} already exists with different content", hint=hint)
         return self.head(key).version_id
 
     def put(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             return self._put(key, body, content_type, {})
 
     def _put(self, key: str, body: bytes, content_type: str, conditions: dict[str, str]) -> str | None:
@@ -170,18 +170,18 @@ class S3Bucket:
             **self._encryption,
             **conditions,
         )
-        require_encryption(self._encryption, response, self._where(key))
+        require_encryption(self._encryption, response, self._uri(key))
         return version_of(response)
 
     def start_upload(self, key: str) -> Upload:
         options = {"ChecksumAlgorithm": "SHA256"} if self._checksums == "sha256" else {}
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             response = self._client.create_multipart_upload(
                 Bucket=self._bucket, Key=key, ContentType="application/zstd", **self._encryption, **options
             )
         upload = S3Upload(self._client, self._bucket, key, response["UploadId"], self._checksums)
         try:
-            require_encryption(self._encryption, response, self._where(key))
+            require_encryption(self._encryption, response, self._uri(key))
         except PermanentError:
             upload.abort()
             raise
@@ -190,13 +190,13 @@ class S3Bucket:
             hint = "set `checksums: none` in the storage settings (docs/reference/storage.md)"
             raise PermanentError(
                 "storage_checksum_unsupported",
-                f"{self._where(key)}: the store does not support SHA-256 checksums",
+                f"{self._uri(key)}: the store does not support SHA-256 checksums",
                 hint=hint,
             )
         return upload
 
     def abort_uploads(self, prefix: str) -> int:
-        with storage_errors(self._where(prefix)):
+        with storage_errors(self._uri(prefix)):
             unfinished = unfinished_uploads(self._client, self._bucket, prefix)
             for key, upload_id in unfinished:
                 S3Upload(self._client, self._bucket, key, upload_id, self._checksums).abort()
@@ -210,34 +210,34 @@ class S3Bucket:
         removed = 0
         for _, group in groupby(keys, key=_folder_of):
             batch = list(group)
-            found = self._versions_of(batch)
+            versions_by_key = self._versions_of(batch)
             for key in batch:
-                versions, markers = found.pop(key, ([], []))
+                versions, markers = versions_by_key.pop(key, ([], []))
                 removed += bool(versions)
-                with storage_errors(self._where(key)):
+                with storage_errors(self._uri(key)):
                     for version_id in [*versions, *markers]:
                         self._remove_version(key, version_id)
         return removed
 
     def _versions_of(self, keys: Sequence[str]) -> _Versions:
         """List the versions and delete markers of keys in one folder, such as a backup's files, in a single listing."""
-        found: _Versions = {key: ([], []) for key in keys}
+        versions: _Versions = {key: ([], []) for key in keys}
         # A string prefix rather than a path, to keep the listing as narrow as possible.
         prefix = commonprefix(keys)  # noqa: RUF071
-        with storage_errors(self._where(prefix)):
+        with storage_errors(self._uri(prefix)):
             for page in self._client.get_paginator("list_object_versions").paginate(Bucket=self._bucket, Prefix=prefix):
                 for index, kind in enumerate(("Versions", "DeleteMarkers")):
                     for entry in page.get(kind, ()):
-                        if entry["Key"] in found:
-                            found[entry["Key"]][index].append(entry["VersionId"])
-        return found
+                        if entry["Key"] in versions:
+                            versions[entry["Key"]][index].append(entry["VersionId"])
+        return versions
 
     def _remove_version(self, key: str, version_id: str) -> None:
         try:
             self._client.delete_object(Bucket=self._bucket, Key=key, VersionId=version_id)
         except ClientError as error:
             if is_lock_error(error):
-                raise locked(self._where(key), error_message(error)) from error
+                raise locked(self._uri(key), error_message(error)) from error
             raise
 
 

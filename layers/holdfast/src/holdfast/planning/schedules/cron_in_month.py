@@ -14,16 +14,16 @@ _DAY = re.compile(r"L|LW|([0-9]{1,2})W")
 _WEEKDAY = re.compile(
     r"(?P<last>[0-9]|[A-Z]{3})L|L(?P<last_of>[0-9]|[A-Z]{3})|(?P<nth>[0-9]|[A-Z]{3})#(?P<number>[0-9]+)"
 )
-_NAMES = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
+_WEEKDAY_NAMES = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
 _ORDINALS = ("first", "second", "third", "fourth", "fifth")
 
 
 def is_day_in_month(day: str) -> bool:
     """Return whether the field is `L`, `LW` or a value like `15W`. Raises InvalidInputError `cron_invalid`."""
-    found = _DAY.fullmatch(day.upper())
-    if found and found[1]:
-        DAY.values(found[1])
-    return found is not None
+    match = _DAY.fullmatch(day.upper())
+    if match and match[1]:
+        DAY.values(match[1])
+    return match is not None
 
 
 def weekday_in_month(weekday: str, *, crontab: bool = False) -> str | None:
@@ -35,12 +35,12 @@ def weekday_in_month(weekday: str, *, crontab: bool = False) -> str | None:
     if crontab and weekday.upper() == "L":
         hint = 'for the last day of every month write "0 3 L * *"; for every Saturday write "0 3 * * SAT"'
         raise CRON_WEEKDAY.wrong(weekday, "does not specify a weekday", hint)
-    found = _WEEKDAY.fullmatch(weekday.upper())
-    if found is None:
+    match = _WEEKDAY.fullmatch(weekday.upper())
+    if match is None:
         return None
-    day = found["last"] or found["last_of"] or found["nth"]
-    suffix = f"#{int(found['number'])}" if found["number"] else "L"
-    if found["number"] and not 1 <= int(found["number"]) <= len(_ORDINALS):
+    day = match["last"] or match["last_of"] or match["nth"]
+    suffix = f"#{int(match['number'])}" if match["number"] else "L"
+    if match["number"] and not 1 <= int(match["number"]) <= len(_ORDINALS):
         raise SIX.weekday.wrong(weekday, "has a count outside 1-5: a month has at most five of a weekday")
     if not crontab:
         if day == "0":
@@ -60,4 +60,4 @@ def weekday_in_month(weekday: str, *, crontab: bool = False) -> str | None:
 
 
 def _describe(weekday: int, suffix: str) -> str:
-    return f"{'last' if suffix == 'L' else _ORDINALS[int(suffix[1:]) - 1]} {_NAMES[weekday]}"
+    return f"{'last' if suffix == 'L' else _ORDINALS[int(suffix[1:]) - 1]} {_WEEKDAY_NAMES[weekday]}"

@@ -10,7 +10,7 @@ from holdfast.planning.schedules.cron_fields import SIX, days_exist
 from holdfast.planning.schedules.cron_in_month import is_day_in_month, weekday_in_month
 
 # EventBridge Scheduler API reference, CreateSchedule, ScheduleExpression.
-_LONGEST_EXPRESSION = 256
+_MAX_EXPRESSION_LENGTH = 256
 
 
 def check_six(text: str) -> str:
@@ -26,14 +26,14 @@ def check_six(text: str) -> str:
             hint="check the field order: the sixth field is the year, and there is no field for seconds",
         )
     if weekday != "?":
-        weekday = _checked_weekday(weekday)
+        weekday = _normalize_weekday(weekday)
     elif not days_exist(_days(day), months, leap_year=any(_is_leap(each) for each in years)):
         raise never_fires(text)
     expression = f"cron({minute} {hour} {day} {month} {weekday} {year})"
-    if len(expression) > _LONGEST_EXPRESSION:
+    if len(expression) > _MAX_EXPRESSION_LENGTH:
         raise InvalidInputError(
             "cron_invalid",
-            f"cron {text[:100]!r} is longer than {_LONGEST_EXPRESSION} characters, EventBridge's limit",
+            f"cron {text[:100]!r} is longer than {_MAX_EXPRESSION_LENGTH} characters, EventBridge's limit",
             hint="use ranges and steps instead of lists",
         )
     return expression
@@ -46,7 +46,7 @@ def _days(day: str) -> frozenset[int]:
     return SIX.day.values(day)
 
 
-def _checked_weekday(weekday: str) -> str:
+def _normalize_weekday(weekday: str) -> str:
     """Validate the field, and rewrite `SUNL` as `1L`, which is the form that AWS documents."""
     if weekday == "L":
         return weekday

@@ -73,25 +73,25 @@ class Cron:
 
     def last(self, until: datetime) -> datetime | None:
         """Return the last firing at or before `until`."""
-        return next(self._backwards(until), None)
+        return next(self._past_firings(until), None)
 
     def following(self, after: datetime) -> datetime | None:
         """Return the first firing after `after`, or None."""
         for day in _days_from(after.astimezone(self._zone).date(), _HORIZON.days):
-            moments = (self._moment(day, each) for each in self._times) if self._fires_on(day) else ()
-            found = next((moment for moment in moments if moment is not None and moment > after), None)
-            if found is not None:
-                return found
+            moments = (self._to_utc(day, each) for each in self._times) if self._fires_on(day) else ()
+            firing = next((moment for moment in moments if moment is not None and moment > after), None)
+            if firing is not None:
+                return firing
         return None
 
     def count(self, after: datetime, until: datetime, *, most: int) -> int:
         """Count the firings in (after, until], up to `most`."""
-        found = 0
-        for moment in self._backwards(until):
-            if moment <= after or found == most:
+        total = 0
+        for moment in self._past_firings(until):
+            if moment <= after or total == most:
                 break
-            found += 1
-        return found
+            total += 1
+        return total
 
     def longest_gap(self, now: datetime) -> timedelta | None:
         """Return the longest gap between firings in the coming year, or None if there are fewer than two."""
@@ -106,20 +106,20 @@ class Cron:
         gaps = [*(within if days else []), *between]
         return max(gaps) if gaps else None
 
-    def _backwards(self, until: datetime) -> Iterator[datetime]:
+    def _past_firings(self, until: datetime) -> Iterator[datetime]:
         """Yield the firings at or before `until`, newest first."""
         day = until.astimezone(self._zone).date() + timedelta(days=1)
         end = day - _HORIZON
         while day > end:
             if self._fires_on(day):
                 for each in reversed(self._times):
-                    moment = self._moment(day, each)
+                    moment = self._to_utc(day, each)
                     if moment is not None and moment <= until:
                         yield moment
                         end = day - _HORIZON
             day -= timedelta(days=1)
 
-    def _moment(self, day: date, at: time) -> datetime | None:
+    def _to_utc(self, day: date, at: time) -> datetime | None:
         """Convert a local time to UTC; None if daylight saving skips it."""
         local = datetime.combine(day, at, self._zone)
         moment = local.astimezone(UTC)
@@ -130,8 +130,8 @@ class Cron:
         if day.month not in self._months or day.year not in self._years:
             return False
         if self.fields[2] == "?":
-            return _is_weekday(self.fields[4], day)
-        return _is_day(self.fields[2], day)
+            return _matches_weekday(self.fields[4], day)
+        return _matches_day(self.fields[2], day)
 
 
 @lru_cache(maxsize=1024)
@@ -154,7 +154,7 @@ def _days_from(first: date, count: int) -> Iterator[date]:
     return (first + timedelta(days=offset) for offset in range(count))
 
 
-def _is_day(field: str, day: date) -> bool:
+def _matches_day(field: str, day: date) -> bool:
     last = monthrange(day.year, day.month)[1]
     if field == "L":
         return day.day == last
@@ -176,7 +176,7 @@ def _nearest_working_day(day: date) -> date:
     return day
 
 
-def _is_weekday(field: str, day: date) -> bool:
+def _matches_weekday(field: str, day: date) -> bool:
     """Match a weekday field: 1 is Sunday, `L` is Saturday, `5L` is the last Thursday, `2#1` is the first Monday."""
     number = day.isoweekday() % 7 + 1
     if field == "L":

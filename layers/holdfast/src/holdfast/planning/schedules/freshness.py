@@ -47,7 +47,11 @@ class ObservedBackup:
 
 
 class Expectation(Model):
-    """The maximum allowed age of the last backup (None if no backup is expected), and the number of missed firings."""
+    """What the schedule requires.
+
+    `longest` is the maximum allowed age of the last backup (None if no backup is expected). `missed` is the number of
+    missed firings.
+    """
 
     longest: timedelta | None
     missed: int
@@ -133,10 +137,11 @@ def _clock_findings(
             f"{now:%Y-%m-%d %H:%M}"
         )
         return [_finding("refuse", "clock_suspect", text, "Correct the clock of the machine that runs the check.")]
-    ahead = [each for each in seen if each.from_the_future]
-    if not ahead:
+    future_dated = [each for each in seen if each.from_the_future]
+    if not future_dated:
         return []
-    text = f"{ahead[0].backup_id} reached the store at {ahead[0].stored_at:%Y-%m-%d %H:%M}, earlier than its id says"
+    backup = future_dated[0]
+    text = f"{backup.backup_id} reached the store at {backup.stored_at:%Y-%m-%d %H:%M}, before the time in its id"
     hint = f"Check whether a wrong clock makes it look newer than it is: holdfast backup list {spec.id}"
     return [_finding("warn", "clock_suspect", text, hint)]
 

@@ -15,14 +15,14 @@ def leads(spec: ClusterSpec) -> bool:
 
 def of_group(specs: Iterable[ClusterSpec], group: str) -> tuple[ClusterSpec, ...]:
     """Return the group in backup order: the leader, then the rest by id. Raises PermanentError `group_unknown`."""
-    found = [spec for spec in specs if spec.group == group]
-    if not found:
+    members = [spec for spec in specs if spec.group == group]
+    if not members:
         raise PermanentError(
             "group_unknown",
             f"no registered cluster belongs to the group {group}",
             hint="Set `group` in a cluster's file. To list the clusters: holdfast cluster list",
         )
-    return tuple(sorted(found, key=lambda spec: (not leads(spec), spec.id)))
+    return tuple(sorted(members, key=lambda spec: (not leads(spec), spec.id)))
 
 
 def refuse_second_leader(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> None:

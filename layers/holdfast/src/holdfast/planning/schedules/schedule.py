@@ -10,7 +10,7 @@ from holdfast.planning.schedules.eventbridge_cron import check_six
 
 _RATE = re.compile(r"([0-9]{1,6})\s+(minute|hour|day)s?")
 WATCH_WINDOW_MINUTES = 10
-_RATE_FORM = 'write a whole number and minutes, hours or days, for example "6 hours"'
+_RATE_HINT = 'write a whole number and minutes, hours or days, for example "6 hours"'
 
 
 def schedule_request(spec: ClusterSpec) -> ScheduleRequest | None:
@@ -51,14 +51,14 @@ def watch_request(spec: ClusterSpec) -> ScheduleRequest | None:
 
 def cron_expression(text: str) -> str:
     """Return `cron(…)` for five fields, six fields or a macro, each with or without the `cron(…)` wrapper."""
-    written = _unwrap("cron", text)
-    if "TZ=" in written.upper():
+    unwrapped = _unwrap("cron", text)
+    if "TZ=" in unwrapped.upper():
         raise InvalidInputError(
             "cron_invalid",
             f"cron {text[:100]!r} names a time zone",
             hint="move it to schedule.timezone",
         )
-    fields = expand_macro(written)
+    fields = expand_macro(unwrapped)
     count = len(fields.split())
     if count == 5:
         return five_to_six(fields)
@@ -75,14 +75,14 @@ def rate_expression(text: str) -> str:
     """Return `rate(6 hours)` or `rate(1 hour)`: EventBridge requires the singular for 1."""
     match = _RATE.fullmatch(_unwrap("rate", text).lower())
     if match is None:
-        raise InvalidInputError("rate_invalid", f"rate {text[:100]!r} is not a valid interval", hint=_RATE_FORM)
+        raise InvalidInputError("rate_invalid", f"rate {text[:100]!r} is not a valid interval", hint=_RATE_HINT)
     number, unit = int(match[1]), match[2]
     if number < 1:
-        raise InvalidInputError("rate_invalid", f"rate {text[:100]!r} is less than a minute", hint=_RATE_FORM)
+        raise InvalidInputError("rate_invalid", f"rate {text[:100]!r} is less than a minute", hint=_RATE_HINT)
     return f"rate({number} {unit if number == 1 else unit + 's'})"
 
 
-def _unwrap(word: str, text: str) -> str:
+def _unwrap(wrapper: str, text: str) -> str:
     """Strip a wrapper such as `cron(…)`, if present."""
-    match = re.fullmatch(rf"{word}\((.*)\)", text.strip(), re.IGNORECASE | re.DOTALL)
+    match = re.fullmatch(rf"{wrapper}\((.*)\)", text.strip(), re.IGNORECASE | re.DOTALL)
     return (match[1] if match else text).strip()

@@ -14,7 +14,7 @@ from holdfast.planning.schedules.schedule import schedule_request, watch_request
 from holdfast.planning.schedules.schedule_load import busiest_minute
 from holdfast.planning.text.name_lists import summarize
 
-# Warn if this many backups start at once: a tenth of the default concurrency, which the whole account shares.
+# Warn if this many backups start at once. It is a tenth of the default concurrency quota of the whole account.
 MANY = 100
 # A concurrency quota up to this value counts as reduced. The default is 1,000, but a new account often has 10.
 REDUCED = 100
@@ -45,12 +45,12 @@ def schedule_findings(
         registered = (*(spec.id for spec in specs), *unreadable)
         known = {schedule_name(each, purpose) for each in registered for purpose in get_args(Purpose)}
         yield from _orphans(actual.keys() - known, facts.stack.outputs.get("ScheduleGroup", ""))
-    yield from _load(facts.concurrency, expected, actual, now)
+    yield from _concurrency_findings(facts.concurrency, expected, actual, now)
 
 
 def _desired_schedules(specs: Sequence[ClusterSpec]) -> tuple[dict[str, ScheduleRequest], dict[str, str]]:
     """Return the desired schedules by name, and the errors of invalid ones by cluster."""
-    found: dict[str, ScheduleRequest] = {}
+    desired: dict[str, ScheduleRequest] = {}
     invalid: dict[str, str] = {}
     for spec in specs:
         try:
@@ -58,8 +58,8 @@ def _desired_schedules(specs: Sequence[ClusterSpec]) -> tuple[dict[str, Schedule
         except InvalidInputError as error:
             invalid[spec.id] = error.message
         else:
-            found |= {schedule_name(spec.id, each.purpose): each for each in requests}
-    return found, invalid
+            desired |= {schedule_name(spec.id, each.purpose): each for each in requests}
+    return desired, invalid
 
 
 def _compare(
@@ -67,7 +67,7 @@ def _compare(
 ) -> Iterator[Finding]:
     both = expected.keys() & actual.keys()
     target = outputs.get("StartFunctionArn", "")
-    found = {
+    problems = {
         "schedule_missing": (
             expected.keys() - actual.keys(),
             "EventBridge has no schedule for {}, although the cluster file defines one",
@@ -81,7 +81,7 @@ def _compare(
             "the schedule of {} is disabled in EventBridge, although the cluster file does not set `paused: true`",
         ),
     }
-    for code, (names, text) in found.items():
+    for code, (names, text) in problems.items():
         if names:
             yield refuse(
                 code, text.format(summarize(names)), "Apply the cluster files again: holdfast cluster apply -f FILE"
@@ -98,7 +98,7 @@ def _orphans(names: Collection[str], group: str) -> Iterator[Finding]:
         )
 
 
-def _load(
+def _concurrency_findings(
     concurrency: int | None, expected: Mapping[str, ScheduleRequest], actual: Mapping[str, ScheduleState], now: datetime
 ) -> Iterator[Finding]:
     """Compare the busiest minute with the concurrency quota. A backup runs one function at a time."""

@@ -11,7 +11,7 @@ from holdfast.planning.schedules.cron_fields import SIX
 from holdfast.planning.schedules.firings import Cron, parse_expression
 
 # Long enough to include weekly schedules.
-_DAYS = 7
+_LOOKBACK_DAYS = 7
 
 
 class Load(Model):
@@ -32,21 +32,21 @@ def busiest_minute(requests: Iterable[ScheduleRequest], since: Mapping[str, date
     `since` maps clusters to the start of their rate schedule. Rates without a known start are ignored.
     """
     groups: Counter[tuple[str, str, int, datetime | None]] = Counter()
-    for each in requests:
-        origin = since.get(each.cluster_id) if each.expression.startswith("rate(") else None
-        if each.enabled and (origin or each.expression.startswith("cron(")):
-            groups[each.expression, each.timezone, each.flexible_minutes, origin and _minute(origin)] += 1
+    for request in requests:
+        origin = since.get(request.cluster_id) if request.expression.startswith("rate(") else None
+        if request.enabled and (origin or request.expression.startswith("cron(")):
+            groups[request.expression, request.timezone, request.flexible_minutes, origin and _minute(origin)] += 1
     starts: defaultdict[datetime, float] = defaultdict(float)
-    at_once: Counter[datetime] = Counter()
+    exact_starts: Counter[datetime] = Counter()
     for (expression, timezone, window, origin), clusters in groups.items():
         for moment in _firings(expression, timezone, origin, now):
             starts[moment] += clusters / (window or 1)
-            at_once[moment] += 0 if window else clusters
+            exact_starts[moment] += 0 if window else clusters
     if not starts:
         return None
     # Ties go to the most recent minute.
     moment = max(starts, key=lambda each: (round(starts[each], 3), each))
-    return Load(moment=moment, starts=starts[moment], at_once=at_once[moment])
+    return Load(moment=moment, starts=starts[moment], at_once=exact_starts[moment])
 
 
 def _minute(moment: datetime) -> datetime:
@@ -59,7 +59,7 @@ def _firings(expression: str, timezone: str, origin: datetime | None, now: datet
         yield from _cron_firings(schedule, now)
     elif origin is not None:
         moment = origin + schedule.interval * ((now - origin) // schedule.interval)
-        while moment > now - timedelta(days=_DAYS):
+        while moment > now - timedelta(days=_LOOKBACK_DAYS):
             yield moment
             moment -= schedule.interval
 
@@ -67,7 +67,7 @@ def _firings(expression: str, timezone: str, origin: datetime | None, now: datet
 def _cron_firings(schedule: Cron, now: datetime) -> Iterator[datetime]:
     zone = ZoneInfo(schedule.timezone)
     minutes, hours = SIX.minute.values(schedule.fields[0]), SIX.hour.values(schedule.fields[1])
-    for days_ago in range(_DAYS):
+    for days_ago in range(_LOOKBACK_DAYS):
         day = now.astimezone(zone).date() - timedelta(days=days_ago)
         midnight = datetime.combine(day, time.min, zone).astimezone(UTC)
         if schedule.count(midnight - timedelta(seconds=1), midnight + timedelta(hours=23, minutes=59), most=1):

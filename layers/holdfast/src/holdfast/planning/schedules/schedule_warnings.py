@@ -12,9 +12,9 @@ from holdfast.planning.schedules.firings import Cron, Rate, parse_expression
 from holdfast.planning.schedules.schedule import schedule_request
 
 # At intervals below ten minutes, the backups of a large cluster overlap.
-_MANY_A_DAY = 144
+_MAX_BACKUPS_PER_DAY = 144
 # Backups should be kept long enough that a mistake made in the evening can be undone the next morning.
-_MIN_KEPT_FOR = timedelta(hours=12)
+_MIN_RETENTION = timedelta(hours=12)
 _PERIODS: dict[RuleName, timedelta] = {
     "hourly": timedelta(hours=1),
     "daily": timedelta(days=1),
@@ -29,10 +29,10 @@ def schedule_warnings(spec: ClusterSpec) -> tuple[str, ...]:
     request = schedule_request(spec)
     if request is None:
         return ()
-    return (*_saturdays(spec), *_too_many(spec, request))
+    return (*_saturday_warnings(spec), *_frequency_warnings(spec, request))
 
 
-def _saturdays(spec: ClusterSpec) -> tuple[str, ...]:
+def _saturday_warnings(spec: ClusterSpec) -> tuple[str, ...]:
     """Warn about weekday 7, which means Saturday in six-field cron but Sunday in five-field cron."""
     fields = (spec.schedule.cron or "").strip().removeprefix("cron(").split() if spec.schedule else []
     if len(fields) != 6 or "7" not in fields[4].partition("#")[0]:
@@ -40,21 +40,21 @@ def _saturdays(spec: ClusterSpec) -> tuple[str, ...]:
     return (f"in six-field cron, 7 is Saturday and 1 is Sunday: the schedule's {fields[4]} includes Saturdays",)
 
 
-def _too_many(spec: ClusterSpec, request: ScheduleRequest) -> tuple[str, ...]:
+def _frequency_warnings(spec: ClusterSpec, request: ScheduleRequest) -> tuple[str, ...]:
     firings = parse_expression(request.expression, request.timezone)
-    newest = max(spec.retention.keep_last, spec.retention.keep_at_least)
-    covered = firings.shortest_span(newest)
-    kept_for = max(covered, _kept_by_calendar(spec.retention))
-    if firings.most_a_day <= _MANY_A_DAY and kept_for >= _MIN_KEPT_FOR:
+    keep_count = max(spec.retention.keep_last, spec.retention.keep_at_least)
+    covered = firings.shortest_span(keep_count)
+    kept_for = max(covered, _calendar_retention(spec.retention))
+    if firings.most_a_day <= _MAX_BACKUPS_PER_DAY and kept_for >= _MIN_RETENTION:
         return ()
     text = f"the schedule starts {firings.most_a_day} backups a day"
-    if kept_for < _MIN_KEPT_FOR:
-        what = f"the newest {newest} cover" if covered == kept_for else "the retained backups cover"
-        text += f", and {what} {_describe(kept_for)}"
+    if kept_for < _MIN_RETENTION:
+        subject = f"the newest {keep_count} cover" if covered == kept_for else "the retained backups cover"
+        text += f", and {subject} {_describe(kept_for)}"
     return (text + _suggestion(spec, firings),)
 
 
-def _kept_by_calendar(rule: RetentionSpec) -> timedelta:
+def _calendar_retention(rule: RetentionSpec) -> timedelta:
     """Return how far back the time-based rules keep backups."""
     numbers = rule.numbers
     spans = [period * (numbers.get(name, 1) - 1) for name, period in _PERIODS.items()]

@@ -8,7 +8,7 @@ from difflib import get_close_matches
 
 from holdfast.errors import InvalidInputError
 
-# The minimum and maximum number of arguments of each command.
+# The minimum and maximum number of arguments that each command takes.
 COMMANDS = {
     "": (0, 0),
     "status": (0, 1),
@@ -35,7 +35,7 @@ _ALIASES = {
 # Options take a value, flags do not. A run's progress is always posted to the chat, so --wait has no effect.
 _OPTIONS = ("allow", "mode")
 _FLAGS = ("new-hosts", "wait")
-_ACCEPTED = {"restore": (*_OPTIONS, *_FLAGS), "backup": ("wait",), "drill": ("wait",)}
+_ACCEPTED_OPTIONS = {"restore": (*_OPTIONS, *_FLAGS), "backup": ("wait",), "drill": ("wait",)}
 # Smart quotes, and punctuation that gets copied along with a word.
 _PUNCTUATION = "\"'`*_~<>()[]{},;:.!?\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb\u2039\u203a"
 # The timestamp in backup ids and run ids.
@@ -80,46 +80,46 @@ def clean(word: str) -> str:
 
 def typed_id(text: str) -> str:
     """Normalize a typed cluster id, which a phone may have capitalized."""
-    return clean("".join(_visible(text))).lower()
+    return clean("".join(_visible_characters(text))).lower()
 
 
 def read(text: str) -> ChatCommand:
     """Parse a command. Raises InvalidInputError `chat_command_invalid` with a suggestion."""
-    normalized = _DASH_WITHOUT_SPACE.sub(" --", "".join(_visible(text)))
+    normalized = _DASH_WITHOUT_SPACE.sub(" --", "".join(_visible_characters(text)))
     words = [word for each in normalized.split() if (word := clean(each)).strip("-")]
     if words and words[0].lower().lstrip("/") == "holdfast":
         del words[0]
-    plain, options = _split_options(words)
-    name, rest = _split_name(plain)
+    positional, options = _split_options(words)
+    name, rest = _split_name(positional)
     _reject_unknown_options(name, options)
     min_count, max_count = COMMANDS[name]
     if not min_count <= len(rest) <= max_count:
         raise _arity_error(name, rest)
     # A run that was started in the console can have any name.
-    ids = [each if name == "run" and not _RUN.fullmatch(each) else _id(each) for each in rest]
+    ids = [each if name == "run" and not _RUN.fullmatch(each) else _canonical_id(each) for each in rest]
     allowed = tuple(dict.fromkeys(each.lower().replace("-", "_") for each in options.get("allow", ())))
     modes = ["new-hosts"] if "new-hosts" in options else [each.lower() for each in options.get("mode", ())]
     return ChatCommand(name, tuple(ids), allowed, (modes or ["etcd"])[-1])
 
 
-def _id(word: str) -> str:
+def _canonical_id(word: str) -> str:
     """Return an id in canonical case: lower, except for the T and Z of a timestamp."""
-    return _STAMP.sub(lambda found: found[0].upper(), word.lower())
+    return _STAMP.sub(lambda match: match[0].upper(), word.lower())
 
 
-def _visible(text: str) -> Iterator[str]:
+def _visible_characters(text: str) -> Iterator[str]:
     """Turn all whitespace into spaces and drop zero-width characters."""
-    for letter in unicodedata.normalize("NFKC", text):
-        kind = unicodedata.category(letter)
+    for character in unicodedata.normalize("NFKC", text):
+        kind = unicodedata.category(character)
         if kind in ("Zs", "Cc"):
             yield " "
         elif kind != "Cf":
-            yield letter
+            yield character
 
 
 def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
     """Separate arguments from options, written as `--allow CODE`, `allow CODE` or `allow=CODE`."""
-    plain: list[str] = []
+    positional: list[str] = []
     options: dict[str, list[str]] = {}
     pending_option = ""
     for word in words:
@@ -128,25 +128,25 @@ def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
         if pending_option:
             options[pending_option].append(word)
             pending_option = ""
-        elif dashed or (name in (*_OPTIONS, "new-hosts") and plain[1:]):
+        elif dashed or (name in (*_OPTIONS, "new-hosts") and positional[1:]):
             options.setdefault(name, []).extend([value] if sign else [])
             pending_option = name if name in _OPTIONS and not sign else ""
         else:
-            plain.append(word)
+            positional.append(word)
     if pending_option:
         raise _invalid(f"{pending_option} needs a value", "/holdfast help")
-    return plain, options
+    return positional, options
 
 
 def _reject_unknown_options(name: str, options: dict[str, list[str]]) -> None:
-    accepted = _ACCEPTED.get(name, ())
-    other = next((option for option in options if option not in accepted), None)
-    if other is None:
+    accepted = _ACCEPTED_OPTIONS.get(name, ())
+    unknown = next((option for option in options if option not in accepted), None)
+    if unknown is None:
         return
     forms = [f"--{each} {each.upper()}" if each in _OPTIONS else f"--{each}" for each in accepted]
-    what = f"/holdfast {name}".rstrip()
-    hint = f"{what} takes {', '.join(forms)}" if forms else f"{what} takes no options"
-    raise _invalid(f"unknown option --{other[:40]}", hint)
+    command = f"/holdfast {name}".rstrip()
+    hint = f"{command} takes {', '.join(forms)}" if forms else f"{command} takes no options"
+    raise _invalid(f"unknown option --{unknown[:40]}", hint)
 
 
 def _split_name(words: list[str]) -> tuple[str, list[str]]:
@@ -167,9 +167,9 @@ def _split_name(words: list[str]) -> tuple[str, list[str]]:
 
 
 def _arity_error(name: str, rest: list[str]) -> InvalidInputError:
-    what = "RUN" if name == "run" else "CLUSTER"
+    metavar = "RUN" if name == "run" else "CLUSTER"
     if not rest:
-        return _invalid(f"{name} needs a {what.lower()}", f"/holdfast {name} {what}")
+        return _invalid(f"{name} needs a {metavar.lower()}", f"/holdfast {name} {metavar}")
     if COMMANDS[name][1] == 0:
         return _invalid(f"{name or 'this'} takes no arguments", f"/holdfast {name}")
     max_count = COMMANDS[name][1]

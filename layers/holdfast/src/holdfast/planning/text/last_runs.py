@@ -10,17 +10,17 @@ from holdfast.planning.text.figures import moment
 BACKUP_FAILED, CHANGE_FAILED = "backup_failed", "change_failed"
 _MAX_MESSAGE_LENGTH = 200
 # These refusals only mean that another run was in progress.
-_HARMLESS = frozenset(("lease_held", "cluster_being_changed"))
+_HARMLESS_CODES = frozenset(("lease_held", "cluster_being_changed"))
 
 
 def last_failures(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
     """Return `backup_failed` and `change_failed` findings for the latest failures since the last success."""
     outcomes = [each.outcome for each in records if each.outcome is not None]
-    found: dict[str, Finding] = {}
+    findings: dict[str, Finding] = {}
     for outcome in _failed_since_success(sorted(outcomes, key=lambda each: each.finished_at, reverse=True)):
         code = BACKUP_FAILED if outcome.job == "backup" else CHANGE_FAILED
-        found.setdefault(code, _finding(code, outcome))
-    return tuple(found.values())
+        findings.setdefault(code, _finding(code, outcome))
+    return tuple(findings.values())
 
 
 def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:
@@ -37,12 +37,12 @@ def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:
             return
         # A refused restore changed nothing, and its requester already knows.
         refused = outcome.status == "refused" and outcome.job != "backup"
-        if outcome.error is not None and outcome.error.code not in _HARMLESS and not refused:
+        if outcome.error is not None and outcome.error.code not in _HARMLESS_CODES and not refused:
             yield outcome
 
 
 def _finding(code: str, outcome: Outcome) -> Finding:
     error = outcome.error
-    why = f": {plain(error.message, _MAX_MESSAGE_LENGTH)} [{error.shown}]" if error else ""
+    detail = f": {plain(error.message, _MAX_MESSAGE_LENGTH)} [{error.shown}]" if error else ""
     hint = (error.hint if error else "") or f"holdfast run show {outcome.run_id}"
-    return refuse(code, f"the last {outcome.job} failed at {moment(outcome.finished_at)}{why}", hint)
+    return refuse(code, f"the last {outcome.job} failed at {moment(outcome.finished_at)}{detail}", hint)

@@ -21,7 +21,7 @@ type Document = dict[str, Any]
 
 # Publish a drill's metrics for only this long after it ran. CloudWatch bills a metric for each hour that has data, so
 # publishing them all day would cost more than the drill.
-_DRILL_REPORTED_FOR_S = 3600
+_MAX_DRILL_AGE_S = 3600
 _PER_STACK, _PER_CLUSTER = (STACK,), (STACK, CLUSTER)
 # Each metric's unit, keyed by its name and dimensions. CloudWatch charges for each cluster's series separately.
 METRICS: Mapping[tuple[str, tuple[str, ...]], Unit] = {
@@ -73,7 +73,7 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
         if each.state in ("paused", "unknown") or each.age_s is None:
             continue
         values = {"VerifiedBackupAgeHours": round(each.age_s / 3600, 3), "MissedSchedules": each.missed}
-        if (restored := each.last_restored) and restored.age_s < _DRILL_REPORTED_FOR_S:
+        if (restored := each.last_restored) and restored.age_s < _MAX_DRILL_AGE_S:
             values["RestoredBackupAgeHours"] = round((report.checked_at - restored.taken_at).total_seconds() / 3600, 3)
             values["DrillRestoreSeconds"] = restored.restore_seconds
         yield _document({STACK: stack, CLUSTER: each.cluster_id}, report.checked_at, values)

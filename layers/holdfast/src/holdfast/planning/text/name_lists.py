@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 
-_NAMED = 8
+_MAX_NAMES = 8
 
 
 def summarize(names: Iterable[str]) -> str:
-    return first_of(sorted(names), _NAMED)
+    return first_of(sorted(names), _MAX_NAMES)
 
 
 def first_of(names: Sequence[str], most: int) -> str:

@@ -74,8 +74,8 @@ def amazon_q_body(notice: Notice) -> str:
     metadata: dict[str, Any] = {"summary": title, "eventType": notice.kind, "enableCustomActions": True}
     if outcome:
         if awaits_approval:
-            how = f"On the command line: holdfast restore approve {outcome.run_id}"
-            content["nextSteps"] = [f"{how}. It cannot be approved in this channel."]
+            instruction = f"On the command line: holdfast restore approve {outcome.run_id}"
+            content["nextSteps"] = [f"{instruction}. It cannot be approved in this channel."]
         content["keywords"] = [outcome.cluster_id, outcome.status]
         metadata["threadId"] = outcome.run_id
         metadata["additionalContext"] = {"run": outcome.run_id, "cluster": outcome.cluster_id}

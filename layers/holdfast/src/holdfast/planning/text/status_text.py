@@ -34,7 +34,7 @@ def status_cells(cluster: ClusterStatus) -> StatusCells:
         last_verified=f"{age(cluster.age_s)} ago" if cluster.age_s is not None else "-",
         expected=expected(cluster),
         state=cluster.state,
-        next_backup=_next(cluster),
+        next_backup=_next_backup(cluster),
         runs_now=", ".join(f"{run.job}: {run.phase}" for run in cluster.runs) or "-",
         last_restored=last_restored(cluster),
     )
@@ -140,7 +140,7 @@ def _no_recent_backup(status: ClusterStatus) -> Obstacle:
     return Obstacle(short, text, hint)
 
 
-def _next(cluster: ClusterStatus) -> str:
+def _next_backup(cluster: ClusterStatus) -> str:
     if cluster.every_s is not None:
         return f"every {human_seconds(cluster.every_s)}"
     return f"{cluster.next_at:%Y-%m-%d %H:%MZ}" if cluster.next_at else "-"
