@@ -11,7 +11,7 @@ from builders.doubled_runs import CLUSTER, attach_transport
 from builders.frames import printed
 from builders.runs import failed
 from builders.services import START, MemoryServices
-from holdfast.cli.restores.plan_view import _head
+from holdfast.cli.restores.plan_view import _header
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.leases import take_lease
 from holdfast.engine.nodes.members import inspect_members
@@ -99,7 +99,7 @@ def test_the_plan_warns_if_the_emergency_backup_was_skipped() -> None:
     assert plan.emergency is None
     overridden = {finding.code: finding for finding in plan.findings}["no_emergency_snapshot"]
     assert (overridden.level, "node_snapshot_failed" in overridden.text) == ("warn", True)
-    assert ("first", "no emergency backup: none could be taken") in _head(plan)
+    assert ("first", "no emergency backup: none could be taken") in _header(plan)
     page = services.bucket.read(run_key(CLUSTER, NAME, "runbook.md")).decode()
     assert "took an emergency backup" not in page
     assert services.leases.holder(CLUSTER) is None
