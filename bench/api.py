@@ -18,7 +18,7 @@ from typing import Any, cast
 from rich.console import Console
 from rich.table import Table
 
-from bench.command import machine
+from bench.command import describe_machine
 from holdfast.api.app import respond
 from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec
@@ -59,13 +59,13 @@ def services_with_clusters() -> ApiServices:
     return services
 
 
-def bare(services: ApiServices) -> dict[str, Any]:
+def bare_handler(services: ApiServices) -> dict[str, Any]:
     specs, _ = services.clusters.readable()
     page = {"next": "", "clusters": [spec.model_dump(mode="json") for spec in specs], "unreadable": []}
     return {"statusCode": 200, "body": json.dumps(page, separators=(",", ":"))}
 
 
-def seconds(call: Callable[[], dict[str, Any]], times: int) -> float:
+def cpu_seconds_per_call(call: Callable[[], dict[str, Any]], times: int) -> float:
     """Return the CPU time of one call."""
     started = time.process_time()
     for _ in range(times):
@@ -80,11 +80,14 @@ def measure(rounds: int, times: int) -> dict[str, object]:
     def call_api() -> dict[str, Any]:
         return respond(EVENT, None, cast("Services", services))  # type: ignore[arg-type] # no route uses the context
 
-    if json.loads(call_api()["body"]) != json.loads(bare(services)["body"]):
+    if json.loads(call_api()["body"]) != json.loads(bare_handler(services)["body"]):
         raise ValueError("the API and the bare handler returned different responses")
-    pairs = [(seconds(call_api, times), seconds(lambda: bare(services), times)) for _ in range(rounds)]
+    pairs = [
+        (cpu_seconds_per_call(call_api, times), cpu_seconds_per_call(lambda: bare_handler(services), times))
+        for _ in range(rounds)
+    ]
     return {
-        "machine": machine(),
+        "machine": describe_machine(),
         "clusters": CLUSTERS,
         "api_ms": round(median(api for api, _ in pairs) * 1000, 3),
         "bare_ms": round(median(plain for _, plain in pairs) * 1000, 3),

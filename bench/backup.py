@@ -15,12 +15,12 @@ from statistics import median
 
 from rich.console import Console
 
-from bench.command import command, machine
+from bench.command import describe_machine, run_benchmark
 from bench.fill import MB, fill
 from bench.peers import etcdctl_save, require_peers, save_compress_copy
 from bench.problem import BenchError
 from bench.stores import Target, store
-from bench.worker import Job, Result, job_of
+from bench.worker import Job, Result, make_job
 from holdfast.local.etcd_cluster import LocalEtcd
 
 QUOTA_BYTES = 8 * 1024**3
@@ -58,28 +58,28 @@ class Rounds:
         }
 
 
-def measure(cluster: LocalEtcd, target: Target, folder: Path, repeat: int, note: Console) -> Rounds:
+def measure(cluster: LocalEtcd, target: Target, folder: Path, repeat: int, console: Console) -> Rounds:
     rounds = Rounds()
     file = folder / "peer.db"
     etcdctl_save(cluster, file)  # warms the page cache for all measured programs
     for number in range(repeat):
-        note.print(f"round {number + 1} of {repeat}")
+        console.print(f"round {number + 1} of {repeat}")
         os.sync()  # flush the previous program's writes before timing the next
         rounds.etcdctl.append(etcdctl_save(cluster, file))
         os.sync()
         started = time.perf_counter()
-        result = work(job_of(cluster, target))
+        result = run_worker(make_job(cluster, target))
         rounds.backup_process.append(time.perf_counter() - started)
         rounds.backup.append(result)
         os.sync()
         rounds.peer.append(save_compress_copy(cluster, file, target, f"peer/{number}.db.zst"))
         os.sync()
-        rounds.verify.append(work(job_of(cluster, target, result.backup_id, result.signed_by)))
-        empty(target)
+        rounds.verify.append(run_worker(make_job(cluster, target, result.backup_id, result.signed_by)))
+        empty_bucket(target)
     return rounds
 
 
-def work(job: Job) -> Result:
+def run_worker(job: Job) -> Result:
     command = [sys.executable, "-m", "bench.worker"]
     process = subprocess.run(command, input=json.dumps(asdict(job)), capture_output=True, text=True, check=False)
     if process.returncode != 0:
@@ -87,30 +87,30 @@ def work(job: Job) -> Result:
     return Result(**json.loads(process.stdout))
 
 
-def empty(target: Target) -> None:
+def empty_bucket(target: Target) -> None:
     """Empty the bucket, because in-memory stores would fill up."""
     client = target.client()
     for entry in client.list_objects_v2(Bucket=target.bucket).get("Contents", ()):
         client.delete_object(Bucket=target.bucket, Key=entry["Key"])
 
 
-def run(megabytes: int, store_name: str, repeat: int, note: Console) -> dict[str, object]:
+def run(megabytes: int, store_name: str, repeat: int, console: Console) -> dict[str, object]:
     require_peers()
     with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name:
         folder = Path(name)
-        note.print(f"starting etcd and {store_name}")
+        console.print(f"starting etcd and {store_name}")
         with (
             LocalEtcd.start(folder / "etcd", members=1, quota_bytes=QUOTA_BYTES) as cluster,
             store(store_name, folder) as target,
         ):
-            note.print(f"filling etcd with {megabytes} MB")
+            console.print(f"filling etcd with {megabytes} MB")
             keys = fill(cluster, megabytes)
-            rounds = measure(cluster, target, folder, repeat, note)
-    return {"s3": target.name, "machine": machine(), "repeat": repeat, "keys": keys, **rounds.figures()}
+            rounds = measure(cluster, target, folder, repeat, console)
+    return {"s3": target.name, "machine": describe_machine(), "repeat": repeat, "keys": keys, **rounds.figures()}
 
 
 def main() -> int:
-    return command("compare a backup with etcdctl alone, and with etcdctl followed by zstd and aws s3 cp", run)
+    return run_benchmark("compare a backup with etcdctl alone, and with etcdctl followed by zstd and aws s3 cp", run)
 
 
 if __name__ == "__main__":

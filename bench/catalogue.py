@@ -22,7 +22,7 @@ from typing import Any, cast
 from rich.console import Console
 from rich.table import Table
 
-from bench.command import machine
+from bench.command import describe_machine
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from holdfast.engine.catalogue.catalog import list_backups, scan_objects
@@ -39,14 +39,14 @@ from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_id, ba
 from holdfast.state.memory import MemoryClusters
 from holdfast.storage.s3 import S3Bucket
 
-MANY = "bench-many"
+LARGE_CLUSTER = "bench-many"
 # A rule with every kind of period, so that planning has to evaluate all of them.
 RULE = RetentionSpec(keep_last=50, keep_hourly=48, keep_daily=30, keep_weekly=12, keep_monthly=24, keep_yearly=5)
 SNAPSHOT_BYTES = 1_000
 UPLOAD_THREADS = 16
 
 
-class Calls:
+class RequestCounter:
     """Counts a client's requests by operation, across all threads."""
 
     def __init__(self, client: Any) -> None:
@@ -58,7 +58,7 @@ class Calls:
         with self._lock:
             self._counts[model.name] += 1
 
-    def of[T](self, work: Callable[[], T]) -> tuple[T, float, dict[str, int]]:
+    def measure[T](self, work: Callable[[], T]) -> tuple[T, float, dict[str, int]]:
         """Return the result of `work`, its duration in seconds, and its request counts by operation."""
         with self._lock:
             self._counts.clear()
@@ -70,7 +70,7 @@ class Calls:
 
 
 @dataclass(frozen=True)
-class FreshServices:
+class FreshnessServices:
     """The services for a freshness check. The registry is in memory, to exclude DynamoDB from the measurement."""
 
     clusters: MemoryClusters
@@ -81,7 +81,7 @@ class FreshServices:
         return datetime.now(UTC)
 
 
-def backups(cluster: str, count: int, newest: datetime) -> list[BackupEntry]:
+def generate_backups(cluster: str, count: int, newest: datetime) -> list[BackupEntry]:
     """Generate hourly verified backups, newest first."""
     times = [newest - timedelta(hours=hours) for hours in range(count)]
     return [
@@ -106,7 +106,7 @@ def objects_of(entry: BackupEntry) -> Iterator[tuple[str, bytes]]:
         yield backup_key(entry.cluster_id, entry.backup_id, name), body
 
 
-def fill(target: Target, objects: Iterable[tuple[str, bytes]], note: Console, label: str) -> float:
+def fill(target: Target, objects: Iterable[tuple[str, bytes]], console: Console, label: str) -> float:
     """Write the keys directly, bypassing Holdfast, and return the seconds taken."""
     client = target.client()
     started = time.perf_counter()
@@ -117,30 +117,35 @@ def fill(target: Target, objects: Iterable[tuple[str, bytes]], note: Console, la
     with ThreadPoolExecutor(UPLOAD_THREADS) as pool:
         for done, _ in enumerate(pool.map(put, objects), start=1):
             if done % 5_000 == 0:
-                note.print(f"{label}: {done} objects")
+                console.print(f"{label}: {done} objects")
     return time.perf_counter() - started
 
 
-def one_cluster(target: Target, count: int, note: Console) -> dict[str, object]:
+def measure_one_cluster(target: Target, count: int, console: Console) -> dict[str, object]:
     """Measure listing and retention for one cluster.
 
     Every backup has a catalogue entry and a manifest. The newest hundred have all their objects.
     """
-    entries = backups(MANY, count, datetime.now(UTC))
-    note.print(f"filling one cluster with {count} backups")
-    fill(target, ((catalog_key(entry), b"") for entry in entries), note, "catalogue")
-    fill(target, ((backup_key(MANY, each.backup_id, MANIFEST), b"{}") for each in entries[100:]), note, "manifests")
-    fill(target, (each for entry in entries[:100] for each in objects_of(entry)), note, "objects")
+    entries = generate_backups(LARGE_CLUSTER, count, datetime.now(UTC))
+    console.print(f"filling one cluster with {count} backups")
+    fill(target, ((catalog_key(entry), b"") for entry in entries), console, "catalogue")
+    fill(
+        target,
+        ((backup_key(LARGE_CLUSTER, each.backup_id, MANIFEST), b"{}") for each in entries[100:]),
+        console,
+        "manifests",
+    )
+    fill(target, (each for entry in entries[:100] for each in objects_of(entry)), console, "objects")
     client = target.client()
-    bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), Calls(client)
-    listed, list_s, list_calls = calls.of(lambda: list_backups(bucket, MANY))
+    bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), RequestCounter(client)
+    listed, list_s, list_calls = calls.measure(lambda: list_backups(bucket, LARGE_CLUSTER))
     if len(listed) != count:
         raise BenchError(f"expected {count} backups in the listing, got {len(listed)}")
     started = time.perf_counter()
     verdicts = decide(listed, RULE, now=datetime.now(UTC), findings=suspicions(listed))
     decide_s = time.perf_counter() - started
-    facts, facts_s, facts_calls = calls.of(lambda: collect_facts(bucket, MANY, RULE))
-    _, objects_s, objects_calls = calls.of(lambda: scan_objects(bucket, MANY))
+    facts, facts_s, facts_calls = calls.measure(lambda: collect_facts(bucket, LARGE_CLUSTER, RULE))
+    _, objects_s, objects_calls = calls.measure(lambda: scan_objects(bucket, LARGE_CLUSTER))
     return {
         "backups": count,
         "list_calls": list_calls,
@@ -155,20 +160,20 @@ def one_cluster(target: Target, count: int, note: Console) -> dict[str, object]:
     }
 
 
-def many_clusters(target: Target, count: int, each: int, note: Console) -> dict[str, object]:
-    """Measure freshness checks with `each` catalogued backups per cluster. Only the newest backup has objects."""
+def measure_many_clusters(target: Target, count: int, backups_each: int, console: Console) -> dict[str, object]:
+    """Measure freshness checks with `backups_each` catalogue entries per cluster. Only the newest has objects."""
     newest = datetime.now(UTC) - timedelta(minutes=30)
     names = [f"bench-{number:04}" for number in range(count)]
-    catalogues = [backups(name, each, newest) for name in names]
-    note.print(f"filling {count} clusters with {each} backups each")
-    fill(target, ((catalog_key(entry), b"") for entries in catalogues for entry in entries), note, "catalogues")
-    fill(target, (item for entries in catalogues for item in objects_of(entries[0])), note, "objects")
+    catalogues = [generate_backups(name, backups_each, newest) for name in names]
+    console.print(f"filling {count} clusters with {backups_each} backups each")
+    fill(target, ((catalog_key(entry), b"") for entries in catalogues for entry in entries), console, "catalogues")
+    fill(target, (item for entries in catalogues for item in objects_of(entries[0])), console, "objects")
     client = target.client()
-    bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), Calls(client)
-    services = FreshServices(MemoryClusters(), bucket)
+    bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), RequestCounter(client)
+    services = FreshnessServices(MemoryClusters(), bucket)
     for name in names:
         services.clusters.put(_spec(name), replace=True)
-    report, seconds, call_counts = calls.of(lambda: check_freshness(cast("Services", services)))
+    report, seconds, call_counts = calls.measure(lambda: check_freshness(cast("Services", services)))
     not_fresh = [item.cluster_id for item in report.clusters if item.state != "fresh"]
     if not_fresh or len(report.clusters) != count:
         raise BenchError(
@@ -176,7 +181,7 @@ def many_clusters(target: Target, count: int, each: int, note: Console) -> dict[
         )
     return {
         "clusters": count,
-        "backups_each": each,
+        "backups_each": backups_each,
         "freshness_s": round(seconds, 3),
         "freshness_calls": call_counts,
         "freshness_calls_per_cluster": round(sum(call_counts.values()) / count, 2),
@@ -201,10 +206,10 @@ def main() -> int:
     try:
         with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name, store(arguments.s3, Path(name)) as target:
             figures: dict[str, object] = {"s3": target.name}
-            figures |= one_cluster(target, arguments.backups, console)
+            figures |= measure_one_cluster(target, arguments.backups, console)
             # Use a separate bucket: unlike S3, LocalStack sorts all of a bucket's keys for every LIST.
-            figures |= many_clusters(with_bucket(target), arguments.clusters, arguments.each, console)
-            figures["machine"] = machine()
+            figures |= measure_many_clusters(with_bucket(target), arguments.clusters, arguments.each, console)
+            figures["machine"] = describe_machine()
     except BenchError as error:
         console.print(f"error: {error}", style="red", markup=False)
         return 1

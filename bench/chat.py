@@ -17,7 +17,7 @@ from statistics import median
 from rich.console import Console
 from rich.table import Table
 
-from bench.command import machine
+from bench.command import describe_machine
 
 ROOT = Path(__file__).resolve().parents[1]
 # The package and the layers' dependencies.
@@ -36,7 +36,7 @@ CREATE_CLIENT = "import boto3; boto3.Session('a', 'b', region_name='eu-west-1').
 FUNCTIONS = {"chat_endpoint": HANDLE_REQUEST, "start_backup": CREATE_CLIENT}
 
 
-def start(function: str) -> tuple[float, float, int]:
+def measure_start(function: str) -> tuple[float, float, int]:
     """Return the time to import the handler, the time until it is ready, and the module count."""
     code = START.format(path=[str(ROOT / "functions" / function), *map(str, PATH)], work=FUNCTIONS[function])
     process = subprocess.run([sys.executable, "-I", "-S", "-c", code], check=True, capture_output=True, text=True)
@@ -47,8 +47,8 @@ def start(function: str) -> tuple[float, float, int]:
 def measure(rounds: int) -> list[dict[str, object]]:
     """Alternate between the functions, so that background load affects both equally."""
     for function in FUNCTIONS:
-        start(function)  # writes the bytecode, which the deployed layers include
-    starts = [{function: start(function) for function in FUNCTIONS} for _ in range(rounds)]
+        measure_start(function)  # writes the bytecode, which the deployed layers include
+    starts = [{function: measure_start(function) for function in FUNCTIONS} for _ in range(rounds)]
     ready = {function: median(each[function][1] for each in starts) for function in FUNCTIONS}
     return [
         {
@@ -69,7 +69,7 @@ def main() -> int:
     arguments = parser.parse_args()
     rows = measure(arguments.repeat)
     if arguments.output == "json":
-        print(json.dumps({"machine": machine(), "functions": rows}, indent=2))
+        print(json.dumps({"machine": describe_machine(), "functions": rows}, indent=2))
         return 0
     table = Table(*rows[0], title="cold starts, CPU seconds")
     for row in rows:

@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 from statistics import median
 
-from bench.command import machine
+from bench.command import describe_machine
 
 _LOAD_TERMINAL_LIBRARIES = "import typer, rich.console, rich.table"
 _LOAD_AWS_LIBRARIES = (
@@ -56,7 +56,7 @@ def main() -> None:
         name: round(median(cpu_seconds(ours) / cpu_seconds(baseline) for _ in range(arguments.repeat)), 2)
         for name, (ours, baseline) in pairs.items()
     }
-    print(json.dumps({**ratios, "machine": machine()}, indent=2))
+    print(json.dumps({**ratios, "machine": describe_machine()}, indent=2))
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from bench.problem import BenchError
 type Measurement = Callable[[int, str, int, Console], dict[str, object]]
 
 
-def command(description: str, measure: Measurement) -> int:
+def run_benchmark(description: str, measure: Measurement) -> int:
     """Run the benchmark and return the exit code."""
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--mb", type=int, default=400, help="size of the database (default 400)")
@@ -37,7 +37,7 @@ def command(description: str, measure: Measurement) -> int:
     return 0
 
 
-def machine() -> str:
+def describe_machine() -> str:
     """Describe the machine and its current load average, which includes the benchmark's own load."""
     return f"{platform.machine()}, {os.cpu_count()} CPUs, load {os.getloadavg()[0]:.1f}"
 

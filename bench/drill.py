@@ -19,10 +19,10 @@ from typing import Any
 from rich.console import Console
 from rich.table import Table
 
-from bench.command import machine
+from bench.command import describe_machine
 from bench.drill_fleet import DrillNight
 from bench.drill_worker import make_backup, measure_baseline, measure_drill
-from bench.fleet_limits import NEW_ACCOUNT, ORDINARY_ACCOUNT
+from bench.fleet_limits import DEFAULT_CONCURRENCY, NEW_ACCOUNT_CONCURRENCY
 from bench.problem import BenchError
 from holdfast.local.etcd_binaries import etcd_version
 from holdfast.planning.text.figures import human_bytes
@@ -34,19 +34,19 @@ DISK_FACTOR, DISK_SPARE = 3.2, 1000 * MB
 type Row = dict[str, float]
 
 
-def run(sizes_mb: Sequence[int], rounds: int, clusters: int, note: Console) -> dict[str, Any]:
+def run(sizes_mb: Sequence[int], rounds: int, clusters: int, console: Console) -> dict[str, Any]:
     _check_disk(max(sizes_mb) * MB)
-    rows = [_measure_size(size, rounds, note) for size in sorted(set(sizes_mb))]
+    rows = [_measure_size(size, rounds, console) for size in sorted(set(sizes_mb))]
     nights = [
         DrillNight(clusters, concurrency, _duration_estimator(rows)).run()
-        for concurrency in (ORDINARY_ACCOUNT, NEW_ACCOUNT)
+        for concurrency in (DEFAULT_CONCURRENCY, NEW_ACCOUNT_CONCURRENCY)
     ]
     return {
         "rows": rows,
         "fleet": [asdict(night) for night in nights],
         "rounds": rounds,
         "etcd": etcd_version(),
-        "machine": machine(),
+        "machine": describe_machine(),
     }
 
 

@@ -19,7 +19,7 @@ from bench.fleet_night import (
 from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
 
 # Assumptions about what bench.drill does not measure: the download from S3, and fetching and unpacking etcd.
-COMPRESSED_TO, DOWNLOAD_MB_S, TOOLS_S = 0.124, 75, 2.0
+COMPRESSION_RATIO, DOWNLOAD_MB_S, TOOLS_S = 0.124, 75, 2.0
 DISK_GB, TRANSITIONS = 9.5, 5
 DRILL_REQUESTS = {"S3 PUT, LIST": 6, "S3 GET, HEAD": 15, "KMS": 20, "DynamoDB read": 1}
 # Requests per cluster for the scheduler's hourly check, and the extra requests that drills add to each freshness check.
@@ -28,7 +28,7 @@ FRESHNESS_REQUESTS = {"S3 PUT, LIST": 1.2}
 # Two metrics are each written for 60 minutes. That period spans two clock hours, and CloudWatch bills both.
 METRIC_HOURS = 4
 # One drill of the newest backup every night, and one of an older backup every week.
-DRILLS_A_DAY = 8 / 7
+DRILLS_PER_DAY = 8 / 7
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class DrillNight:
 
     def __init__(self, clusters: int, functions_allowed: int, drill_seconds: Callable[[float], float]) -> None:
         self._clusters, self._concurrency, self._drill_seconds = clusters, functions_allowed, drill_seconds
-        self._task = machines.one_task("drill", "Drill")
+        self._task = machines.read_task("drill", "Drill")
         self._retrier = next(each for each in self._task.retriers if THROTTLED in each.errors)
         self._clock, self._lambda = Clock(), Lambda(machines.functions(), functions_allowed)
         self._random = Random(1)  # noqa: S311 - a repeatable simulation
@@ -65,17 +65,17 @@ class DrillNight:
         return Figures(
             functions_allowed=self._concurrency,
             clusters=self._clusters,
-            functions_at_once=self._lambda.busiest,
+            functions_at_once=self._lambda.peak_concurrency,
             throttles=self._throttles,
             abandoned_drills=self._abandoned,
             minutes_until_all_done=round(self._clock.now / 60, 1),
             dollars_per_drill=round(per_drill, 5),
-            dollars_per_cluster_month=round(30 * (per_drill * DRILLS_A_DAY + self._daily_overhead()), 3),
+            dollars_per_cluster_month=round(30 * (per_drill * DRILLS_PER_DAY + self._daily_overhead()), 3),
         )
 
     def _drill(self, cluster_id: str) -> Process[None]:
         (database,) = self._random.choices(DATABASES, [each.share for each in DATABASES])
-        seconds = self._drill_seconds(database.mb) + database.mb * COMPRESSED_TO / DOWNLOAD_MB_S + TOOLS_S
+        seconds = self._drill_seconds(database.mb) + database.mb * COMPRESSION_RATIO / DOWNLOAD_MB_S + TOOLS_S
         seconds *= self._random.uniform(*VARIATION)
         yield slot_minute(cluster_id) * 60
         retries = 0

@@ -7,7 +7,7 @@ from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.local.etcd_writer import EtcdWriter
 
 MB = 1_000_000
-STEP = 16 * MB
+MAX_BATCH_BYTES = 16 * MB
 
 
 class Fillable(Protocol):
@@ -26,7 +26,7 @@ def fill(cluster: Fillable, megabytes: int, *, seed: int = 1) -> int:
         for key, value in source:
             batch.append((key, value))
             size += len(value)
-            if size >= min(STEP, megabytes * MB // 10):
+            if size >= min(MAX_BATCH_BYTES, megabytes * MB // 10):
                 break
         writer.put_many(batch)
         keys += len(batch)

@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench import fleet_night as night
-from bench.fleet_limits import NEW_ACCOUNT, ORDINARY_ACCOUNT
+from bench.fleet_limits import DEFAULT_CONCURRENCY, NEW_ACCOUNT_CONCURRENCY
 from bench.fleet_machine import Task
 from bench.fleet_night import Figures, Night, Product
 from bench.problem import BenchError
@@ -43,7 +43,7 @@ def run(clusters: Sequence[int], accounts: Sequence[int], seed: int, window: int
     product = Product(window)
     rows = [Night(product, size, concurrency, seed).run() for concurrency in accounts for size in clusters]
     return {
-        "rows": [{**asdict(row), "missed": missed(row)} for row in rows],
+        "rows": [{**asdict(row), "missed": missed_goals(row)} for row in rows],
         "read": {
             "window_minutes": product.window_minutes,
             "backup_timeout_s": product.backup.timeout_s,
@@ -63,7 +63,7 @@ def run(clusters: Sequence[int], accounts: Sequence[int], seed: int, window: int
     }
 
 
-def missed(row: Figures) -> list[str]:
+def missed_goals(row: Figures) -> list[str]:
     """Return the goals that the night missed."""
     goals = {
         "no failed backup": row.failed_backups == 0,
@@ -85,7 +85,7 @@ def main() -> int:
         "--functions",
         type=_count,
         nargs="+",
-        default=[ORDINARY_ACCOUNT, NEW_ACCOUNT],
+        default=[DEFAULT_CONCURRENCY, NEW_ACCOUNT_CONCURRENCY],
         metavar="N",
         help="how many Lambda functions the account may run at once (default 1000, and 10 as in a new account)",
     )

@@ -34,7 +34,7 @@ class Clock:
         heapq.heappush(self._waiting, (at, next(self._sequence), process))
 
 
-class Bucket:
+class TokenBucket:
     def __init__(self, quota: Quota) -> None:
         self._quota = quota
         self._tokens = quota.burst
@@ -60,7 +60,7 @@ class Bucket:
 
 
 class Lambda:
-    """Simulated Lambda. `dollars` is the total cost so far, and `busiest` is the peak concurrency."""
+    """Simulated Lambda. `dollars` is the total cost so far, and `peak_concurrency` is the peak concurrency."""
 
     def __init__(self, functions: Mapping[str, Function], concurrency: int) -> None:
         self._functions = functions
@@ -68,9 +68,9 @@ class Lambda:
         self._running: Counter[str] = Counter()
         self._unreserved_running = 0
         self._idle: Counter[str] = Counter()
-        self._scaling = {name: Bucket(NEW_ENVIRONMENTS) for name in functions}
+        self._scaling = {name: TokenBucket(NEW_ENVIRONMENTS) for name in functions}
         self.dollars = 0.0
-        self.busiest = 0
+        self.peak_concurrency = 0
 
     def enter(self, name: str, now: float) -> bool | None:
         """Start an invocation. Return whether it needs a new environment, or None if it is throttled."""
@@ -83,7 +83,7 @@ class Lambda:
         self._idle[name] -= not cold
         self._running[name] += 1
         self._unreserved_running += not reserved
-        self.busiest = max(self.busiest, self._running.total())
+        self.peak_concurrency = max(self.peak_concurrency, self._running.total())
         return cold
 
     def leave(self, name: str, seconds: float) -> None:

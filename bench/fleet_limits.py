@@ -16,13 +16,13 @@ class Quota:
 
 # Lambda developer guide, "Lambda quotas": 1,000 concurrent executions per region, and "new AWS accounts have reduced
 # concurrency". Users report a limit of 10 (aws-samples/one-observability-demo#278, awslabs/fhir-works-on-aws#691).
-ORDINARY_ACCOUNT, NEW_ACCOUNT = 1_000, 10
+DEFAULT_CONCURRENCY, NEW_ACCOUNT_CONCURRENCY = 1_000, 10
 # The same guide, "Lambda scaling behavior": per function, refilled continuously.
 NEW_ENVIRONMENTS = Quota(1_000, 100)
 # The same guide, "How Lambda handles errors and retries with asynchronous invocation": a throttled event is retried for
 # six hours, at intervals from one second to five minutes. A failed event is retried after one minute, then after two.
-ASYNC_FIRST_WAIT_S, ASYNC_LONGEST_WAIT_S, ASYNC_AGE_S = 1, 300, 6 * 3600
-ASYNC_WAITS_AFTER_AN_ERROR_S = (60, 120)
+ASYNC_FIRST_WAIT_S, ASYNC_MAX_WAIT_S, ASYNC_MAX_AGE_S = 1, 300, 6 * 3600
+ASYNC_ERROR_WAITS_S = (60, 120)
 
 # EventBridge Scheduler user guide, "Quotas": the invocations throttle limit. Excess invocations are delayed, not lost.
 SCHEDULER = Quota(1_000, 1_000)

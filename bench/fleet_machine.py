@@ -25,7 +25,7 @@ from holdfast.planning.schedules.schedule import schedule_request
 ROOT = Path(__file__).parents[1]
 # The execution data of a backup that connects to etcd directly. Such a backup occupies a function for the whole
 # snapshot.
-DIRECT: Mapping[str, object] = {
+DIRECT_BACKUP_DATA: Mapping[str, object] = {
     "pending": None,
     "skipped": None,
     "read_again": False,
@@ -43,11 +43,11 @@ class Retrier:
     interval_s: float
     rate: float
     attempts: int
-    longest_s: float
+    max_delay_s: float
     jitter: bool
 
     def wait(self, attempt: int, random: Random) -> float:
-        seconds = min(self.longest_s, self.interval_s * self.rate ** (attempt - 1))
+        seconds = min(self.max_delay_s, self.interval_s * self.rate ** (attempt - 1))
         return random.uniform(0, seconds) if self.jitter else seconds
 
 
@@ -88,10 +88,10 @@ class Alarm:
 
 
 def backup_machine() -> Machine:
-    return Machine(tuple(_happy_path("backup", DIRECT)), _definition("backup")["TimeoutSeconds"])
+    return Machine(tuple(_happy_path("backup", DIRECT_BACKUP_DATA)), _definition("backup")["TimeoutSeconds"])
 
 
-def one_task(machine: str, state: str) -> Task:
+def read_task(machine: str, state: str) -> Task:
     return _task(state, _definition(machine)["States"][state], 1)
 
 
@@ -196,7 +196,7 @@ def _retrier(rule: Mapping[str, Any]) -> Retrier:
         interval_s=rule.get("IntervalSeconds", 1),
         rate=rule.get("BackoffRate", 2.0),
         attempts=rule.get("MaxAttempts", 3),
-        longest_s=rule.get("MaxDelaySeconds", float("inf")),
+        max_delay_s=rule.get("MaxDelaySeconds", float("inf")),
         jitter=rule.get("JitterStrategy") == "FULL",
     )
 

@@ -7,7 +7,7 @@ from random import Random
 
 from bench import fleet_limits as limits
 from bench import fleet_machine as machines
-from bench.fleet_account import Bucket, Clock, Lambda, Process
+from bench.fleet_account import Clock, Lambda, Process, TokenBucket
 from holdfast.planning.schedules.freshness import GRACE
 from holdfast.planning.waiting import next_wait
 
@@ -60,20 +60,20 @@ class Product:
     def __init__(self, window_minutes: int | None = None) -> None:
         self.functions = machines.functions()
         self.backup = machines.backup_machine()
-        self.failed = machines.one_task("backup", "Failed")
+        self.failed = machines.read_task("backup", "Failed")
         self.start_calls = machines.start_calls()
         self.call_attempts = machines.call_attempts()
         self.start_alarm = machines.alarm("StartFailedAlarm")
         default = machines.default_window_minutes()
         self.window_minutes = default if window_minutes is None else window_minutes
         phases = [each for _ in range(4) for each in _phase_polls()]
-        other_tasks = [(machines.one_task("restore", name), 0) for name in ("Started", "Approval", "Report")]
+        other_tasks = [(machines.read_task("restore", name), 0) for name in ("Started", "Approval", "Report")]
         # The restore's function calls, each with the wait that follows it.
         self.restore = (*other_tasks[:2], *phases, other_tasks[2])
 
 
 def _phase_polls() -> Iterator[tuple[machines.Task, int]]:
-    work, elapsed = machines.one_task("phase", "Work"), 0
+    work, elapsed = machines.read_task("phase", "Work"), 0
     while elapsed < RESTORE_PHASE_S:
         wait = next_wait(elapsed)
         elapsed += wait
@@ -99,10 +99,10 @@ class Figures:
 
 @dataclass
 class Execution:
-    """A state machine execution, which times out at `ends`."""
+    """A state machine execution, which times out at `deadline`."""
 
-    ends: float = float("inf")
-    held_up_s: float = 0.0
+    deadline: float = float("inf")
+    delay_s: float = 0.0
     gave_up: bool = False
 
 
@@ -126,8 +126,8 @@ class Night:
         self._random = Random(seed)  # noqa: S311 - a repeatable simulation
         self._clock = Clock()
         self._lambda = Lambda(product.functions, functions_allowed)
-        self._transitions, self._scheduler = Bucket(limits.TRANSITIONS), Bucket(limits.SCHEDULER)
-        self._apis = {name: Bucket(quota) for name, quota in limits.API_CALLS.items()}
+        self._transitions, self._scheduler = TokenBucket(limits.TRANSITIONS), TokenBucket(limits.SCHEDULER)
+        self._apis = {name: TokenBucket(quota) for name, quota in limits.API_CALLS.items()}
         self._restore_execution = Execution()
         self._tally = _Tally()
 
@@ -140,14 +140,14 @@ class Night:
         return Figures(
             functions_allowed=self._concurrency,
             clusters=self._clusters,
-            functions_at_once=self._lambda.busiest,
+            functions_at_once=self._lambda.peak_concurrency,
             throttles=tally.throttles,
             retries=tally.retries,
             failed_backups=len(tally.failed),
             false_alarms=self._false_alarms(),
             minutes_until_all_sealed=None if tally.failed else round(max(tally.sealed.values()) / 60, 1),
             dollars_per_backup=round(self._dollars() / self._clusters, 5),
-            restore_held_up_s=round(self._restore_execution.held_up_s),
+            restore_held_up_s=round(self._restore_execution.delay_s),
             restore_gave_up=self._restore_execution.gave_up,
         )
 
@@ -168,7 +168,7 @@ class Night:
     def _backup(self, cluster: int) -> Process[bool]:
         database = self._random.choices(DATABASES, [each.share for each in DATABASES])[0]
         seconds = {"Snapshot": database.snapshot_s, "Verify": database.verify_s}
-        execution = Execution(ends=self._clock.now + self._product.backup.timeout_s)
+        execution = Execution(deadline=self._clock.now + self._product.backup.timeout_s)
         for task in self._product.backup.tasks:
             done = yield from self._run_state(execution, task, seconds.get(task.name))
             if not done and task.name != "Compare":  # a failed Compare continues to Finished
@@ -202,13 +202,13 @@ class Night:
     def _invoke_async(self, function: str, seconds: float, apis: Sequence[str], cluster: int | None) -> Process[bool]:
         """Invoke asynchronously. Lambda keeps the event until it succeeds, expires or fails three times."""
         queued_at, throttled = self._clock.now, 0
-        error_waits = iter(limits.ASYNC_WAITS_AFTER_AN_ERROR_S)
-        while self._clock.now - queued_at < limits.ASYNC_AGE_S:
+        error_waits = iter(limits.ASYNC_ERROR_WAITS_S)
+        while self._clock.now - queued_at < limits.ASYNC_MAX_AGE_S:
             error = yield from self._call(function, seconds, apis)
             if not error:
                 return True
             if error == THROTTLED:
-                wait = min(limits.ASYNC_LONGEST_WAIT_S, limits.ASYNC_FIRST_WAIT_S * 2**throttled)
+                wait = min(limits.ASYNC_MAX_WAIT_S, limits.ASYNC_FIRST_WAIT_S * 2**throttled)
                 throttled += 1
                 wait *= self._random.uniform(0.5, 1)
             else:
@@ -225,20 +225,20 @@ class Night:
         """Run a state with its Retry list. Return False if retries are exhausted or the execution times out."""
         tries: Counter[machines.Retrier] = Counter()
         states = task.states
-        while self._clock.now < execution.ends:
+        while self._clock.now < execution.deadline:
             self._tally.states += states
             yield sum(STATE_S + self._transitions.reserve(self._clock.now) for _ in range(states))
             states = 1
             error = yield from self._call(task.function, seconds, APIS_BY_PHASE.get(task.name, ()))
             if not error:
-                return self._clock.now < execution.ends
+                return self._clock.now < execution.deadline
             retrier = next((each for each in task.retriers if error in each.errors), None)
             if retrier is None or tries[retrier] == retrier.attempts:
                 return False
             tries[retrier] += 1
             self._tally.retries += 1
             wait = retrier.wait(tries[retrier], self._random)
-            execution.held_up_s += wait
+            execution.delay_s += wait
             yield wait
         return False
 

@@ -43,7 +43,7 @@ class NodeServices(BenchServices):
 
 
 @dataclass
-class Handlers:
+class HandlerTimer:
     """Records the seconds of each function call, by phase. Waits between calls cost nothing and are not counted."""
 
     calls: dict[str, list[float]] = field(default_factory=dict)
@@ -72,8 +72,8 @@ class Handlers:
             time.sleep(state.pending.wait_s)
 
 
-def back_up(services: NodeServices) -> tuple[Manifest, Handlers]:
-    handlers, now = Handlers(), services.clock()
+def back_up(services: NodeServices) -> tuple[Manifest, HandlerTimer]:
+    handlers, now = HandlerTimer(), services.clock()
     name = run_id(CLUSTER, backup_id(now, "manual", now.isoformat()))
     request = BackupRequest(cluster=CLUSTER)
 

@@ -15,13 +15,13 @@ from statistics import median
 
 from rich.console import Console
 
-from bench.backup import empty, work
-from bench.command import command, machine
+from bench.backup import empty_bucket, run_worker
+from bench.command import describe_machine, run_benchmark
 from bench.fill import MB, fill
-from bench.node_backup import Handlers, NodeServices, back_up
+from bench.node_backup import HandlerTimer, NodeServices, back_up
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
-from bench.worker import Result, job_of
+from bench.worker import Result, make_job
 from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import SshNode, SshTransport
@@ -29,7 +29,7 @@ from holdfast.models.cluster import SshNode, SshTransport
 # These helpers come from the tests, which are not an installed package.
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
-from bench.node_watch import Watch, step_of, step_seconds
+from bench.node_watch import MemoryMonitor, newest_step, step_seconds
 from builders.kubeadm_node import DATA, KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.node import USER, why_no_nodes
 from builders.ssh_keys import client_key
@@ -44,7 +44,7 @@ class Rounds:
     save: list[float] = field(default_factory=list)
     step: list[float] = field(default_factory=list)
     bundle: list[float] = field(default_factory=list)
-    handlers: list[Handlers] = field(default_factory=list)
+    handlers: list[HandlerTimer] = field(default_factory=list)
     total: list[float] = field(default_factory=list)
     verify: list[Result] = field(default_factory=list)
     peaks: dict[str, int] = field(default_factory=dict)
@@ -78,30 +78,30 @@ class Rounds:
         return {name: round(median(aggregate(each.calls[name]) for each in self.handlers), digits) for name in phases}
 
 
-def measure(cluster: KubeadmCluster, target: Target, repeat: int, note: Console) -> Rounds:
+def measure(cluster: KubeadmCluster, target: Target, repeat: int, console: Console) -> Rounds:
     rounds, secrets = Rounds(), with_bucket(target)
-    services = NodeServices(job_of(cluster, target), secrets, _transport(cluster), client_key())
+    services = NodeServices(make_job(cluster, target), secrets, _transport(cluster), client_key())
     for node in cluster.nodes:
         _time_save(node)  # warms the page cache
     for number in range(repeat):
-        note.print(f"round {number + 1} of {repeat}")
+        console.print(f"round {number + 1} of {repeat}")
         os.sync()  # flush the previous program's writes before timing the next
         started = time.perf_counter()
-        with Watch(cluster.nodes) as watch:
+        with MemoryMonitor(cluster.nodes) as watch:
             manifest, handlers = back_up(services)
         rounds.total.append(time.perf_counter() - started)
         rounds.last = manifest
         rounds.handlers.append(handlers)
         rounds.peaks = {name: max(peak, rounds.peaks.get(name, 0)) for name, peak in watch.peaks.items()}
         node = cluster.node(manifest.source.node)
-        rounds.step.append(step_seconds(step_of(node, "snapshot")))
-        rounds.bundle.append(max(step_seconds(step_of(each, "bundle")) for each in cluster.nodes))
+        rounds.step.append(step_seconds(newest_step(node, "snapshot")))
+        rounds.bundle.append(max(step_seconds(newest_step(each, "bundle")) for each in cluster.nodes))
         os.sync()
         rounds.save.append(_time_save(node))
         os.sync()
-        rounds.verify.append(work(job_of(cluster, target, manifest.backup_id, services.signed_by)))
-        empty(target)
-        empty(secrets)
+        rounds.verify.append(run_worker(make_job(cluster, target, manifest.backup_id, services.signed_by)))
+        empty_bucket(target)
+        empty_bucket(secrets)
     return rounds
 
 
@@ -128,21 +128,21 @@ def _time_save(node: KubeadmNode) -> float:
     return seconds
 
 
-def run(megabytes: int, store_name: str, repeat: int, note: Console) -> dict[str, object]:
+def run(megabytes: int, store_name: str, repeat: int, console: Console) -> dict[str, object]:
     if reason := why_no_nodes():
         raise BenchError(reason)
     with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name:
         folder = Path(name)
-        note.print(f"starting {MEMBERS} nodes and {store_name}")
+        console.print(f"starting {MEMBERS} nodes and {store_name}")
         with kubeadm_cluster(folder, MEMBERS, encryption=True) as cluster, store(store_name, folder) as target:
-            note.print(f"filling etcd with {megabytes} MB")
+            console.print(f"filling etcd with {megabytes} MB")
             keys = fill(cluster, megabytes)
-            rounds = measure(cluster, target, repeat, note)
-    return {"s3": target.name, "machine": machine(), "repeat": repeat, "keys": keys, **rounds.figures()}
+            rounds = measure(cluster, target, repeat, console)
+    return {"s3": target.name, "machine": describe_machine(), "repeat": repeat, "keys": keys, **rounds.figures()}
 
 
 def main() -> int:
-    return command("compare a backup through a node with etcdctl snapshot save on that node", run)
+    return run_benchmark("compare a backup through a node with etcdctl snapshot save on that node", run)
 
 
 if __name__ == "__main__":

@@ -7,14 +7,14 @@ from types import TracebackType
 from typing import Self
 
 from holdfast.local.machines.machine import Machine
-from holdfast.transports.steps import STEPS
+from holdfast.transports.steps import STEPS_DIR
 
-EVERY_S = 0.05
+SAMPLE_INTERVAL_S = 0.05
 
 
-def step_of(node: Machine, name: str) -> Path:
+def newest_step(node: Machine, name: str) -> Path:
     """Return the directory of the newest step with this name (the third dot-separated part of its key)."""
-    steps = [each for each in node.path(STEPS).iterdir() if each.name.split(".")[2:3] == [name]]
+    steps = [each for each in node.path(STEPS_DIR).iterdir() if each.name.split(".")[2:3] == [name]]
     return max(steps, key=lambda each: each.stat().st_ctime)
 
 
@@ -23,7 +23,7 @@ def step_seconds(step: Path) -> float:
     return (step / "code").stat().st_mtime - (step / "script").stat().st_mtime
 
 
-class Watch:
+class MemoryMonitor:
     """Records in `peaks` each step's highest total proportional set size, in bytes.
 
     Counts the processes in the step's session: its shells, its tools, and the etcdctl that the container runtime
@@ -47,12 +47,12 @@ class Watch:
         self._thread.join()
 
     def _run(self) -> None:
-        while not self._stopped.wait(EVERY_S):
+        while not self._stopped.wait(SAMPLE_INTERVAL_S):
             for node in self._nodes:
                 self._sample(node)
 
     def _sample(self, node: Machine) -> None:
-        steps = node.path(STEPS)
+        steps = node.path(STEPS_DIR)
         if not steps.is_dir():
             return
         # The node's /proc, which uses the node's process ids.

@@ -23,8 +23,8 @@ from typing import Any, cast
 from rich.console import Console
 from rich.table import Table
 
-from bench.catalogue import backups, fill
-from bench.command import machine
+from bench.catalogue import fill, generate_backups
+from bench.command import describe_machine
 from bench.database import write_snapshot
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
@@ -107,9 +107,9 @@ def _verify_and_index(backup: str, folder: Path, services: MemoryServices) -> No
     verify_and_record(services, CLUSTER, backup, work_dir=folder)
 
 
-def many_backups(target: Target, count: int) -> Figures:
+def measure_many_backups(target: Target, count: int) -> Figures:
     """Search for an object deleted halfway through the backups. The indexes are synthetic; Holdfast merges them."""
-    entries = backups(CLUSTER, count, datetime.now(UTC))
+    entries = generate_backups(CLUSTER, count, datetime.now(UTC))
     ids = sorted(entry.backup_id for entry in entries)
     fill(target, ((catalog_key(entry), b"") for entry in entries), Console(stderr=True), "catalogue")
     keys = (b"/registry/pods/team-%d/web-%d" % (number % 40, number) for number in range(OBJECTS + count * REPLACED))
@@ -124,7 +124,7 @@ def many_backups(target: Target, count: int) -> Figures:
     return {"backups": count} | _measure(target, partial(_find, f"web-{count // 2 * REPLACED}", ids[count // 2]))
 
 
-def one_backup(target: Target, megabytes: int, folder: Path) -> dict[str, Figures]:
+def measure_one_backup(target: Target, megabytes: int, folder: Path) -> dict[str, Figures]:
     """Back up a generated database, index it again, and read one Deployment."""
     services, path = _services(target, target.client()), folder / "snapshot.db"
     write_snapshot(path, megabytes * 10**6)
@@ -163,10 +163,10 @@ def main() -> int:
     try:
         with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name, store(arguments.s3, Path(name)) as target:
             console.print(f"indexing {arguments.backups} backups")
-            figures = {"find": many_backups(target, arguments.backups)}
+            figures = {"find": measure_many_backups(target, arguments.backups)}
             for label, megabytes in (("small", max(arguments.mb // 10, 1)), ("large", arguments.mb)):
                 console.print(f"backing up {megabytes} MB")
-                measured = one_backup(with_bucket(target), megabytes, Path(name))
+                measured = measure_one_backup(with_bucket(target), megabytes, Path(name))
                 figures |= {f"{label}_{operation}": values for operation, values in measured.items()}
     except BenchError as error:
         console.print(f"error: {error}", style="red", markup=False)
@@ -179,9 +179,9 @@ def main() -> int:
         "peak_within_10_percent_at_ten_times_the_size": get["peak_mb"] <= 1.1 * figures["small_get"]["peak_mb"],
     }
     if arguments.output == "json":
-        print(json.dumps({**figures, "targets": met, "s3": target.name, "machine": machine()}, indent=2))
+        print(json.dumps({**figures, "targets": met, "s3": target.name, "machine": describe_machine()}, indent=2))
         return 0
-    table = Table("operation", "figures", title=f"objects in backups: {target.name}, {machine()}")
+    table = Table("operation", "figures", title=f"objects in backups: {target.name}, {describe_machine()}")
     for operation, values in figures.items():
         table.add_row(operation, ", ".join(f"{figure} {value}" for figure, value in values.items()))
     table.add_row("targets missed", ", ".join(name for name in met if not met[name]) or "none")

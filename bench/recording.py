@@ -13,12 +13,12 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from pathlib import Path
 
-CLONE = Path(__file__).resolve().parents[1]
-TARGET = CLONE / "docs" / "demo.svg"
+ROOT = Path(__file__).resolve().parents[1]
+TARGET = ROOT / "docs" / "demo.svg"
 COLUMNS, ROWS = 120, 26
 CHARACTER, LINE, EDGE = 7.8, 18, 14  # pixels: the width of a character, the height of a line, the frame
 SPEEDUP = 6.0
-LONGEST_PAUSE_S, LAST_PAUSE_S = 1.2, 8.0
+MAX_PAUSE_S, LAST_PAUSE_S = 1.2, 8.0
 TIME = re.compile(r"^( *)(\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ|\d\d:\d\d:\d\d)( .*)$")
 
 SVG = """<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}">
@@ -39,7 +39,7 @@ text {{ fill: #d6deeb; white-space: pre; font: 13px ui-monospace, Menlo, Consola
 """
 
 
-def recorded(command: Sequence[str]) -> Iterator[tuple[float, str]]:
+def record(command: Sequence[str]) -> Iterator[tuple[float, str]]:
     """Return each output line with its time in seconds. Fails if the command fails."""
     started = time.monotonic()
     # Activate the environment, or the demo would print instructions containing a local path.
@@ -50,16 +50,16 @@ def recorded(command: Sequence[str]) -> Iterator[tuple[float, str]]:
     ) as process:
         for line in process.stdout or ():
             sys.stderr.write(line)
-            yield time.monotonic() - started, line.rstrip().replace(str(CLONE), "/home/me/holdfast")
+            yield time.monotonic() - started, line.rstrip().replace(str(ROOT), "/home/me/holdfast")
     if process.returncode:
         raise SystemExit(process.returncode)
 
 
-def picture(lines: Sequence[tuple[float, str]]) -> str:
+def render_svg(lines: Sequence[tuple[float, str]]) -> str:
     """Return the animated SVG. The newest line is always at the bottom of the screen."""
     playback_s, previous_s, row_times, rows = 0.0, 0.0, [], []
     for second, line in lines:
-        playback_s += min((second - previous_s) / SPEEDUP, LONGEST_PAUSE_S)
+        playback_s += min((second - previous_s) / SPEEDUP, MAX_PAUSE_S)
         previous_s = second
         for part in textwrap.wrap(line, COLUMNS, subsequent_indent="     ", drop_whitespace=False) or [""]:
             row_times.append(playback_s)
@@ -100,7 +100,7 @@ def _line(row: int, text: str) -> str:
 
 def main() -> int:
     demo = Path(sys.executable).with_name("holdfast")
-    TARGET.write_text(picture([(0.0, "$ make demo"), *recorded([str(demo), "demo"])]))
+    TARGET.write_text(render_svg([(0.0, "$ make demo"), *record([str(demo), "demo"])]))
     return 0
 
 

@@ -22,7 +22,7 @@ from statistics import median
 from rich.console import Console
 from rich.table import Table
 
-from bench.command import machine
+from bench.command import describe_machine
 from bench.fill import MB
 from bench.problem import BenchError
 from holdfast.errors import HoldfastError
@@ -30,8 +30,8 @@ from holdfast.errors import HoldfastError
 # These helpers come from the tests, which are not an installed package.
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
-from bench.restore_lab import Backup, Lab, lab_of
-from bench.restore_ways import Timed, by_hand, by_holdfast
+from bench.restore_lab import Backup, Lab, start_lab
+from bench.restore_ways import Timing, restore_with_holdfast, restore_with_script
 from builders.real_cluster import RealCluster
 from builders.real_restore import ALLOWED
 
@@ -42,33 +42,33 @@ _SETTLE_S = 30
 @dataclass(frozen=True)
 class Round:
     backup: Backup
-    holdfast: Timed
-    by_hand: Timed
+    holdfast: Timing
+    script: Timing
 
     @property
     def ratio(self) -> float:
-        return self.holdfast.ready_s / self.by_hand.ready_s
+        return self.holdfast.ready_s / self.script.ready_s
 
 
-def measure_round(lab: Lab, number: int, note: Console) -> Round:
+def measure_round(lab: Lab, number: int, console: Console) -> Round:
     """Restore one backup with Holdfast and with the script, alternating the order between rounds."""
     backed_up = f"holdfast-kept-{uuid.uuid4().hex[:6]}"
     lab.probe.wait_until_up()
     lab.restoring.make(backed_up)
     backup = lab.back_up()
-    methods: dict[str, Callable[[], Timed]] = {
-        "Holdfast": lambda: by_holdfast(lab, backup),
-        "script": lambda: by_hand(lab, backup, f"by-hand-{uuid.uuid4().hex[:6]}"),
+    methods: dict[str, Callable[[], Timing]] = {
+        "Holdfast": lambda: restore_with_holdfast(lab, backup),
+        "script": lambda: restore_with_script(lab, backup, f"by-hand-{uuid.uuid4().hex[:6]}"),
     }
-    timings: dict[str, Timed] = {}
+    timings: dict[str, Timing] = {}
     for method in sorted(methods, reverse=number % 2 == 1):
         timings[method] = _restore_and_check(lab, backed_up, methods[method])
-        note.print(f"round {number + 1}, {method}: {timings[method].ready_s:.1f} s")
+        console.print(f"round {number + 1}, {method}: {timings[method].ready_s:.1f} s")
     lab.restoring.remove(backed_up)
     return Round(backup, timings["Holdfast"], timings["script"])
 
 
-def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timed]) -> Timed:
+def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timing]) -> Timing:
     """Check that the restore brings back objects deleted since the backup, and removes those created since."""
     restoring, created = lab.restoring, f"holdfast-made-{uuid.uuid4().hex[:6]}"
     restoring.remove(backed_up)
@@ -82,12 +82,12 @@ def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timed]) ->
     if restoring.ready_nodes() < len(restoring.cluster.nodes):
         raise BenchError("not every node is Ready")
     for node in restoring.cluster.nodes:  # remove the old data, which would fill the disk over several rounds
-        restoring.cluster.ssh(node, "".join(f"rm -rf -- '{folder}'\n" for folder in timing.kept))
+        restoring.cluster.ssh(node, "".join(f"rm -rf -- '{folder}'\n" for folder in timing.old_data_dirs))
     return timing
 
 
 def figures(rounds: list[Round]) -> dict[str, object]:
-    holdfast, script = [each.holdfast for each in rounds], [each.by_hand for each in rounds]
+    holdfast, script = [each.holdfast for each in rounds], [each.script for each in rounds]
     return {
         "db_mb": round(rounds[-1].backup.size / MB, 1),
         "holdfast_s": _median(each.ready_s for each in holdfast),
@@ -103,10 +103,10 @@ def figures(rounds: list[Round]) -> dict[str, object]:
         "each_round": [
             {
                 "holdfast_s": round(each.holdfast.ready_s, 2),
-                "by_hand_s": round(each.by_hand.ready_s, 2),
+                "by_hand_s": round(each.script.ready_s, 2),
                 "ratio": round(each.ratio, 2),
                 "holdfast_load": round(each.holdfast.load, 1),
-                "by_hand_load": round(each.by_hand.load, 1),
+                "by_hand_load": round(each.script.load, 1),
             }
             for each in rounds
         ],
@@ -121,19 +121,22 @@ def _medians(values: list[dict[str, float]]) -> dict[str, float]:
     return {name: _median(each[name] for each in values) for name in values[-1]}
 
 
-def run(rounds: int, note: Console) -> dict[str, object]:
+def run(rounds: int, console: Console) -> dict[str, object]:
     if os.environ.get(ALLOWED) != "yes":
         raise BenchError(f"this benchmark stops and restores the cluster: set {ALLOWED}=yes if that is acceptable")
     try:
         cluster = RealCluster.from_environment()
         nodes = len(cluster.nodes)
-        with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name, lab_of(cluster, Path(name), note) as lab:
-            results = figures([measure_round(lab, number, note) for number in range(rounds)])
+        with (
+            tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name,
+            start_lab(cluster, Path(name), console) as lab,
+        ):
+            results = figures([measure_round(lab, number, console) for number in range(rounds)])
     except subprocess.CalledProcessError as error:
         raise BenchError(f"{error} {error.stderr}") from error
     except (AssertionError, HoldfastError, OSError, RuntimeError) as error:
         raise BenchError(str(error)) from error
-    return {"machine": machine(), "nodes": nodes, "rounds": rounds, **results}
+    return {"machine": describe_machine(), "nodes": nodes, "rounds": rounds, **results}
 
 
 def main() -> int:

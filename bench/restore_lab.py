@@ -43,28 +43,28 @@ class Backup:
 class Lab:
     restoring: Restoring
     probe: Probe
-    states: Any
+    step_functions: Any
 
-    def end_of(self, arn: str) -> dict[str, Any]:
+    def wait_for_end(self, arn: str) -> dict[str, Any]:
         """Wait for the execution to end, polling once a second to limit load. Raises BenchError if it fails."""
         while (execution := self.describe(arn))["status"] == "RUNNING":
             time.sleep(1)
         return execution
 
     def describe(self, arn: str) -> dict[str, Any]:
-        execution = dict(self.states.describe_execution(executionArn=arn))
+        execution = dict(self.step_functions.describe_execution(executionArn=arn))
         if execution["status"] not in ("RUNNING", "SUCCEEDED"):
             raise BenchError(f"the run ended {execution['status']}: {execution.get('error')} {execution.get('cause')}")
         return execution
 
     def back_up(self) -> Backup:
         """Take a backup. Raises BenchError if the backup has no HashKV to check the restored members against."""
-        arn = self.states.start_execution(
+        arn = self.step_functions.start_execution(
             stateMachineArn=self.restoring.info.outputs["StateMachineArn"],
             name=f"bench-{uuid.uuid4()}",
             input=json.dumps({"cluster": CLUSTER}),
         )["executionArn"]
-        backup_id = str(json.loads(self.end_of(arn)["output"])["backup_id"])
+        backup_id = str(json.loads(self.wait_for_end(arn)["output"])["backup_id"])
         services = self.restoring.services
         manifest, _ = load_manifest(services.reader, CLUSTER, backup_id)
         database = load_report(services.reader, CLUSTER, backup_id).database
@@ -82,10 +82,10 @@ class Lab:
 
 
 @contextmanager
-def lab_of(cluster: RealCluster, folder: Path, note: Console) -> Iterator[Lab]:
+def start_lab(cluster: RealCluster, folder: Path, console: Console) -> Iterator[Lab]:
     """Deploy the stack into `folder` with IAM enforced, and register the cluster with the SSH transport."""
     home = embedded.home(folder, TEMPLATE)
-    info = stack.up(home, lambda line: note.print(line, markup=False), iam="enforce")
+    info = stack.up(home, lambda line: console.print(line, markup=False), iam="enforce")
     try:
         session = session_of(info)
         services = AwsServices(Settings.from_outputs(info.outputs), session, info.endpoint)

@@ -19,11 +19,11 @@ _DEADLINE_S = 900
 
 
 @dataclass(frozen=True)
-class Timed:
+class Timing:
     """Seconds from approval to the first API server response, to full recovery, and to the end of the final checks.
 
     Each step is timed from the end of the previous one, and steps are totalled by phase. `load` is the load average at
-    the start. `kept` lists the folders on the nodes that hold the old data.
+    the start. `old_data_dirs` lists the folders on the nodes that hold the old data.
     """
 
     first_api_s: float
@@ -31,32 +31,32 @@ class Timed:
     end_s: float
     load: float
     steps_s: dict[str, float]
-    kept: tuple[str, ...]
+    old_data_dirs: tuple[str, ...]
     phases_s: dict[str, float] = field(default_factory=dict)
 
 
-def by_holdfast(lab: Lab, backup: Backup) -> Timed:
+def restore_with_holdfast(lab: Lab, backup: Backup) -> Timing:
     restoring = lab.restoring
     execution = restoring.start(backup=backup.backup_id, mode="etcd", allow=["cluster_healthy"])
     _wait_for_approval_request(lab, execution)
     load, since = os.getloadavg()[0], time.monotonic()
     restoring.approve(execution.name)
     recovery = lab.probe.wait_for_recovery(since, lambda: lab.describe(execution.arn))
-    ended = lab.end_of(execution.arn)["stopDate"]
+    ended = lab.wait_for_end(execution.arn)["stopDate"]
     status = restoring.status(execution.name)
     if status.plan is None or status.approval is None:
         raise BenchError(f"the run {execution.name} has no plan or no approval")
     # All clocks are this machine's: the embedded stack runs here.
     approved = status.approval.approved_at
-    steps = steps_of(status.records, approved)
-    return Timed(
+    steps = step_durations(status.records, approved)
+    return Timing(
         first_api_s=recovery.first_api - since,
         ready_s=recovery.ready - since,
         end_s=(ended - approved).total_seconds(),
         load=load,
         steps_s=steps,
-        kept=tuple({each.values["keep"] for each in status.plan.step("swap").commands}),
-        phases_s=phases_of(status.plan, steps),
+        old_data_dirs=tuple({each.values["keep"] for each in status.plan.step("swap").commands}),
+        phases_s=phase_durations(status.plan, steps),
     )
 
 
@@ -71,7 +71,7 @@ def _wait_for_approval_request(lab: Lab, execution: Execution) -> None:
     raise BenchError(f"{execution.name} did not request approval within {_DEADLINE_S} s")
 
 
-def steps_of(records: Sequence[StepRecord], approved: datetime) -> dict[str, float]:
+def step_durations(records: Sequence[StepRecord], approved: datetime) -> dict[str, float]:
     """Return each step's duration. A step ends when its last node finishes and, if required, the results agree."""
     ends: dict[str, float] = {}
     for record in records:
@@ -86,14 +86,14 @@ def _durations(start: float, ends: dict[str, float]) -> dict[str, float]:
     return {name: ends[name] - began for name, began in zip(ordered, starts, strict=False)}
 
 
-def phases_of(plan: RestorePlan, steps: dict[str, float]) -> dict[str, float]:
+def phase_durations(plan: RestorePlan, steps: dict[str, float]) -> dict[str, float]:
     totals: dict[str, float] = {}
     for step in plan.steps:
         totals[step.phase] = totals.get(step.phase, 0.0) + steps.get(step.name, 0.0)
     return totals
 
 
-def by_hand(lab: Lab, backup: Backup, name: str) -> Timed:
+def restore_with_script(lab: Lab, backup: Backup, name: str) -> Timing:
     """Time the script. It connects before the approval, so this time is excluded, like Holdfast's planning."""
     environment = backup.environment | {"SSH_CONFIG": str(lab.restoring.cluster.ssh_config), "NAME": name}
     command = ["sh", str(_SCRIPT), *lab.restoring.cluster.nodes]
@@ -106,7 +106,7 @@ def by_hand(lab: Lab, backup: Backup, name: str) -> Timed:
             process.terminate()
 
 
-def _time_script(lab: Lab, process: subprocess.Popen[str], name: str) -> Timed:
+def _time_script(lab: Lab, process: subprocess.Popen[str], name: str) -> Timing:
     if process.stdin is None or process.stdout is None:
         raise BenchError("the script's process has no pipes")
     if not process.stdout.readline().startswith("restore "):
@@ -121,13 +121,13 @@ def _time_script(lab: Lab, process: subprocess.Popen[str], name: str) -> Timed:
     ended = time.monotonic()
     _raise_if_failed(process, name)
     reader.join(timeout=10)
-    return Timed(
+    return Timing(
         first_api_s=recovery.first_api - since,
         ready_s=recovery.ready - since,
         end_s=ended - since,
         load=load,
         steps_s=_durations(since, ends),
-        kept=(f"/var/lib/etcd.{name}",),
+        old_data_dirs=(f"/var/lib/etcd.{name}",),
     )
 
 

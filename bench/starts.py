@@ -21,7 +21,7 @@ from statistics import median
 from rich.console import Console
 from rich.table import Table
 
-from bench.command import machine
+from bench.command import describe_machine
 from holdfast.local import artifacts, template
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -54,19 +54,19 @@ class Code:
         return float(imported), float(ready), int(modules)
 
 
-def layers(folder: Path, note: Console, *, bytecode: bool) -> Path:
+def merge_layers(folder: Path, console: Console, *, bytecode: bool) -> Path:
     """Merge both layers into one folder, as Lambda does in /opt."""
     for each in template.local_paths(template.read(ROOT / "template.yaml"), ROOT):
         if each.build_method == "makefile":
             source = artifacts.Source(each.logical_id, each.path, f"build-{each.logical_id}")
-            with zipfile.ZipFile(artifacts.archive(source, ROOT / ".build", note.print).path) as archive:
+            with zipfile.ZipFile(artifacts.archive(source, ROOT / ".build", console.print).path) as archive:
                 for name in archive.namelist():
                     if bytecode or not name.endswith(".pyc"):
                         archive.extract(name, folder)
     return folder / "python"
 
 
-def older(revision: str, folder: Path, dependencies: Path) -> Code:
+def code_at_revision(revision: str, folder: Path, dependencies: Path) -> Code:
     """Combine that commit's functions and package with the current dependencies."""
     command = ["git", "-C", str(ROOT), "archive", revision, "functions", "layers/holdfast/src"]
     with tarfile.open(fileobj=io.BytesIO(subprocess.run(command, check=True, capture_output=True).stdout)) as archive:
@@ -74,9 +74,9 @@ def older(revision: str, folder: Path, dependencies: Path) -> Code:
     return Code(folder / "functions", (folder / "layers/holdfast/src", dependencies))
 
 
-def measure(now: Code, before: Code, function: str, rounds: int) -> dict[str, object]:
+def measure(current: Code, baseline: Code, function: str, rounds: int) -> dict[str, object]:
     """Alternate between the two versions, so that background load affects both equally."""
-    starts = [(now.start(function), before.start(function)) for _ in range(rounds)]
+    starts = [(current.start(function), baseline.start(function)) for _ in range(rounds)]
     ready, ready_before = (median(each[index][1] for each in starts) for index in (0, 1))
     return {
         "function": function,
@@ -98,11 +98,11 @@ def main() -> int:
     arguments = parser.parse_args()
     console = Console(stderr=True)
     with tempfile.TemporaryDirectory() as scratch:
-        current = Code(ROOT / "functions", (layers(Path(scratch) / "opt", console, bytecode=True),))
-        sources = layers(Path(scratch) / "sources", console, bytecode=False)
+        current = Code(ROOT / "functions", (merge_layers(Path(scratch) / "opt", console, bytecode=True),))
+        sources = merge_layers(Path(scratch) / "sources", console, bytecode=False)
         baseline = Code(current.functions, (sources,))
         if arguments.against:
-            baseline = older(arguments.against, Path(scratch) / "older", sources)
+            baseline = code_at_revision(arguments.against, Path(scratch) / "older", sources)
         names = sorted(
             path.parent.name
             for path in baseline.functions.glob("*/app.py")
@@ -110,7 +110,7 @@ def main() -> int:
         )
         rows = [measure(current, baseline, name, arguments.repeat) for name in names]
     if arguments.output == "json":
-        print(json.dumps({"machine": machine(), "functions": rows}, indent=2))
+        print(json.dumps({"machine": describe_machine(), "functions": rows}, indent=2))
         return 0
     table = Table(*rows[0], title="cold starts, CPU seconds")
     for row in rows:

@@ -17,7 +17,7 @@ from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.record import read_key_value
 from holdfast.etcd.format.source import BytesSource
 
-REAL = Path(__file__).parents[1] / "tests" / "data" / "kubeadm-a.db.zst"
+REAL_SNAPSHOT = Path(__file__).parents[1] / "tests" / "data" / "kubeadm-a.db.zst"
 # Each resource's share of the objects in an active cluster, by count rather than size.
 MIX = {
     "pods": 26,
@@ -46,7 +46,7 @@ type Template = tuple[bytes, ...]
 
 def real_values() -> dict[str, list[Template]]:
     """Split the real values of each resource in MIX into fixed parts (even indexes) and variable parts (odd)."""
-    with REAL.open("rb") as file:
+    with REAL_SNAPSHOT.open("rb") as file:
         raw = zstandard.ZstdDecompressor().stream_reader(file).read()
     by_resource: dict[str, list[Template]] = {resource: [] for resource in MIX}
     for _, record in BoltFile(BytesSource(raw[:-_TRAILER_BYTES])).items(b"key"):

@@ -78,7 +78,7 @@ class Reachable(Protocol):
     def tls(self) -> EtcdTls: ...
 
 
-def job_of(cluster: Reachable, target: Target, backup_name: str = "", signed_by: str = "") -> Job:
+def make_job(cluster: Reachable, target: Target, backup_name: str = "", signed_by: str = "") -> Job:
     tls = {name: getattr(cluster.tls, name).get_secret_value() for name in ("ca", "cert", "key")}
     return Job(asdict(target), list(cluster.endpoints), tls, backup_name, signed_by)
 
@@ -115,10 +115,10 @@ class BenchServices:
         self.chat_notes, self.chat_channel = MemoryChatNotes(), ""
         self.credentials = MemoryCredentials({SECRET: json.dumps(job.tls)})
         self.schedules, self.executions = MemorySchedules(), MemoryExecutions()
-        self.fleets, self.changes = MemoryExecutions(), MemoryExecutions()
+        self.fleets, self.restore_executions = MemoryExecutions(), MemoryExecutions()
         self.drills, self.drill_tools, self.testbed = MemoryExecutions(), self.bucket, LocalTestbed
         self.notifier, self.identity = MemoryNotifier(), MemoryIdentity()
-        self.postman, self.retaining = MemoryWebhookSender(), MemoryFunction(lambda _: "null")
+        self.webhook_sender, self.retention_function = MemoryWebhookSender(), MemoryFunction(lambda _: "null")
         self.audit_trail, self.evidence_function = MemoryBucket(), MemoryFunction(lambda _: "null")
         self.signing_key = MemorySigningKey()
         self.signing = Signing(self.signing_key, (base64.b64decode(job.signed_by),) if job.signed_by else ())
@@ -143,7 +143,7 @@ class BenchServices:
 
         return cluster
 
-    def keep_to(self, _spec: ClusterSpec) -> None:
+    def pin_storage(self, _spec: ClusterSpec) -> None:
         """Do nothing: there is only one bucket."""
 
     @property

@@ -9,4 +9,4 @@ _endpoint = Endpoint(os.environ)
 
 
 def handler(event: dict[str, Any], _context: object) -> dict[str, Any]:
-    return _endpoint.answer(event)
+    return _endpoint.handle(event)

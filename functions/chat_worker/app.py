@@ -2,8 +2,8 @@
 
 import time
 
-from holdfast.engine.chat.origin import refuse_forged
-from holdfast.engine.chat.requests import work
+from holdfast.engine.chat.origin import verify_origin
+from holdfast.engine.chat.requests import handle_event
 from holdfast.engine.services import Services
 from holdfast.handler import settings, state
 from holdfast.models.chat import ChatEvent
@@ -11,5 +11,5 @@ from holdfast.models.chat import ChatEvent
 
 @state("ChatWorker", ChatEvent)
 def handler(event: ChatEvent, services: Services) -> None:
-    refuse_forged(services, event, settings().require("chat_secret"))
-    work(services, event, sleep=time.sleep)
+    verify_origin(services, event, settings().require("chat_secret"))
+    handle_event(services, event, sleep=time.sleep)

@@ -12,4 +12,4 @@ def handler(_event: FreshnessEvent, services: Services) -> FreshnessSummary:
     report = check_freshness(services, copies=True)
     # Write metrics first, so that alarms still work if publishing to the topic fails.
     write_metrics(freshness_metrics(settings().stack_name, report))
-    return summary(report, told=report_changes(services, report))
+    return summary(report, notified=report_changes(services, report))

@@ -3,12 +3,12 @@
 from holdfast.engine.restore import outcome
 from holdfast.engine.services import Services
 from holdfast.handler import RunEnded, state
-from holdfast.models.restore import ChangeEnded, ChangeState
+from holdfast.models.restore import ChangeEndedEvent, ChangeState
 from holdfast.models.run import Outcome
 
 
-@state("Ended", ChangeEnded)
-def handler(event: ChangeEnded, services: Services) -> ChangeState:
+@state("Ended", ChangeEndedEvent)
+def handler(event: ChangeEndedEvent, services: Services) -> ChangeState:
     ended = outcome.end(services, event)
     if isinstance(ended, Outcome):
         raise RunEnded(ended)

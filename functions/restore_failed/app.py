@@ -3,9 +3,9 @@
 from holdfast.engine.restore import outcome
 from holdfast.engine.services import Services
 from holdfast.handler import state
-from holdfast.models.restore import ChangeFailed, Failure
+from holdfast.models.restore import ChangeFailedEvent, Failure
 
 
-@state("Failed", ChangeFailed)
-def handler(event: ChangeFailed, services: Services) -> Failure:
+@state("Failed", ChangeFailedEvent)
+def handler(event: ChangeFailedEvent, services: Services) -> Failure:
     return outcome.decide(services, event)

@@ -3,9 +3,9 @@
 from holdfast.engine.restore import phase
 from holdfast.engine.services import Services
 from holdfast.handler import state
-from holdfast.models.restore import PhaseEvent, PhaseWork
+from holdfast.models.restore import PhaseEvent, PhaseState
 
 
 @state("Phase", PhaseEvent)
-def handler(event: PhaseEvent, services: Services) -> PhaseWork:
+def handler(event: PhaseEvent, services: Services) -> PhaseState:
     return phase.advance(services, event.work)

@@ -3,10 +3,10 @@
 from holdfast.engine.restore import started
 from holdfast.engine.services import Services
 from holdfast.handler import parse, state
-from holdfast.models.restore import ChangeRequest, ChangeState, StartedChange
+from holdfast.models.restore import ChangeRequest, ChangeStartedEvent, ChangeState
 
 
-@state("Started", StartedChange)
-def handler(event: StartedChange, services: Services) -> ChangeState:
+@state("Started", ChangeStartedEvent)
+def handler(event: ChangeStartedEvent, services: Services) -> ChangeState:
     request = parse(ChangeRequest, event.execution.input)
     return started.start(services, request, event.execution.name, event.execution.started_at, event.look)

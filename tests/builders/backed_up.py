@@ -12,7 +12,7 @@ from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.inspect import unpack_stream
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
-from holdfast.engine.catalogue.catalog_index import index, mark_verified, remove_names
+from holdfast.engine.catalogue.catalog_index import mark_verified, rebuild_catalog, remove_catalog_keys
 from holdfast.engine.catalogue.signing import put_signature
 from holdfast.models.backup import Manifest, SecretsBundle
 from holdfast.models.node import Certificate
@@ -35,8 +35,8 @@ def only_backup(services: MemoryServices) -> str:
 def unverified(services: MemoryServices, backup: str) -> None:
     """Return the backup to the sealed state, in the catalogue too."""
     services.bucket.remove([backup_key(CLUSTER, backup, VERIFIED)])
-    remove_names(services, CLUSTER, backup)
-    index(services, CLUSTER)
+    remove_catalog_keys(services, CLUSTER, backup)
+    rebuild_catalog(services, CLUSTER)
 
 
 def rewrite_manifest(services: MemoryServices, backup: str, **changes: Any) -> None:

@@ -21,7 +21,7 @@ from holdfast.engine.restore.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan, RestoreStep
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
 type Way = Literal["gives up", "is gone", "is gone for a moment"]

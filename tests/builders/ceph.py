@@ -19,7 +19,7 @@ from typing import Any
 
 from holdfast.local.etcd_member import free_port
 from holdfast.local.pki import CertificateAuthority, issue_ca
-from holdfast.testbed.child import dies_with_parent
+from holdfast.testbed.child import kill_with_parent_argv
 
 PACKAGES = "ceph-mon ceph-osd radosgw ceph-common"
 PROGRAMS = ("ceph-mon", "ceph-osd", "radosgw", "radosgw-admin", "ceph-authtool", "monmaptool", "osdmaptool")
@@ -186,7 +186,7 @@ class CephGateway:
             raise CephError(why_no_ceph())
         with (self.folder / f"{program}.out").open("ab") as output:
             self._daemons[program] = subprocess.Popen(
-                dies_with_parent(path, "-f", *arguments, *self._conf),
+                kill_with_parent_argv(path, "-f", *arguments, *self._conf),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -68,12 +68,12 @@ def begin(services: MemoryServices, *, plan: RestorePlan | None = None, **change
         {"run_id": RUN, "execution": RUN, "cluster_id": "prod-1", "job": made.job, "started_at": NOON}
     )
     put_bound(services, run, PLAN, made.model_dump_json().encode())
-    services.changes.start(RUN, "{}")
+    services.restore_executions.start(RUN, "{}")
     return made
 
 
 def wait_for_approval(services: MemoryServices) -> None:
-    services.changes.wait_for(TOKEN)
+    services.restore_executions.wait_for(TOKEN)
     request_approval(services, run_of(services.runs.get("prod-1", RUN)), TOKEN)
 
 
@@ -94,10 +94,10 @@ def note(
     journal = Journal(services, run_of(services.runs.get("prod-1", RUN)))
     for node in nodes:
         fields = {"step": name, "node": node, "attempt": 1, "at": NOON, "started_at": NOON} | more
-        journal.note(StepRecord.model_validate(fields | {"status": "started", "error": None}))
+        journal.append(StepRecord.model_validate(fields | {"status": "started", "error": None}))
         if status != "started":
             ended = {"status": status, "at": NOON + timedelta(seconds=7)}
-            journal.note(StepRecord.model_validate(fields | ended))
+            journal.append(StepRecord.model_validate(fields | ended))
 
 
 def end(services: MemoryServices, *, code: str = "", phase: str = "Finished") -> None:
@@ -115,4 +115,4 @@ def end(services: MemoryServices, *, code: str = "", phase: str = "Finished") ->
             error=error,
         )
     )
-    services.changes.finish(RUN, error=code)
+    services.restore_executions.finish(RUN, error=code)

@@ -17,8 +17,8 @@ from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
 from holdfast.chat.endpoint import Endpoint
 from holdfast.chat.slack import SlackApi
-from holdfast.engine.chat.origin import refuse_forged
-from holdfast.engine.chat.requests import work
+from holdfast.engine.chat.origin import verify_origin
+from holdfast.engine.chat.requests import handle_event
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChatEvent
 from holdfast.models.run import Outcome
@@ -79,15 +79,15 @@ class ChatSite:
 
     def arrives(self, event: dict[str, Any]) -> dict[str, Any]:
         """Deliver a request to the endpoint, and run the worker on the events that it queues."""
-        response = self._endpoint.answer(event)
+        response = self._endpoint.handle(event)
         while self.aws.events:
             self.works(self.aws.events.pop(0)[1])
         return response
 
     def works(self, event: dict[str, Any]) -> None:
         parsed = ChatEvent.model_validate(event)
-        refuse_forged(self.services, parsed, APP)
-        work(self.services, parsed, sleep=self._sleep)
+        verify_origin(self.services, parsed, APP)
+        handle_event(self.services, parsed, sleep=self._sleep)
 
     def hears(self, outcome: Outcome) -> None:
         """Deliver an outcome to the worker, as SNS would."""

@@ -74,7 +74,7 @@ def holdfast(
         session = Session(
             connect=connect,
             sleep=sleep,
-            attended=lambda: person is not None,
+            is_interactive=lambda: person is not None,
             ask=person or _unexpected_prompt,
             ask_hidden=lambda _: hidden,
         )

@@ -25,5 +25,5 @@ def csr_services(*pages: dict[str, Any]) -> MemoryServices:
         return CommandResult(0, json.dumps(report))
 
     services = services_with(nodes_spec(driver="openshift"))
-    services.transport = MemoryTransport(("n1", "n2", "n3"), program, looks=1)
+    services.transport = MemoryTransport(("n1", "n2", "n3"), program, polls=1)
     return services

@@ -68,7 +68,7 @@ class DoubledNodes:
     on_command: Callable[[str, Command], None] = lambda _node, _command: None
 
     def transport(self, *, looks: int = 1) -> MemoryTransport:
-        return MemoryTransport(node_names(self.count), self.program, looks=looks)
+        return MemoryTransport(node_names(self.count), self.program, polls=looks)
 
     def program(self, node: str, command: Command) -> CommandResult:
         self.on_command(node, command)

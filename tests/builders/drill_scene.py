@@ -56,7 +56,7 @@ def drill_scene(work_dir: Path, snapshot: bytes | None = None, version: str = ""
     """Return a verified backup of `snapshot`, taken from an etcd of `version` (default: the local one)."""
     services = services_with()
     facts = etcd_facts(*(status(number, version=version or etcd_version()) for number in (1, 2, 3)))
-    services.member = FakeEtcdCluster(known=facts, snapshot_file=snapshot or services.member.snapshot_file)
+    services.member = FakeEtcdCluster(facts_result=facts, snapshot_file=snapshot or services.member.snapshot_file)
     assert BackupMachine(services).execute(CLUSTER, START).status == "succeeded"
     runner = Runner(name="test", work_dir=work_dir, search_path=(etcd_binary("etcd").parent,), timeout_s=300)
     return DrillScene(services, only_backup(services), runner)

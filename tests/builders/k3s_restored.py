@@ -11,7 +11,7 @@ from builders.k3s_services import K3sScene, k3s_scene
 from builders.node_services import CLUSTER
 from builders.restored import KEPT, MADE, RestoreScene, RestoreServices, shorten_sleeps
 from builders.specs import cluster_spec
-from holdfast.local.machines.k3s import Form, Product, ServerCluster
+from holdfast.local.machines.k3s import ConfigStyle, Product, ServerCluster
 from holdfast.models.cluster import SshTransport
 
 
@@ -58,7 +58,7 @@ class ServerScene(RestoreScene):
 
 @contextmanager
 def server_scene(
-    folder: Path, members: int = 3, *, product: Product = "k3s", form: Form = "shared", **options: Any
+    folder: Path, members: int = 3, *, product: Product = "k3s", form: ConfigStyle = "shared", **options: Any
 ) -> Iterator[ServerScene]:
     with k3s_scene(folder, members, product=product, form=form, **options) as made:
         scene = ServerScene(made.cluster, RestoreServices().at(made.url), made=made)

@@ -11,7 +11,7 @@ from builders.node_services import NodeServices, Scene, spec_over_ssh
 from builders.real_etcd import small_snapshot
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
-from holdfast.local.machines.k3s import Form, Product, ServerCluster, server_cluster
+from holdfast.local.machines.k3s import ConfigStyle, Product, ServerCluster, server_cluster
 from holdfast.models.cluster import ClusterSpec
 
 
@@ -36,7 +36,7 @@ def k3s_scene(
     *,
     product: Product = "k3s",
     data: str = "",
-    form: Form = "file",
+    form: ConfigStyle = "file",
     release: str = "",
 ) -> Iterator[K3sScene]:
     need_nodes()

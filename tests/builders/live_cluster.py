@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from builders.services import MemoryServices
-from holdfast.local.machines.apiserver.objects import merged
+from holdfast.local.machines.apiserver.objects import merge_patch
 from holdfast.objects.stored import StoredObject
 from holdfast.transports.cluster_api import ApiResponse, Body, Method
 
@@ -83,7 +83,7 @@ class MemoryApiServer:
         return {"items": items[start:end], "metadata": {"continue": str(end)} if end < len(items) else {}}
 
     def _write(self, method: Method, old: Object | None, body: Object, *, dry_run: bool) -> ApiResponse:
-        new = deepcopy(merged(old, body)) if old else body
+        new = deepcopy(merge_patch(old, body)) if old else body
         kind, namespace, name = key = _key(new)
         if namespace and ("Namespace", "", namespace) not in self.objects:
             return failure(404, f'namespaces "{namespace}" not found')

@@ -20,7 +20,7 @@ from builders.embedded import PROJECT
 from builders.sites import REGION, Site
 from holdfast.local.etcd_member import free_port
 from holdfast.local.pki import issue_ca
-from holdfast.testbed.child import dies_with_parent
+from holdfast.testbed.child import kill_with_parent_argv
 
 PROGRAM = PROJECT / ".tools" / "minio" / "bin" / "minio"
 START_S = 60.0
@@ -54,7 +54,7 @@ def minio_site(folder: Path) -> Iterator[Site]:
     command = ("server", "--quiet", "--address", address, "--certs-dir", str(certificates), str(data))
     with output.open("wb") as log:
         server = subprocess.Popen(
-            dies_with_parent(str(PROGRAM), *command),
+            kill_with_parent_argv(str(PROGRAM), *command),
             env=os.environ | settings | {"HOME": str(folder)},
             stdin=subprocess.DEVNULL,
             stdout=log,

@@ -23,7 +23,7 @@ from doubles.oc.client import Api
 from doubles.oc.failures import OcError, RefusedError
 from doubles.openshift.operators import Operators, operated
 from doubles.openshift.seed import MACHINES, named
-from holdfast.distributions.openshift.hosts import CRASHES
+from holdfast.distributions.openshift.hosts import CRASH_LOOP_RESTARTS
 from holdfast.engine.restore.run_state import PLAN, put_bound, record_of
 from holdfast.engine.restore.started import preview
 from holdfast.errors import HoldfastError
@@ -120,7 +120,7 @@ class ReplaceScene(RestoreScene):
         """Corrupt the member's database, so that its pod crashes until the data is replaced."""
         self.lost = name
         self.hosts.node(name).run("sh", "-c", _DAMAGE)
-        wait_for(lambda: self.restarts(name) >= CRASHES, f"etcd on {name} to crash", 90)
+        wait_for(lambda: self.restarts(name) >= CRASH_LOOP_RESTARTS, f"etcd on {name} to crash", 90)
 
     def is_ready(self, name: str) -> bool:
         conditions = self.api.get(named("node"), "", name).get("status", {}).get("conditions", [])

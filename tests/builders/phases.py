@@ -17,7 +17,7 @@ from holdfast.engine.restore.phase import advance
 from holdfast.engine.restore.run_state import run_of, take_over
 from holdfast.models.approval import Approval
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.restore import ChangePhase, ChangeRun, PhaseWork, RestorePlan
+from holdfast.models.restore import ChangePhase, ChangeRun, PhaseState, RestorePlan
 from holdfast.transports.memory import MemoryTransport
 
 CLUSTER = "prod-1"
@@ -85,13 +85,13 @@ class PhaseScene:
     def journal(self) -> Journal:
         return Journal(self.services, self.run)
 
-    def look(self, phase: ChangePhase, before: PhaseWork | None = None) -> PhaseWork:
+    def look(self, phase: ChangePhase, before: PhaseState | None = None) -> PhaseState:
         """Poll a phase once, passing the previous poll's state through JSON."""
-        work = before or PhaseWork(run=self.run, phase=phase, approval=approval_of(self.plan))
+        work = before or PhaseState(run=self.run, phase=phase, approval=approval_of(self.plan))
         self.services.clock.advance(timedelta(seconds=work.pending.wait_s if work.pending else 1))
-        return advance(self.services, PhaseWork.model_validate_json(work.model_dump_json()))
+        return advance(self.services, PhaseState.model_validate_json(work.model_dump_json()))
 
-    def go_through(self, phase: ChangePhase, before: PhaseWork | None = None) -> None:
+    def go_through(self, phase: ChangePhase, before: PhaseState | None = None) -> None:
         work = self.look(phase, before)
         while work.pending:
             work = self.look(phase, work)
@@ -110,7 +110,7 @@ def phase_scene(plan: RestorePlan, services: MemoryServices | None = None, *, lo
     """Return a scene. `looks` is the number of polls for which each script is still running."""
     services = services or services_with(nodes_spec())
     nodes = ScriptedNodes()
-    transport = MemoryTransport(NODES, nodes.program, looks=looks)
+    transport = MemoryTransport(NODES, nodes.program, polls=looks)
     services.transport = transport
     begin(services, plan=plan)
     return PhaseScene(services, nodes, transport, plan)

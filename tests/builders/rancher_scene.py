@@ -15,7 +15,7 @@ from builders.services import MemoryServices
 from doubles.rancher.api import rancher_api
 from doubles.rancher.clusters import add_cluster
 from doubles.rancher.state import TOKEN, RancherServer
-from holdfast.cli.clusters.rancher_sign_in import TOKEN as VARIABLE
+from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE as VARIABLE
 from holdfast.credentials.memory import MemoryCredentials, MemorySecretWriter
 
 SETTINGS = {

@@ -22,8 +22,8 @@ from holdfast.transports.kubernetes.transport import KubernetesNodes
 from holdfast.transports.memory import MemoryTransport
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.transport import SshNodes
-from holdfast.transports.ssm.transport import SILENT_FOR_S
-from holdfast.transports.steps import STEPS, assignments
+from holdfast.transports.ssm.transport import MAX_SILENCE_S
+from holdfast.transports.steps import STEPS_DIR, assignments
 
 # A script that blocks until `Reached.release` is called.
 HOLD = "until [ -e /go ]; do sleep 0.1; done\n"
@@ -85,7 +85,7 @@ class Reached:
     def step(self, key: str) -> Path:
         """Return the step's directory on the node."""
         assert self.node is not None
-        return self.node.path(f"{STEPS}/{key}")
+        return self.node.path(f"{STEPS_DIR}/{key}")
 
 
 def ssh_spec(node: Node, jump: Node | None = None, user: str = USER) -> SshTransport:
@@ -132,10 +132,10 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
 
     def release() -> None:
         released.append(True)
-        double.end("n1")
+        double.finish_steps("n1")
 
     def program(_: str, command: Command) -> CommandResult:
-        double.looks = 1_000_000 if HOLD in command.script and not released else 0
+        double.polls = 1_000_000 if HOLD in command.script and not released else 0
         work_dir = folder / f"step-{next(_NUMBERS)}"
         work_dir.mkdir()
         (work_dir / "secrets").write_text(assignments({k: v.get_secret_value() for k, v in command.secrets.items()}))
@@ -147,7 +147,7 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
         except subprocess.TimeoutExpired:
             return CommandResult(124, "")
         saying = work_dir / "saying"
-        double.says["n1"] = saying.read_text().splitlines()[-1] if saying.exists() else ""
+        double.last_lines["n1"] = saying.read_text().splitlines()[-1] if saying.exists() else ""
         return CommandResult(result.returncode, result.stdout, result.stderr.rstrip("\n"))
 
     port = etcd.members[0].client_port
@@ -176,7 +176,7 @@ def by_ssm(folder: Path, node: Node) -> Iterator[Reached]:
     with over_ssm(folder, node, speed=10) as ssm:  # any faster, and a cancellation may run out of time
 
         def rebooted() -> None:
-            ssm.clock.now += SILENT_FOR_S + 1
+            ssm.clock.now += MAX_SILENCE_S + 1
 
         yield _on(node, ssm.transport, rebooted=rebooted)
 

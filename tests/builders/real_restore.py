@@ -89,7 +89,7 @@ class Restoring:
 
         record = wait_for(awaiting_approval, f"the question of {run}", _DEADLINE_S)
         digest = load_plan(self.services, run_of(record)).digest
-        approve(self.services, self.spec_id, run, approved_by="e2e", typed=self.spec_id, digest=digest)
+        approve(self.services, self.spec_id, run, approved_by="e2e", confirmation=self.spec_id, digest=digest)
 
     def wait(self, execution: Execution) -> dict[str, Any]:
         def ended() -> dict[str, Any] | None:

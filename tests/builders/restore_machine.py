@@ -18,17 +18,17 @@ from holdfast.models.approval import Approval
 from holdfast.models.base import Model
 from holdfast.models.restore import (
     CHANGE_PHASES,
-    ChangeEnded,
-    ChangeFailed,
+    ChangeEndedEvent,
+    ChangeFailedEvent,
     ChangePhase,
     ChangeRequest,
     ChangeRun,
     ChangeState,
-    Decided,
     EndedState,
     ExecutionContext,
     Failure,
-    PhaseWork,
+    FailureDecision,
+    PhaseState,
 )
 from holdfast.models.run import CaughtError, ErrorInfo, Outcome, StatusChangeEvent
 
@@ -118,17 +118,17 @@ class ChangeMachine:
 
     def _ask(self, run: ChangeRun) -> Approval:
         token = f"token-of-{run.run_id}"
-        self.services.changes.wait_for(token)  # type: ignore[attr-defined]
+        self.services.restore_executions.wait_for(token)  # type: ignore[attr-defined]
         self._attempts("Approval", lambda: approval.request_approval(self.services, run, token))
         self._approve(self.services, run)
-        result = self.services.changes.answers[token]  # type: ignore[attr-defined]
+        result = self.services.restore_executions.answers[token]  # type: ignore[attr-defined]
         error, _, cause = result.partition(": ")
         if error == _DECLINED:
             raise _CaughtError(CaughtError(Error=error, Cause=cause))
         return Approval.model_validate_json(result)
 
     def _phase(self, run: ChangeRun, name: ChangePhase, approval: Approval | None) -> None:
-        work = PhaseWork(run=run, phase=name, approval=approval)
+        work = PhaseState(run=run, phase=name, approval=approval)
         while True:
             work = self._attempts("Phase", partial(phase.advance, self.services, work))
             if work.pending is None:
@@ -136,7 +136,7 @@ class ChangeMachine:
             self._wait(work.pending.wait_s, work.pending.step)
 
     def _failed(self, execution: ExecutionContext, run: ChangeRun | None, caught: _CaughtError) -> Outcome:
-        event = ChangeFailed(execution=execution, run=run, error=caught.told)
+        event = ChangeFailedEvent(execution=execution, run=run, error=caught.told)
         failure = self._attempts("Failed", lambda: outcome.decide(self.services, event))
         return self._ended(execution, run, failure)
 
@@ -148,8 +148,8 @@ class ChangeMachine:
                 self._phase(run, "Rollback", None)
             except _CaughtError as caught:
                 rollback = caught.told
-        state = EndedState(run=run, decided=Decided(told=failure), rollback=rollback)
-        event = ChangeEnded(execution=execution, state=state)
+        state = EndedState(run=run, decided=FailureDecision(told=failure), rollback=rollback)
+        event = ChangeEndedEvent(execution=execution, state=state)
         ended = self._attempts("Ended", lambda: outcome.end(self.services, event))
         assert isinstance(ended, Outcome)
         return ended
@@ -193,7 +193,9 @@ class ChangeMachine:
 def approved(services: Services, run: ChangeRun) -> None:
     """Approve the run's stored plan."""
     digest = load_plan(services, run).digest
-    approval.approve(services, run.cluster_id, run.run_id, approved_by="a test", typed=run.cluster_id, digest=digest)
+    approval.approve(
+        services, run.cluster_id, run.run_id, approved_by="a test", confirmation=run.cluster_id, digest=digest
+    )
 
 
 def _nested(failed: HoldfastError) -> CaughtError:

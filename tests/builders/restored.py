@@ -28,7 +28,7 @@ from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.planning.naming import token_of_run
+from holdfast.planning.naming import initial_cluster_token
 from holdfast.state.memory import MemoryLeases
 from holdfast.storage.memory import MemoryBucket
 from holdfast.transports.base import Running, Transport
@@ -163,7 +163,7 @@ class RestoreScene:
         name = self.name()
         names = {"run_id": name, "execution": name, "cluster_id": CLUSTER, "job": request.job}
         run = ChangeRun.model_validate(names | {"backup_id": request.backup, "started_at": self.services.clock()})
-        text = plan.model_dump_json().replace(token_of_run(plan.run_id), token_of_run(name))
+        text = plan.model_dump_json().replace(initial_cluster_token(plan.run_id), initial_cluster_token(name))
         self.services.runs.open(record_of(run, self.services.clusters.get(CLUSTER).model_dump_json()))
         put_bound(self.services, run, PLAN, text.replace(plan.run_id, name).encode())
         execution_input = request.model_dump(mode="json", exclude_defaults=True)

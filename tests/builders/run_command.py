@@ -23,7 +23,7 @@ from builders.node import Node
 from builders.waiting import wait_for
 from holdfast.local import nodes
 from holdfast.local.home import Home
-from holdfast.local.plugin.ssm_commands import CallRefused, RunCommands
+from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.transports.base import Running
@@ -65,7 +65,7 @@ class RunCommandServer:
             return status, {"__type": code, "message": "on demand"}
         try:
             return 200, self._call(operation, request)
-        except CallRefused as refused:
+        except SsmApiError as refused:
             return 400, {"__type": refused.code, "message": refused.message}
 
     def _call(self, operation: str, request: dict[str, Any]) -> dict[str, Any]:

@@ -87,20 +87,20 @@ class MemoryServices:
     credentials: MemoryCredentials = field(default_factory=MemoryCredentials)
     schedules: MemorySchedules = field(default_factory=MemorySchedules)
     executions: MemoryExecutions = field(default_factory=MemoryExecutions)
-    changes: MemoryExecutions = field(default_factory=MemoryExecutions)
+    restore_executions: MemoryExecutions = field(default_factory=MemoryExecutions)
     fleets: MemoryExecutions = field(default_factory=MemoryExecutions)
     drills: MemoryExecutions = field(default_factory=MemoryExecutions)
     drill_tools: MemoryBucket = field(default_factory=MemoryBucket)
     testbed: Callable[[Path, float], Testbed] = LocalTestbed
     notifier: MemoryNotifier = field(default_factory=MemoryNotifier)
-    postman: MemoryWebhookSender = field(default_factory=MemoryWebhookSender)
+    webhook_sender: MemoryWebhookSender = field(default_factory=MemoryWebhookSender)
     identity: MemoryIdentity = field(default_factory=MemoryIdentity)
     four_eyes: bool = False
     chat_notes: MemoryChatNotes = field(default_factory=MemoryChatNotes)
     chat_channel: str = ""
     speaks_in: Chat | None = None
     member: FakeEtcdCluster = field(
-        default_factory=lambda: FakeEtcdCluster(known=etcd_facts(), snapshot_file=small_snapshot())
+        default_factory=lambda: FakeEtcdCluster(facts_result=etcd_facts(), snapshot_file=small_snapshot())
     )
 
     audit_trail: MemoryBucket = field(default_factory=MemoryBucket)
@@ -113,7 +113,7 @@ class MemoryServices:
     api_server: ClusterApi | None = None
     kept_to: dict[str, ClusterSpec] = field(default_factory=dict)
 
-    def keep_to(self, spec: ClusterSpec) -> None:
+    def pin_storage(self, spec: ClusterSpec) -> None:
         self.kept_to[spec.id] = spec
 
     @property
@@ -151,7 +151,7 @@ class MemoryServices:
         return self.secrets
 
     @cached_property
-    def retaining(self) -> MemoryFunction:
+    def retention_function(self) -> MemoryFunction:
         """The retention function, running its real code in this process."""
 
         def work(payload: str) -> str:

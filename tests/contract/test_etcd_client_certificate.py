@@ -15,7 +15,7 @@ from builders.kubeadm_node import KubeadmCluster, KubeadmNode, kubeadm_cluster
 from builders.moto_aws import REGION, moto_aws
 from builders.services import MemoryServices
 from builders.ssh_keys import CLIENT
-from holdfast.credentials.kubeconfig import kubeconfig_of
+from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.credentials.secretsmanager import SecretsManagerCredentials
 from holdfast.errors import HoldfastError
 from holdfast.etcd.client import GrpcEtcdCluster
@@ -107,7 +107,7 @@ def test_node_kubeconfig_is_stored_without_printing_its_key(
     pair = KubernetesAccess.model_validate(
         {"server": "https://10.0.0.1:6443", "cert": client.certificate, "key": client.key}
     )
-    node.write("/etc/kubernetes/admin.conf", kubeconfig_of("kubernetes", pair).get_secret_value(), mode=0o600)
+    node.write("/etc/kubernetes/admin.conf", build_kubeconfig("kubernetes", pair).get_secret_value(), mode=0o600)
     result = credentials("kubeconfig", "prod-1", "--ssh", "core@n1", "-o", "json")
     assert result.code == 0, result.stderr
     assert set(result.value) == {"stored"}

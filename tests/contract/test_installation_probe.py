@@ -186,7 +186,7 @@ def test_similar_stacks_are_named_if_the_stack_does_not_exist(aws: Account) -> N
     cloudformation = StubClient(list_stacks={"StackSummaries": summaries})
     vars(cloudformation)["describe_stacks"] = missing.describe_stacks
     facts = aws.look(cloudformation=cloudformation)
-    assert (facts.stack, facts.saw("stack"), facts.alike) == (None, True, ("sam-app",))
+    assert (facts.stack, facts.was_checked("stack"), facts.alike) == (None, True, ("sam-app",))
 
 
 def test_denied_check_is_recorded_with_its_permission_and_the_others_continue(aws: Account) -> None:

@@ -186,7 +186,7 @@ def test_double_records_notifications_and_fails_on_demand() -> None:
     with pytest.raises(TransientError):
         notifier.pass_on("a")
     notifier.pass_on("b")
-    assert memory.passed_on == ["b"]
+    assert memory.texts == ["b"]
 
 
 def test_freshness_change_is_one_event_per_cluster_and_one_message() -> None:

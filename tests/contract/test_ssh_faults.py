@@ -22,7 +22,7 @@ from holdfast.models.cluster import SshTransport
 from holdfast.models.command import Command, CommandResult
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.transport import SshNodes
-from holdfast.transports.steps import STEPS
+from holdfast.transports.steps import STEPS_DIR
 
 TRUE = Command("true\n")
 COUNT = Command("echo started >>/count; wc -l </count\n")
@@ -359,7 +359,7 @@ def test_connection_lost_during_a_stream_is_an_error_and_not_a_short_stream(node
 def test_step_is_lost_if_the_node_reboots_between_polls(node: Node) -> None:
     transport, command = over_ssh(ssh_spec(node)), Command(f"{HOLD}echo done\n")
     transport.run("n1", "reboot", command)
-    wait_for(node.path(f"{STEPS}/reboot/out").exists, "the step's script")
+    wait_for(node.path(f"{STEPS_DIR}/reboot/out").exists, "the step's script")
     node.reboot()
     assert error_of(lambda: run_to_end(transport, "reboot", command)).code == "node_step_lost"
     node.write("/go", "")

@@ -16,8 +16,8 @@ from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, Tr
 from holdfast.local import nodes
 from holdfast.models.command import STDOUT_LIMIT, Command, CommandResult
 from holdfast.transports.base import Running
-from holdfast.transports.ssm.transport import ACCEPTED_WITHIN_S, OFFLINE_LIMIT_S, SILENT_FOR_S, UNKNOWN_FOR_S, SsmNodes
-from holdfast.transports.steps import STEPS
+from holdfast.transports.ssm.transport import ACCEPTED_WITHIN_S, MAX_SILENCE_S, MAX_UNKNOWN_S, OFFLINE_LIMIT_S, SsmNodes
+from holdfast.transports.steps import STEPS_DIR
 
 SECRET = "https://bucket/plan?X-Amz-Signature=5ecret51gnature"
 SIGNATURE = "5ecret51gnature"
@@ -54,7 +54,7 @@ def step_error(ssm: OverSsm, key: str, command: Command, handle: str = "") -> Ho
 
 def wait_for_step(ssm: OverSsm, key: str) -> None:
     """Wait until the step has recorded its process, which means that its script has started."""
-    wait_for((ssm.node.path(f"{STEPS}/{key}") / "process").exists, f"the step {key}")
+    wait_for((ssm.node.path(f"{STEPS_DIR}/{key}") / "process").exists, f"the step {key}")
 
 
 def test_command_runs_as_root_and_its_result_is_returned_intact(ssm: OverSsm) -> None:
@@ -79,7 +79,7 @@ def test_unknown_invocation_counts_as_running_for_a_while_and_is_then_resent(ssm
     handle = handle_of(transport.run("n1", "unknown", COUNT))
     ssm.server.answer_next("GetCommandInvocation", "InvocationDoesNotExist", "InvocationDoesNotExist")
     assert handle_of(transport.run("n1", "unknown", COUNT, handle)) == handle
-    ssm.clock.now += UNKNOWN_FOR_S + 1
+    ssm.clock.now += MAX_UNKNOWN_S + 1
     new_handle = handle_of(transport.run("n1", "unknown", COUNT, handle))
     assert new_handle != handle
     assert ssm.finish("unknown", COUNT, new_handle).stdout == "1\n"
@@ -142,7 +142,7 @@ def test_secret_does_not_leak_into_parameters_handles_arguments_or_files(ssm: Ov
     while '"step"' not in handle:
         handle = handle_of(transport.run("n1", "trace", command, handle))
         handles.append(handle)
-    wait_for((ssm.node.path(f"{STEPS}/trace") / "sum").exists, "the script to use its secret")
+    wait_for((ssm.node.path(f"{STEPS_DIR}/trace") / "sum").exists, "the script to use its secret")
     seen = [*handles, *ssm.server.core.texts(), *ssm.node.command_lines()]
     assert any("trace" in item for item in seen)
     assert [item for item in seen if SIGNATURE in item] == []
@@ -151,7 +151,7 @@ def test_secret_does_not_leak_into_parameters_handles_arguments_or_files(ssm: Ov
     assert [path for path in files if SIGNATURE.encode() in path.read_bytes()] == []
     ssm.node.write("/go", "")
     assert ssm.finish("trace", command, handle).exit_code == 0
-    assert not ssm.node.path(f"{STEPS}/trace.key").exists()
+    assert not ssm.node.path(f"{STEPS_DIR}/trace.key").exists()
 
 
 def test_missing_openssl_is_reported_before_any_secret_is_sent(tmp_path: Path) -> None:
@@ -218,7 +218,7 @@ def test_undeliverable_command_is_not_resent_immediately(ssm: OverSsm) -> None:
     ssm.register(online=False)
     transport = ssm.transport()
     handle = handle_of(transport.run("n1", "gone", COUNT))
-    nodes.forget(ssm.home, ssm.instance)
+    nodes.deregister(ssm.home, ssm.instance)
     wait_for(lambda: is_undelivered(ssm, handle), "the delivery to fail")
     with pytest.raises(TransientError) as error:
         transport.run("n1", "gone", COUNT, handle)
@@ -232,7 +232,7 @@ def test_result_is_read_after_an_agent_goes_offline_mid_command_and_returns(ssm:
     wait_for_step(ssm, "silent")
     ssm.register(online=False)
     ssm.node.write("/go", "")
-    ssm.clock.now += SILENT_FOR_S + 1
+    ssm.clock.now += MAX_SILENCE_S + 1
     new_handle = handle_of(transport.run("n1", "silent", command, handle))
     assert new_handle != handle
     ssm.register()
@@ -267,8 +267,8 @@ def test_step_is_lost_after_a_reboot_and_can_be_started_again(tmp_path: Path) ->
         wait_for(node.path("/left").exists, "the step's leftover file")
         node.reboot()
         # A directory modified within the last minute may belong to a step that is still starting.
-        node.run("touch", "-d", "10 minutes ago", f"{STEPS}/reboot")
-        ssm.clock.now += SILENT_FOR_S + 1
+        node.run("touch", "-d", "10 minutes ago", f"{STEPS_DIR}/reboot")
+        ssm.clock.now += MAX_SILENCE_S + 1
         error = step_error(ssm, "reboot", command, handle)
         assert (type(error), error.code) == (TransientError, "node_step_lost")
         assert not node.path("/left").exists()
@@ -279,9 +279,9 @@ def test_step_is_lost_after_a_reboot_and_can_be_started_again(tmp_path: Path) ->
 def test_progress_is_reported_once_the_step_is_polled_directly(ssm: OverSsm) -> None:
     command = Command(f"echo 7 9 >progress; {WAIT_FOR_GO}")
     ssm.transport().run("n1", "progress", command)
-    wait_for((ssm.node.path(f"{STEPS}/progress") / "progress").exists, "the step's progress")
+    wait_for((ssm.node.path(f"{STEPS_DIR}/progress") / "progress").exists, "the step's progress")
     transport, handle = ssm.transport(), handle_of(ssm.transport().run("n1", "progress", command))
-    ssm.clock.now += SILENT_FOR_S + 1
+    ssm.clock.now += MAX_SILENCE_S + 1
 
     def poll_progress() -> Running | None:
         nonlocal handle
@@ -301,12 +301,12 @@ def test_cancelling_a_step_removes_its_leftovers(ssm: OverSsm) -> None:
     wait_for(ssm.node.path("/left").exists, "the step's leftover file")
     transport.cancel("n1", "cancelled")
     assert ssm.server.calls[-2:] == ["CancelCommand", "SendCommand"]
-    wait_for(lambda: not ssm.node.path(f"{STEPS}/cancelled").exists(), "the step to be removed")
+    wait_for(lambda: not ssm.node.path(f"{STEPS_DIR}/cancelled").exists(), "the step to be removed")
     assert not ssm.node.path("/left").exists()
 
 
 def test_cancel_ignores_an_unreachable_node(ssm: OverSsm) -> None:
-    nodes.forget(ssm.home, ssm.instance)
+    nodes.deregister(ssm.home, ssm.instance)
     ssm.transport().cancel("n1", "never-started")
     ssm.server.answer_next("SendCommand", "ThrottlingException", "ThrottlingException")
     ssm.register()
@@ -339,7 +339,7 @@ def test_externally_ended_command_is_reported_by_its_status(
 
 
 def test_unregistered_instance_is_unknown(ssm: OverSsm) -> None:
-    nodes.forget(ssm.home, ssm.instance)
+    nodes.deregister(ssm.home, ssm.instance)
     assert step_error(ssm, "nobody", COUNT).code == "ssm_node_unknown"
 
 

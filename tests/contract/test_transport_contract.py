@@ -125,7 +125,7 @@ def test_running_step_reports_its_last_message(reached: Reached) -> None:
         response = transport.run("n1", key, command, handle)
         assert isinstance(response, Running)
         handle = response.handle
-        return response.said
+        return response.last_line
 
     assert wait_for(poll_message, "the step's message") == 'it is "on"'
     reached.release()

@@ -34,9 +34,9 @@ from doubles.slack import Site, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
 from holdfast.chat.base import Chat
-from holdfast.chat.request import read
+from holdfast.chat.request import parse_request
 from holdfast.chat.slack import SlackApi
-from holdfast.engine.chat.requests import work
+from holdfast.engine.chat.requests import handle_event
 from holdfast.engine.drills.lookup import wait_for_drill
 from holdfast.engine.restore.approval import request_approval
 from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
@@ -130,8 +130,10 @@ def test_worker_role_is_permitted_to_handle_user_commands(product: Product, chat
 
         def reply_to(event: dict[str, Any], **changes: str) -> str:
             before = len(fake_slack.response_texts)
-            request = read(event["body"].encode(), event["headers"]["X-Slack-Signature"])
-            work(services, ChatEvent.model_validate({"request": {**(request or {}), **changes}}), sleep=time.sleep)
+            request = parse_request(event["body"].encode(), event["headers"]["X-Slack-Signature"])
+            handle_event(
+                services, ChatEvent.model_validate({"request": {**(request or {}), **changes}}), sleep=time.sleep
+            )
             return "\n".join(fake_slack.response_texts[before:])
 
         assert "has no backups yet" in reply_to(people.types(ANNA, f"backups {CLUSTER}"))
@@ -230,8 +232,8 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
     with slack() as fake_slack:
         worker.chat_client = SlackApi(lambda: TOKEN, api=fake_slack.api, hooks=fake_slack.hooks)
         event = Site(fake_slack, time.time, packed=False).types(ANNA, f"drill {cluster}")
-        request = read(event["body"].encode(), event["headers"]["X-Slack-Signature"])
-        work(worker, ChatEvent.model_validate({"request": request}), sleep=time.sleep)
+        request = parse_request(event["body"].encode(), event["headers"]["X-Slack-Signature"])
+        handle_event(worker, ChatEvent.model_validate({"request": request}), sleep=time.sleep)
         assert ": failed" in fake_slack.response_texts[-1]
 
     amazon_q = AmazonQ(product, tmp_path / "answer.json", monkeypatch)

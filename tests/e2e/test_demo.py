@@ -18,7 +18,7 @@ from builders.command_line import holdfast
 from builders.proc import seen_in_processes
 from builders.real_etcd import raises_revisions
 from holdfast.local import stack
-from holdfast.local.etcd_binaries import SETTING
+from holdfast.local.etcd_binaries import ENV_VAR
 from holdfast.local.home import find
 
 PROJECT = Path(__file__).resolve().parents[2]
@@ -40,7 +40,7 @@ def home(tmp_path: Path) -> Iterator[Path]:
 def environment(home: Path) -> dict[str, str]:
     """Keep state in the test's folder, but reuse the clone's Python environments, as `holdfast local up` does."""
     prefixes = ("AWS_", "HOLDFAST_")
-    kept = {name: value for name, value in os.environ.items() if name == SETTING or not name.startswith(prefixes)}
+    kept = {name: value for name, value in os.environ.items() if name == ENV_VAR or not name.startswith(prefixes)}
     return kept | {"HOLDFAST_LOCAL_HOME": str(home), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
 
 

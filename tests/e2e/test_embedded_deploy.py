@@ -5,7 +5,7 @@ import pytest
 from builders.command_line import holdfast
 from builders.probe import Probe
 from holdfast.local.deploy import REGION
-from holdfast.local.plugin.lambda_limits import NEW_ACCOUNT_MB
+from holdfast.local.plugin.lambda_limits import MAX_MEMORY_MB
 
 
 @pytest.fixture(autouse=True)
@@ -31,7 +31,7 @@ def test_default_template_deploys_in_a_new_account() -> None:
 def test_deploy_reports_why_a_new_account_rejects_a_function() -> None:
     failed = holdfast("deploy", "--stack", "large", "--yes", "--parameter", "LargestMemory=3538", "-o", "json")
     assert failed.error["code"] == "deploy_failed"
-    assert f"less than or equal to {NEW_ACCOUNT_MB}" in failed.error["message"]
+    assert f"less than or equal to {MAX_MEMORY_MB}" in failed.error["message"]
     refused = holdfast("deploy", "--stack", "large", "--yes", "-o", "json")
     assert refused.error["code"] == "stack_must_be_deleted"
     assert "--delete-failed" in refused.error["hint"]

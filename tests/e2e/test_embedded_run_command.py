@@ -27,7 +27,7 @@ def node(probe: Probe, tmp_path: Path) -> Iterator[Node]:
     with Node(tmp_path, "n1") as started:
         nodes.register(probe.home, INSTANCE, started.enter())
         yield started
-    nodes.forget(probe.home, INSTANCE)
+    nodes.deregister(probe.home, INSTANCE)
 
 
 def transport(probe: Probe) -> SsmNodes:

@@ -117,6 +117,6 @@ def test_down_leaves_no_process(probe: Probe) -> None:
     assert stack.down(probe.home) is True
 
     assert not _processes_of(probe.home)
-    assert not processes.marked(probe.info.stack_id)
+    assert not processes.pids_of(probe.info.stack_id)
     assert stack.status(probe.home) is None
     assert stack.down(probe.home) is False

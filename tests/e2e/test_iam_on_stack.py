@@ -35,14 +35,14 @@ from builders.waiting import wait_for
 from holdfast import __version__
 from holdfast.engine.backups.start_backup import start_manual
 from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.catalogue.holds import hold, hold_of, protection, unhold
+from holdfast.engine.catalogue.holds import hold, hold_of, lock_statuses, unhold
 from holdfast.engine.catalogue.retention import apply_retention, plan_retention
 from holdfast.engine.catalogue.signing import load_signed, put_signature
 from holdfast.engine.catalogue.suspicion import accept_backup
 from holdfast.engine.drills.lookup import load_log, wait_for_drill
 from holdfast.engine.drills.start import start_drill
 from holdfast.engine.drills.tools import add_tool
-from holdfast.engine.overview.doctor import examine
+from holdfast.engine.overview.doctor import inspect_installation
 from holdfast.engine.overview.fleet import follow_fleet, start_fleet
 from holdfast.engine.overview.freshness import check_freshness
 from holdfast.engine.restore.approval import approve, request_approval
@@ -102,13 +102,13 @@ def test_auditor_can_read_metadata(product: Product, backup: str) -> None:
     product.client("s3").put_object(
         Bucket=product.info.outputs["SecretsBucket"], Key=f"{CLUSTER}/{backup}/n1/bundle.tar", Body=b"secret"
     )
-    rows = protection(services, CLUSTER, backup)
+    rows = lock_statuses(services, CLUSTER, backup)
     assert {each.bucket for each in rows} == {"snapshots", "secrets"}
     assert None not in [each.state for each in rows]
     (record,) = services.runs.list(CLUSTER, 5)
     assert services.executions.view(record.run_id).status == "SUCCEEDED"
     with raises_not_found("run_unknown"):
-        services.changes.view("no-such-run")
+        services.restore_executions.view("no-such-run")
     assert services.clusters.get(CLUSTER).id == CLUSTER
     assert services.schedules.get(CLUSTER) is None
     with raises_not_found("object_not_found"):  # a backup over the etcd transport has no runbook
@@ -122,7 +122,7 @@ def test_auditor_is_permitted_to_run_every_doctor_check(product: Product, backup
     services = as_person(product, "person-doctor", "Auditor")
     session = session_as(product, "person-doctor", PERSON)
     probe = AwsInstallation(lambda service: session.client(service, endpoint_url=product.info.endpoint))
-    found = examine(probe, services.clusters, STACK, release=__version__, clock=lambda: datetime.now(UTC))
+    found = inspect_installation(probe, services.clusters, STACK, release=__version__, clock=lambda: datetime.now(UTC))
     assert [each for each in found.findings if each.level == "refuse"] == []
     assert {"looks_denied", "look_failed", "release_differs"}.isdisjoint(each.code for each in found.findings)
 
@@ -141,7 +141,7 @@ def test_api_applies_only_the_retention_plan_that_the_caller_reviewed(product: P
 
 def test_operator_can_start_and_follow_a_fleet_backup(product: Product, backup: str) -> None:
     services = as_person(product, "person-fleet", "Auditor", "Operator")
-    fleet = start_fleet(services, [CLUSTER], "many", at_once=1)
+    fleet = start_fleet(services, [CLUSTER], "many", concurrency=1)
     *_, last = follow_fleet(services, fleet.fleet_id, sleep=lambda _: time.sleep(1))
     assert [(each.cluster_id, each.status, each.error) for each in last.backups] == [(CLUSTER, "succeeded", None)]
     assert last.ended
@@ -158,14 +158,14 @@ def test_operator_can_start_and_stop_runs_and_hold_and_accept_backups(product: P
     with pytest.raises(RefusedError, match="restore_needs_nodes"):
         start_change(services, request, "seed")
     run = run_id(CLUSTER, backup_id(datetime.now(UTC), "manual", "seed"))
-    assert services.changes.start(run, request.model_dump_json(exclude_defaults=True))
+    assert services.restore_executions.start(run, request.model_dump_json(exclude_defaults=True))
     assert product.end_of(restore_execution_arn(product, run))["status"] == "FAILED", (
         "the cluster has no nodes to restore"
     )
-    assert services.changes.view(run).status == "FAILED"
-    services.changes.stop(run, "a test")
+    assert services.restore_executions.view(run).status == "FAILED"
+    services.restore_executions.stop(run, "a test")
     with raises_not_found("question_closed"):
-        services.changes.decline("no-such-token", "error", "cause")
+        services.restore_executions.decline("no-such-token", "error", "cause")
     assert hold(services, CLUSTER, backup, reason="a test").objects
     stored_hold = hold_of(services, CLUSTER, backup)
     assert stored_hold is not None
@@ -240,14 +240,14 @@ def test_approvers_approve_only_the_requests_of_others(product: Product, backup:
     services = as_person(product, "person-approver", "Auditor", "Approver")
     caller = services.identity.caller()
     with raises_not_found("question_closed"):
-        services.changes.answer("no-such-token", "{}")
+        services.restore_executions.answer("no-such-token", "{}")
     for requester, code in ((caller, "approval_own_request"), ("", "approval_requester_unknown")):
         run, digest = create_waiting_run(product, backup, requester)
         with pytest.raises(RefusedError, match=code):
-            approve(services, CLUSTER, run, approved_by=caller, typed=CLUSTER, digest=digest)
+            approve(services, CLUSTER, run, approved_by=caller, confirmation=CLUSTER, digest=digest)
     run, digest = create_waiting_run(product, backup, caller.replace(PERSON, "ben"))
     with raises_not_found("question_closed"):
-        approve(services, CLUSTER, run, approved_by=caller, typed=CLUSTER, digest=digest)
+        approve(services, CLUSTER, run, approved_by=caller, confirmation=CLUSTER, digest=digest)
 
 
 def create_waiting_run(product: Product, backup: str, requester: str) -> tuple[str, str]:

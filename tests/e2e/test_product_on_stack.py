@@ -20,7 +20,7 @@ from builders.stored_history import write_backups
 from builders.waiting import wait_for
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import list_backups, scan_objects
-from holdfast.engine.catalogue.holds import hold, protection, unhold
+from holdfast.engine.catalogue.holds import hold, lock_statuses, unhold
 from holdfast.engine.catalogue.removal import remove_backup
 from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.catalogue.signing import load_signed
@@ -113,7 +113,9 @@ def test_backup_is_locked_as_configured_and_can_be_held(product: Product) -> Non
     assert (entry.state, entry.live_keys > 0) == ("verified", True)
     # The runbook is written after locking and is not part of the backup.
     until = finished["startDate"].astimezone(UTC).replace(microsecond=0) + timedelta(days=2)
-    seen = {each.key.rpartition("/")[2]: each.state for each in protection(product.services, "locked", entry.backup_id)}
+    seen = {
+        each.key.rpartition("/")[2]: each.state for each in lock_statuses(product.services, "locked", entry.backup_id)
+    }
     locked = LockState("governance", until)
     assert {name for name, actual in seen.items() if actual == locked} == {
         "manifest.json",

@@ -88,7 +88,7 @@ class Restores:
 
     def approve(self, run: str) -> None:
         plan = load_plan(self.site.services, self.wait_for_approval_request(run))
-        approve(self.site.services, CLUSTER, run, approved_by=OPERATOR, typed=CLUSTER, digest=plan.digest)
+        approve(self.site.services, CLUSTER, run, approved_by=OPERATOR, confirmation=CLUSTER, digest=plan.digest)
 
     def wait_for_step(self, run: str, step: str) -> None:
         """Wait until the step has started on a node."""

@@ -15,7 +15,7 @@ from builders.machine import BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from holdfast.distributions.base import Distribution
-from holdfast.engine.backups.adoption import list_own, start_adoption
+from holdfast.engine.backups.adoption import list_adoption_candidates, start_adoption
 from holdfast.engine.backups.own_snapshots import MAX_OBJECTS
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
 from holdfast.engine.outcome import stop
@@ -117,7 +117,7 @@ def test_older_snapshot_can_be_adopted_by_name(services: MemoryServices) -> None
     older = name_of(TAKEN_AT - timedelta(days=2), "on-demand")
     send(services.own_bucket, f"{older}.zip", zipped((older, SNAPSHOT)))
     assert run_adoption(services, own_snapshot=older).status == "succeeded"
-    found = list_own(services, CLUSTER, "look", wait=lambda _pending: None)
+    found = list_adoption_candidates(services, CLUSTER, "look", wait=lambda _pending: None)
     assert [(each.name, bool(each.backup)) for each in found] == [(name_of(TAKEN_AT), False), (older, True)]
 
 
@@ -169,7 +169,7 @@ def test_bundle_script_receives_the_name_of_the_adopted_snapshot(monkeypatch: py
 
 
 def test_adoption_works_while_the_cluster_is_down(services: MemoryServices) -> None:
-    services.member = FakeEtcdCluster(known=PermanentError("etcd_unreachable", "nobody answers"))
+    services.member = FakeEtcdCluster(facts_result=PermanentError("etcd_unreachable", "nobody answers"))
     outcome = run_adoption(services)
     assert outcome.status == "succeeded", outcome.error
     assert any("nobody answers" in each for each in outcome.warnings)
@@ -216,7 +216,7 @@ def test_snapshot_still_being_uploaded_is_left_for_the_next_run(services: Memory
 def test_snapshot_with_an_unusual_name_is_listed_and_adopted(services: MemoryServices, prefix: str) -> None:
     name = name_of(START - timedelta(hours=1), prefix)
     send(services.own_bucket, name)
-    found = list_own(services, CLUSTER, "look", wait=lambda _pending: None)
+    found = list_adoption_candidates(services, CLUSTER, "look", wait=lambda _pending: None)
     assert [each.name for each in found] == [name, name_of(TAKEN_AT)]
     assert run_adoption(services, own_snapshot=snapshot_name(f"prod/{name}.zip")).status == "succeeded"
     assert list_backups(services.bucket, CLUSTER)[0].taken_at == START - timedelta(hours=1)
@@ -232,7 +232,7 @@ def test_unrelated_object_is_skipped_and_reported(services: MemoryServices, body
     outcome = run_adoption(services)
     assert outcome.status == "succeeded", outcome.error
     assert any("prod/lifecycle.json" in each for each in outcome.warnings)
-    found = list_own(services, CLUSTER, "look", wait=lambda _pending: None)
+    found = list_adoption_candidates(services, CLUSTER, "look", wait=lambda _pending: None)
     assert [(each.name, bool(each.problem), bool(each.backup)) for each in found] == [
         ("lifecycle.json", True, False),
         (name_of(TAKEN_AT), False, True),

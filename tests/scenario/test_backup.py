@@ -14,7 +14,7 @@ from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.etcd.memory import CutBeforeHash, EndsAfter, FailsAfter, FailsBefore, FlippedBit, SnapshotFault
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.naming import SNAPSHOT
 from holdfast.storage.faulty import (
     Fault,
@@ -144,7 +144,7 @@ def test_killed_run_blocks_others_until_its_lease_expires_and_is_then_cleaned_up
     assert refused.status == "refused"
     assert refused.error
     assert refused.error.code == "lease_held"
-    services.clock.advance(LEASE + timedelta(seconds=1))
+    services.clock.advance(LEASE_DURATION + timedelta(seconds=1))
     later = BackupMachine(services).execute(CLUSTER, START + timedelta(hours=3))
     assert later.status == "succeeded"
     assert leftovers(services) == []
@@ -208,7 +208,7 @@ def test_a_failed_backup_removes_no_older_one() -> None:
 
 def test_backup_without_quorum_succeeds_with_a_warning() -> None:
     services = services_with()
-    services.member.known = etcd_facts(status(1, leader=0))
+    services.member.facts_result = etcd_facts(status(1, leader=0))
     outcome = BackupMachine(services).execute(CLUSTER, START)
     assert outcome.status == "succeeded"
     assert any("quorum" in warning for warning in outcome.warnings)

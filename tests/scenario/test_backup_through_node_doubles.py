@@ -139,7 +139,7 @@ def test_no_presigned_url_is_stored_and_states_stay_small() -> None:
 
 def test_snapshot_progress_from_the_node_appears_in_the_run_record() -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=3).says = dict.fromkeys(node_names(3), "Snapshot saved at ./work/pair")
+    attach_transport(nodes, looks=3).last_lines = dict.fromkeys(node_names(3), "Snapshot saved at ./work/pair")
     updates: list[tuple[str, dict[str, str]]] = []
 
     def record_progress(_seconds: int) -> None:

@@ -44,8 +44,8 @@ def test_a_backup_through_a_node_is_measured_against_the_bare_save(s3_url: str) 
 
 def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: Path) -> None:
     with store(s3_url, tmp_path) as target:
-        one = catalogue.one_cluster(target, 120, QUIET)
-        many = catalogue.many_clusters(target, 3, 2, QUIET)
+        one = catalogue.measure_one_cluster(target, 120, QUIET)
+        many = catalogue.measure_many_clusters(target, 3, 2, QUIET)
     assert one["list_calls"] == {"ListObjectsV2": 1}
     assert 4 <= float(str(many["freshness_calls_per_cluster"])) <= 5
 

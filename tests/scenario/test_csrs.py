@@ -259,7 +259,7 @@ def test_a_new_machine_gets_its_certificate_before_it_has_a_node(cluster: CsrClu
 def test_only_machines_named_by_the_operator_get_certificates(cluster: CsrCluster) -> None:
     new, other = (CsrNode(name=f"worker-{each}", addresses=(f"worker-{each}",)) for each in (3, 4))
     cluster.between = cluster.kubelets(new, other)
-    cluster.scene(csr_steps("n1", named=["worker-3"]), **NO_WAIT).go_through("Finished")
+    cluster.scene(csr_steps("n1", expected_nodes=["worker-3"]), **NO_WAIT).go_through("Finished")
     assert cluster.approved() == {"csr-a-worker-3", "csr-b-worker-3"}
 
 

@@ -11,7 +11,7 @@ from builders.services import START, MemoryServices
 from holdfast.engine.backups.verification import find_report, verify_and_record
 from holdfast.engine.backups.version_watch import last_backup
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import index
+from holdfast.engine.catalogue.catalog_index import rebuild_catalog
 from holdfast.engine.overview.freshness import check_freshness
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix
 from holdfast.planning.naming import MANIFEST, VERIFIED, backup_key
@@ -46,10 +46,10 @@ def test_foreign_objects_are_not_listed_as_backups(services: MemoryServices) -> 
         f"{CLUSTER}/{backup}/copy of manifest.json",
     ):
         services.bucket.put(key, b"{")
-    assert read_catalog(services.bucket, CLUSTER).strangers == (foreign,)
+    assert read_catalog(services.bucket, CLUSTER).unrecognized == (foreign,)
     assert states(services) == {backup: "verified"}
     assert [entry.backup_id for entry in scan_objects(services.bucket, CLUSTER)] == [backup]
-    assert index(services, CLUSTER).unreadable == ()
+    assert rebuild_catalog(services, CLUSTER).unreadable == ()
     assert check_freshness(services).clusters[0].state == "fresh"
 
 
@@ -60,7 +60,7 @@ def test_older_backup_is_still_found_when_the_newest_manifest_is_damaged(service
     assert last
     assert last.backup_id == older
     services.bucket.remove([key for key in services.bucket.objects if key.startswith(catalog_prefix(CLUSTER))])
-    index(services, CLUSTER)
+    rebuild_catalog(services, CLUSTER)
     assert states(services) == {newer: "damaged", older: "verified"}
 
 
@@ -70,7 +70,7 @@ def test_unreadable_report_is_listed_and_rewritten_by_verification(
     (older,) = states(services).keys() - {newer}
     services.bucket.put(backup_key(CLUSTER, newer, VERIFIED), b"{")
     services.bucket.remove([key for key in services.bucket.objects if key.startswith(catalog_prefix(CLUSTER))])
-    assert index(services, CLUSTER).unreadable == ((newer, "report_unreadable"),)
+    assert rebuild_catalog(services, CLUSTER).unreadable == ((newer, "report_unreadable"),)
     assert states(services) == {newer: "sealed", older: "verified"}
     assert find_report(services.bucket, CLUSTER, newer) is None
     verify_and_record(services, CLUSTER, newer, work_dir=tmp_path)

@@ -27,7 +27,7 @@ from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
-from holdfast.planning.schedules.groups import of_group
+from holdfast.planning.schedules.groups import group_members
 
 KUBECONFIG = "/home/ubuntu/kubeconfig"
 DOUBLES = Path(__file__).parents[1] / "doubles/gke"
@@ -195,7 +195,7 @@ def test_one_command_registers_the_user_clusters_of_an_admin_cluster(
         ("user-1", "created"),
         ("user-2", "created"),
     ]
-    assert [spec.id for spec in of_group(services.clusters.list(), "site-a")] == [CLUSTER, "user-1", "user-2"]
+    assert [spec.id for spec in group_members(services.clusters.list(), "site-a")] == [CLUSTER, "user-1", "user-2"]
     assert services.clusters.get("user-2").gkectl == GkectlSpec(kubeconfig=KUBECONFIG, user_cluster="user-2")
     again = holdfast(*command, services=services)
     assert (again.value["change"], {each["state"] for each in again.value["clusters"]}) == ("none", {"registered"})

@@ -72,9 +72,9 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
     k3s: ServerScene, capsys: pytest.CaptureFixture[str]
 ) -> None:
     demo = K3sScene(k3s.cluster)
-    demo.change()
-    assert not demo.without_added()
-    assert not demo.with_deleted()
+    demo.change_config_maps()
+    assert not demo.is_added_absent()
+    assert not demo.is_deleted_restored()
     lost = set(demo.instances())
     with ConsoleView(Console(file=io.StringIO())) as view:
         demo.destroy(view)
@@ -85,9 +85,9 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
     outcome = k3s.machine().execute(name, k3s.request(mode=demo.mode))
     assert outcome.status == "succeeded", outcome.error
     k3s.is_restored()
-    assert demo.without_added()
-    assert demo.with_deleted()
-    assert "token" in demo.more()
+    assert demo.is_added_absent()
+    assert demo.is_deleted_restored()
+    assert "token" in demo.run_extra_checks()
     assert all(
         "cluster-cidr=10.52.0.0/16" in node.path("/run/server.settings").read_text() for node in k3s.cluster.nodes
     )

@@ -49,10 +49,10 @@ def test_brief_outage_late_in_a_long_snapshot_is_tolerated() -> None:
     def on_phase(name: str) -> None:
         nonlocal began, misses
         began = services.clock.now if name == "Started" else began
-        transport.looks = 1_000 if name == "Snapshot" else 0
+        transport.polls = 1_000 if name == "Snapshot" else 0
         if name == "Snapshot" and services.clock.now - began > timedelta(minutes=11):
             if misses == 2:
-                transport.end("n2")
+                transport.finish_steps("n2")
             else:
                 misses += 1
                 transport.fail("run", unreachable)

@@ -9,11 +9,11 @@ from builders.changes import NODES, restore_plan, step
 from builders.doubled_runs import attach_transport, manifest_of, run, three_node_cluster
 from builders.phases import phase_scene
 from holdfast.models.command import Command, CommandResult
-from holdfast.storage.base import UrlUse
+from holdfast.storage.base import UrlSettings
 from holdfast.transports.memory import MemoryTransport
 
-SNAPSHOTS = UrlUse(ca="CA of the snapshots", proxy="http://proxy:3128", put_headers=("x-amz-a: b",))
-SECRETS = UrlUse(ca="CA of the secrets", put_headers=("x-amz-server-side-encryption: aws:kms", "x-amz-c: d"))
+SNAPSHOTS = UrlSettings(ca="CA of the snapshots", proxy="http://proxy:3128", put_headers=("x-amz-a: b",))
+SECRETS = UrlSettings(ca="CA of the secrets", put_headers=("x-amz-server-side-encryption: aws:kms", "x-amz-c: d"))
 SNAPSHOTS_SETTINGS = {"store_ca": SNAPSHOTS.ca, "store_proxy": SNAPSHOTS.proxy, "put_headers": "x-amz-a: b"}
 SECRETS_SETTINGS = {"store_ca": SECRETS.ca, "put_headers": "x-amz-server-side-encryption: aws:kms\nx-amz-c: d"}
 
@@ -24,7 +24,7 @@ def store_settings(command: Command) -> dict[str, str]:
 
 def test_backup_scripts_get_the_settings_of_the_store_they_use() -> None:
     services, nodes = three_node_cluster()
-    services.grants.use, services.secrets_grants.use = SNAPSHOTS, SECRETS
+    services.grants.settings, services.secrets_grants.settings = SNAPSHOTS, SECRETS
     commands: list[Command] = []
     nodes.on_command = lambda _node, command: commands.append(command)
     attach_transport(nodes)
@@ -53,14 +53,14 @@ def test_restore_scripts_get_store_settings_that_are_not_in_the_plan(grant: Any,
     steps = (step("fetch", "Restore", script, undo="forget_new", grant=grant),)
     bundles = {name: f"prod-1/20261120T120000Z-r-1a2b3c/{name}/bundle.tar" for name in NODES}
     scene = phase_scene(restore_plan(steps=steps, bundle_keys=bundles))
-    scene.services.grants.use, scene.services.secrets_grants.use = SNAPSHOTS, SECRETS
+    scene.services.grants.settings, scene.services.secrets_grants.settings = SNAPSHOTS, SECRETS
     commands: list[Command] = []
 
     def program(_where: str, command: Command) -> CommandResult:
         commands.append(command)
         return CommandResult(0, json.dumps({"bytes": 544} if grant == "snapshot" else {"files": 1, "kept": 0}))
 
-    scene.services.transport = MemoryTransport(NODES, program, looks=0)
+    scene.services.transport = MemoryTransport(NODES, program, polls=0)
     scene.go_through("Restore")
     assert [store_settings(each) for each in commands] == [wanted] * len(NODES)
     assert "store_ca" not in scene.plan.model_dump_json()

@@ -15,7 +15,7 @@ from holdfast.engine.restore.run_state import find_approval, load_plan
 from holdfast.engine.restore.started import start
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.approval import Approval
-from holdfast.models.restore import ChangeRequest, ChangeRun, PhaseWork, RestoreStep
+from holdfast.models.restore import ChangeRequest, ChangeRun, PhaseState, RestoreStep
 from holdfast.planning.naming import run_key
 
 NAME = "nodes-restore"
@@ -45,7 +45,7 @@ def test_approved_restore_waits_for_the_running_backup() -> None:
     services.leases.acquire(run.cluster_id, "a-backup", now=now, expires_at=now + LEASE_DURATION)
     digest = load_plan(services, run).digest
     approval = Approval(cluster=run.cluster_id, digest=digest, approved_by="a test", approved_at=now)
-    work = PhaseWork(run=run, phase="Shutdown", approval=approval)
+    work = PhaseState(run=run, phase="Shutdown", approval=approval)
     steps = run_key(run.cluster_id, run.run_id, "steps/")
 
     waiting = advance(services, work)

@@ -16,7 +16,7 @@ from holdfast.engine.restore import approval, outcome, phase, started
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.models.approval import Approval
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, ChangeRun, PhaseWork, RestorePlan
+from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, ChangeRun, PhaseState, RestorePlan
 
 CLUSTER, TOKEN = "prod-1", "a-task-token"
 # What the restore scripts report on healthy nodes.
@@ -69,7 +69,7 @@ def plan_restore(site: ChatSite, nodes: RestoredNodes, run_id: str, request: Cha
         site.pass_time(state.look.wait_s)
         state = started.start(services, request, run_id, services.clock.now, state.look)
     nodes.plan = load_plan(services, state.run)
-    services.changes.wait_for(TOKEN)
+    services.restore_executions.wait_for(TOKEN)
     approval.request_approval(services, state.run, TOKEN)
     return state.run
 
@@ -77,14 +77,14 @@ def plan_restore(site: ChatSite, nodes: RestoredNodes, run_id: str, request: Cha
 def execute_restore(site: ChatSite, run: ChangeRun) -> Iterator[None]:
     """Run the states after the approval, yielding after each poll."""
     services = site.services
-    granted = Approval.model_validate_json(services.changes.answers[TOKEN])
+    granted = Approval.model_validate_json(services.restore_executions.answers[TOKEN])
     for name in CHANGE_PHASES:
-        work = phase.advance(services, PhaseWork(run=run, phase=name, approval=granted))
+        work = phase.advance(services, PhaseState(run=run, phase=name, approval=granted))
         while work.pending:
             yield
             work = phase.advance(services, work)
     outcome.finish(services, run)
-    services.changes.finish(run.run_id)
+    services.restore_executions.finish(run.run_id)
 
 
 def test_two_people_restore_a_cluster_from_their_phones() -> None:
@@ -97,7 +97,7 @@ def test_two_people_restore_a_cluster_from_their_phones() -> None:
     with chat_site(services) as site:
         assert site.types(ANNA, "Restore prod-1") == ""
         assert all(fact in site.message["text"] for fact in ("anna", "restore of prod-1", "2026-11-20 15:43 UTC"))
-        ((run_id, payload),) = services.changes.payloads.items()
+        ((run_id, payload),) = services.restore_executions.payloads.items()
         request = ChangeRequest.model_validate_json(payload)
         assert (request.backup, request.requested_by) == (backup, "slack:T0HOME/U0ANNA")
 

@@ -11,9 +11,9 @@ from builders.machine import BackupMachine
 from builders.services import START, Clock, MemoryServices
 from builders.stored_history import CLUSTER, after_each_removal, keeping, store
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import index
+from holdfast.engine.catalogue.catalog_index import rebuild_catalog
 from holdfast.engine.catalogue.holds import hold
-from holdfast.engine.catalogue.removal import MAX_LOCK_CHECKS, remove_unless_spared
+from holdfast.engine.catalogue.removal import MAX_LOCK_CHECKS, remove_if_still_eligible
 from holdfast.engine.catalogue.retention import CANDIDATES_PER_REMOVAL, MAX_REMOVALS, apply_retention, plan_retention
 from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS
 from holdfast.errors import PermanentError, RefusedError
@@ -68,13 +68,13 @@ def test_index_marks_a_backup_without_a_manifest_as_damaged_and_not_unsealed() -
     services = keeping(*backups, keep_last=6)
     del services.bucket.objects[backup_key(CLUSTER, backups[4].backup_id, MANIFEST)]
     assert planned_removals(services) == []
-    result = index(services, CLUSTER)
-    assert (result.gone, [(each.backup_id, each.state) for each in result.written]) == (
+    result = rebuild_catalog(services, CLUSTER)
+    assert (result.removed, [(each.backup_id, each.state) for each in result.written]) == (
         (),
         [(backups[4].backup_id, "damaged")],
     )
     assert planned_removals(services) == []
-    assert index(services, CLUSTER).written == ()
+    assert rebuild_catalog(services, CLUSTER).written == ()
 
 
 def test_backup_that_reappears_after_planning_is_kept() -> None:
@@ -87,7 +87,7 @@ def test_backup_that_reappears_after_planning_is_kept() -> None:
     verdict = current_plan(services).removals[0]
     assert (verdict.backup_id, verdict.state) == (backups[0].backup_id, "damaged")
     services.bucket.objects.update(objects)
-    assert remove_unless_spared(services, CLUSTER, verdict, services.clock()) != ""
+    assert remove_if_still_eligible(services, CLUSTER, verdict, services.clock()) != ""
     assert set(objects) <= set(services.bucket.objects)
 
 
@@ -108,7 +108,7 @@ def test_hold_placed_while_locks_are_checked_is_respected() -> None:
         return found
 
     services.secrets.lock_state = hold_during_check  # type: ignore[method-assign]
-    assert "hold" in remove_unless_spared(services, CLUSTER, verdict, services.clock())
+    assert "hold" in remove_if_still_eligible(services, CLUSTER, verdict, services.clock())
     assert verdict.backup_id in ids(list_backups(services.bucket, CLUSTER))
 
 

@@ -19,7 +19,7 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import CommandResult
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupState
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.naming import run_key, scheduled_run_id
 
 NOW = START + timedelta(hours=6)
@@ -154,7 +154,7 @@ def test_check_skips_if_there_is_no_earlier_backup(host: OpenShift) -> None:
 
 def test_check_skips_while_another_run_holds_the_lease(host: OpenShift) -> None:
     now = host.services.clock()
-    host.services.leases.acquire(CLUSTER, "the other run", now=now, expires_at=now + LEASE)
+    host.services.leases.acquire(CLUSTER, "the other run", now=now, expires_at=now + LEASE_DURATION)
     assert "[lease_held]" in skip_reason(host)
     assert host.services.leases.holder(CLUSTER) == "the other run"
 

@@ -26,16 +26,16 @@ REPORTING = {"clusters", "leases", "runs", "reader", "writer", "notifier"}
 # Signing is optional, so it requires no setting.
 OPTIONAL = {"signing"}
 # These adapters are built from credentials, so they require no setting.
-REACHING = {"clock", "etcd", "nodes", "own_snapshots", "postman", "testbed"}
+REACHING = {"clock", "etcd", "nodes", "own_snapshots", "webhook_sender", "testbed"}
 # The services that each function uses, besides the clock, etcd and nodes. A test compares this with actual use.
 USES = {
     "start_backup": {"clusters", "executions", "fleets"},
     "schedule_drills": {"clusters", "drills", "reader"},
-    "amazon_q_answer": {"access", "changes", "clusters", "copies", "drills", "executions", "reader", "runs"},
+    "amazon_q_answer": {"access", "restore_executions", "clusters", "copies", "drills", "executions", "reader", "runs"},
     "api": {
         "access",
         "audit_trail",
-        "changes",
+        "restore_executions",
         "clusters",
         "copies",
         "drills",
@@ -43,7 +43,7 @@ USES = {
         "four_eyes",
         "notifier",
         "reader",
-        "retaining",
+        "retention_function",
         "runs",
     },
     "api_objects": {"access", "clusters", "reader", "signing", "writer"},
@@ -80,7 +80,7 @@ USES = {
         "runs",
         "reader",
     }
-    | {"changes", "drills", "executions", "four_eyes", "notifier"},
+    | {"restore_executions", "drills", "executions", "four_eyes", "notifier"},
     "evidence": {"access", "audit_trail", "clusters", "copies", "four_eyes", "locks", "reader", "signing"},
     "drill": {"clusters", "drill_tools", "reader", "secrets_reader", "signing", "writer"},
     "notify_amazon_q": {"notifier"},
@@ -113,7 +113,7 @@ class Watched:
         self.used: set[str] = set()
 
     def __getattr__(self, name: str) -> Any:
-        self.used |= {name} - {"keep_to"}
+        self.used |= {name} - {"pin_storage"}
         return getattr(self._services, name)
 
 

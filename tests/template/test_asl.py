@@ -9,7 +9,7 @@ import pytest
 
 from builders.messages import mentions
 from holdfast.models.run import PhaseName
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.waiting import next_wait
 from template.asl import problems
 from template.stack import ROOT, declared_machines, functions, machine
@@ -247,7 +247,7 @@ def test_only_transient_errors_and_kills_of_the_final_states_are_retried() -> No
 
 
 def test_the_lease_outlives_the_longest_run() -> None:
-    assert machine()["TimeoutSeconds"] < LEASE.total_seconds()
+    assert machine()["TimeoutSeconds"] < LEASE_DURATION.total_seconds()
 
 
 def test_the_machine_has_time_for_every_phase_and_for_the_clean_up() -> None:

@@ -30,6 +30,6 @@ def test_worker_uses_exactly_the_listed_services() -> None:
         site.approves(CARL, "prod-1", reason="nobody else is awake")
         site.on_sleep = lambda _: end(services)
         site.approves(BEN, "prod-1")
-    assert len(services.changes.payloads) == 2, "includes the restore that was requested in the chat"
+    assert len(services.restore_executions.payloads) == 2, "includes the restore that was requested in the chat"
     assert services.runs.get("prod-1", RUN).status == "succeeded"
     assert watched.used - {"clock", "chat_channel"} == USES["chat_worker"]

@@ -10,7 +10,7 @@ import pytest
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from doubles.slack.people import SIGNING_SECRET
-from holdfast.chat.request import read as read_request
+from holdfast.chat.request import parse_request as read_request
 from holdfast.chat.signature import signature_for_worker
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
@@ -251,13 +251,13 @@ def test_topic_message_is_forwarded_to_the_webhook(
     settings.cache_clear()
     _, used = watched(name, sample(f"{name}-{case}"), services)
     settings.cache_clear()
-    ((_, body, _),) = services.postman.sent
+    ((_, body, _),) = services.webhook_sender.sent
     assert expected in body.decode()
     assert used - REACHING == USES[name]
 
 
 def test_topic_message_is_forwarded_to_amazon_q(services: MemoryServices) -> None:
     _, used = watched("notify_amazon_q", sample("notify_amazon_q-alarm"), services)
-    (forwarded,) = map(json.loads, services.notifier.passed_on)
+    (forwarded,) = map(json.loads, services.notifier.texts)
     assert "BackupStaleAlarm" in forwarded["content"]["title"]
     assert used == USES["notify_amazon_q"]

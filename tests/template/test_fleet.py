@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any
 
-from holdfast.models.fleet import AT_ONCE, MAX_CLUSTERS, FleetRequest
+from holdfast.models.fleet import DEFAULT_CONCURRENCY, MAX_CLUSTERS, FleetRequest
 from holdfast.models.run import BackupRequest
 from template.asl import problems
 from template.stack import declared_machines, machine, statements, text_of
@@ -48,7 +48,7 @@ def test_backup_is_started_with_a_valid_backup_request() -> None:
 def test_optional_inputs_have_defaults() -> None:
     defaults = STATES["Defaults"]["Parameters"]["defaults"]
     assert {name.removesuffix(".$") for name in defaults} | {"clusters"} == set(FleetRequest.model_fields)
-    assert (defaults["at_once"], defaults["kind"]) == (AT_ONCE, FleetRequest.model_fields["kind"].default)
+    assert (defaults["at_once"], defaults["kind"]) == (DEFAULT_CONCURRENCY, FleetRequest.model_fields["kind"].default)
 
 
 def test_largest_possible_output_fits_the_limit() -> None:

@@ -958,7 +958,7 @@ def test_buckets_have_the_same_denials_and_secrets_also_restrict_readers() -> No
 def test_api_function_writes_only_decisions_to_the_table() -> None:
     (writing,) = [each for each in ALL if each.owner == "ApiRole" and "dynamodb:UpdateItem" in each.actions]
     assert writing.condition == {"ForAllValues:StringLike": {"dynamodb:LeadingKeys": ["DECIDED#*"]}}
-    assert items.decided_key("prod-1", "run")["pk"]["S"].startswith("DECIDED#")
+    assert items.decisions_key("prod-1", "run")["pk"]["S"].startswith("DECIDED#")
 
 
 def test_api_function_has_no_access_to_clusters_or_secrets() -> None:

@@ -6,10 +6,10 @@ from typing import Any, get_args
 import pytest
 
 from holdfast.engine.restore.approval import APPROVAL_TIMEOUT
-from holdfast.engine.restore.run_state import LEASE
+from holdfast.engine.restore.run_state import LEASE_DURATION
 from holdfast.handler import classify_error
-from holdfast.models.restore import CHANGE_PHASES, ChangePhase, Decided, EndedState, PhaseWork
-from holdfast.planning.waiting import LONGEST_S, next_wait, wait_in_restore
+from holdfast.models.restore import CHANGE_PHASES, ChangePhase, EndedState, FailureDecision, PhaseState
+from holdfast.planning.waiting import MAX_WAIT_S, next_wait, wait_in_restore
 from template.asl import problems
 from template.stack import functions, machine
 from template.test_asl import ALSO_AFTER_A_KILL, SERVICE_ERRORS
@@ -33,7 +33,7 @@ def count_polls(seconds: float, *, steps: int = 1, wait: Callable[..., int] = wa
     for _ in range(steps):
         passed = 0.0
         while passed < seconds / steps:
-            passed += wait(passed, looks=count)
+            passed += wait(passed, polls=count)
             count += 1
     return count
 
@@ -76,8 +76,8 @@ def test_a_phase_is_a_nested_execution_of_the_phase_machine(phase: str) -> None:
     # The console links the two executions by this name (Step Functions developer guide).
     assert given["AWS_STEP_FUNCTIONS_STARTED_BY_EXECUTION_ID.$"] == "$$.Execution.Id"
     entered = {name.removesuffix(".$") for name in PHASE["States"]["Entered"]["Parameters"]}
-    needed = {name for name, each in PhaseWork.model_fields.items() if each.is_required()}
-    assert needed | {"approval", "pending"} == entered <= set(PhaseWork.model_fields)
+    needed = {name for name, each in PhaseState.model_fields.items() if each.is_required()}
+    assert needed | {"approval", "pending"} == entered <= set(PhaseState.model_fields)
     assert {name.removesuffix(".$") for name in given} >= entered - {"pending"}
 
 
@@ -106,7 +106,7 @@ def test_original_error_survives_later_errors() -> None:
 def test_fallback_state_produces_valid_input_for_ended(name: str) -> None:
     given = dict(STATES[name]["Parameters"])
     assert given.pop("execution.$") == "$$.Execution"
-    decided = Decided.model_validate(given)
+    decided = FailureDecision.model_validate(given)
     assert decided.told.goes_back is (name == "Aborted")
     assert EndedState(decided=decided).run is None
 
@@ -115,7 +115,7 @@ def test_fallback_state_passes_the_redrive_count_to_ended() -> None:
     """With a constant count, an execution that was redriven once would loop forever."""
     failure = STATES["Undecided"]["Parameters"]["told"]
     redriven = {"Name": "r", "StartTime": "2026-11-20T16:00:05.512Z", "RedriveCount": 1}
-    assert Decided.model_validate({"told": failure, "execution": redriven}).redrives == 1
+    assert FailureDecision.model_validate({"told": failure, "execution": redriven}).redrives == 1
 
 
 def test_not_started_supplies_the_fields_that_failed_and_rollback_need() -> None:
@@ -194,7 +194,7 @@ def test_lease_outlives_the_longest_gap_between_polls() -> None:
     """Every poll renews the lease (`enter` in run_state.py). A killed poll is retried only after its full timeout."""
     work = PHASE["States"]["Work"]
     pause = max(rule["MaxDelaySeconds"] for rule in work["Retry"])
-    assert LONGEST_S + work["TimeoutSeconds"] + pause < LEASE.total_seconds() / 2
+    assert MAX_WAIT_S + work["TimeoutSeconds"] + pause < LEASE_DURATION.total_seconds() / 2
 
 
 def test_machine_has_time_for_approval_every_phase_and_a_rollback() -> None:

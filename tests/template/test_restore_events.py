@@ -19,7 +19,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.handler import RunEnded
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.restore import ChangeRun, ChangeState, PhaseWork
+from holdfast.models.restore import ChangeRun, ChangeState, PhaseState
 from holdfast.models.run import Outcome
 from template.handlers import REACHING, USES, Watched, invoke, sample
 
@@ -74,13 +74,13 @@ class Site:
         self.started()
         self.call("restore_approval", sample("restore_approval-console"))
 
-    def phase(self, case: str) -> PhaseWork:
+    def phase(self, case: str) -> PhaseState:
         """Run a phase to its end, filling in the digest of the plan that was just made."""
         event = sample(f"restore_phase-{case}")
         if event["work"]["approval"]:
             event["work"]["approval"]["digest"] = load_plan(self.services, RUN).digest
         while True:
-            work: PhaseWork = self.call("restore_phase", event)
+            work: PhaseState = self.call("restore_phase", event)
             if work.pending is None:
                 return work
             event = {"work": work.model_dump(mode="json")}
@@ -265,7 +265,7 @@ def test_stopped_execution_is_reported_and_not_rolled_back(site: Site, case: str
     outcome = site.call("restore_stopped", sample(f"restore_stopped-{case}"))
     assert (outcome.status, outcome.error.code) == ("failed", code)
     assert f"holdfast restore resume {RUN.run_id}" in outcome.error.hint
-    assert not _journal(site).goes_back
+    assert not _journal(site).rollback_started
     assert site.lease_is_free()
 
 

@@ -15,6 +15,7 @@ import pytest
 from holdfast.distributions import ALL
 from holdfast.distributions.base import Distribution
 from holdfast.models.cluster import Driver
+from holdfast.moved import RENAMED
 
 PROJECT = Path(__file__).parents[2]
 SOURCE = PROJECT / "layers/holdfast/src/holdfast"
@@ -91,4 +92,5 @@ def test_each_distribution_has_a_folder_of_the_same_name() -> None:
 def test_the_page_on_new_distributions_names_every_part_of_the_contract() -> None:
     page = (PROJECT / "docs/how-to/add-a-distribution.md").read_text()
     parts = {each for each in (*vars(Distribution), *Distribution.__annotations__) if not each.startswith("_")}
-    assert sorted(each for each in parts - {"name"} if f"`{each}`" not in page) == []
+    former = {each.removeprefix("Distribution.") for each in RENAMED["holdfast.distributions.base"]}
+    assert sorted(each for each in parts - former - {"name"} if f"`{each}`" not in page) == []

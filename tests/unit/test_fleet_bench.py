@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from bench import fleet_machine
 from bench.fleet import run
-from bench.fleet_account import Bucket
+from bench.fleet_account import TokenBucket
 from bench.fleet_limits import Quota
 from bench.fleet_night import Night, Product
 from bench.problem import BenchError
@@ -45,9 +45,9 @@ def test_unsupported_choice_state_is_named() -> None:
 
 
 def test_token_bucket_allows_a_burst_and_then_its_refill_rate() -> None:
-    bucket = Bucket(Quota(burst=2, per_second=1))
+    bucket = TokenBucket(Quota(burst=2, per_second=1))
     assert [bucket.take(0), bucket.take(0), bucket.take(0), bucket.take(1.5)] == [True, True, False, True]
-    line = Bucket(Quota(burst=1, per_second=2))
+    line = TokenBucket(Quota(burst=1, per_second=2))
     assert [line.reserve(0) for _ in range(3)] == [0, 0.5, 1]
 
 

@@ -15,7 +15,7 @@ from builders.services import services_with
 from holdfast.distributions import distribution_of
 from holdfast.errors import RefusedError
 from holdfast.moved.calls import CALLS
-from holdfast.moved.names import RENAMED
+from holdfast.moved.renamed import RENAMED
 from holdfast.planning.runbooks.runbook import Buckets
 
 OPENSHIFT = distribution_of("openshift")
@@ -89,11 +89,11 @@ CASES: list[Case] = [
         (KUBEADM, SEEN, BACKUP, FILES, NOW),
         {},
     ),
-    ("planning.restore_backup_checks:expiring", ({"x": 0.0}, NOW), {}, ({"x": 0.0}, NOW, KUBEADM.renewal), {}),
+    ("planning.restore_backup_checks:expiring", ({"x": 0.0}, NOW), {}, ({"x": 0.0}, NOW, KUBEADM.renewal_hint), {}),
     ("planning.version_watch:judge", ((HOST,), None), {}, (OPENSHIFT.releases((HOST,)), None), {}),
     ("planning.version_watch:told_release", ((HOST,),), {}, (OPENSHIFT.releases((HOST,)),), {}),
     ("planning.node_facts:unusable_nodes", ((NODE,), 2**60), {}, ((NODE,), 2**60, KUBEADM.why_unusable), {}),
-    ("planning.backup_plan:forced", ((),), {}, ((), OPENSHIFT.forced), {}),
+    ("planning.backup_plan:forced", ((),), {}, ((), OPENSHIFT.forceable_codes), {}),
     ("planning.four_eyes:person", (), {"arn": "arn:aws:iam::1:user/Ops"}, ("arn:aws:iam::1:user/Ops",), {}),
     ("planning.restore_seen:seen_in_backup", (KUBEADM, BACKUP), {}, (KUBEADM.assumed_facts, BACKUP), {}),
     ("planning.restore_nodes:task_node", (KUBEADM, NODE, facts(NODE), None), {}, (NODE, facts(NODE)), {}),
@@ -125,7 +125,7 @@ def test_former_call_gives_the_same_result_as_the_current_one(case: Case) -> Non
 def test_plan_restore_accepts_its_former_keyword_arguments() -> None:
     plan_restore = resolve("planning.restore_plan:plan_restore")
     named = {"spec": CLUSTER, "seen": SEEN, "backup": BACKUP, "request": request(), "token": "t", **RUN}
-    with pytest.warns(DeprecationWarning, match=" now takes "):
+    with pytest.warns(DeprecationWarning, match="seen is observed"), pytest.warns(DeprecationWarning, match=" takes "):
         assert plan_restore(**named) == plan()
 
 

@@ -24,7 +24,7 @@ import time
 from pathlib import Path
 from typing import Any, Never
 
-from holdfast.local.machines.jsonpath import TemplateError, printed
+from holdfast.local.machines.jsonpath import TemplateError, render
 
 type Object = dict[str, Any]
 
@@ -158,11 +158,11 @@ def get(cluster: Cluster, options: argparse.Namespace) -> None:
             raise KubectlError(f'Error from server (NotFound): {kinds} "{name}" not found')
     for field in filter(None, options.field_selector.split(",")):
         path, _, value = field.partition("=")
-        found = [each for each in found if printed(f"{{.{path}}}", each) == value]
+        found = [each for each in found if render(f"{{.{path}}}", each) == value]
     result = found[0] if name else {"kind": "List", "items": found}
     form, _, template = options.output.partition("=")
     try:
-        sys.stdout.write(printed(template, result) if form == "jsonpath" else json.dumps(result, indent=1))
+        sys.stdout.write(render(template, result) if form == "jsonpath" else json.dumps(result, indent=1))
     except TemplateError as error:
         raise KubectlError(f"error: {error}") from error
 

@@ -55,7 +55,7 @@ def _decide(api: Api, name: str, verdict: str) -> None:
                 raise
     else:
         raise OcError(f"error: {kind.resource} {name}: it was changed too often")
-    sys.stdout.write(f"{kind.called}/{name} {done}\n")
+    sys.stdout.write(f"{kind.kubectl_prefix}/{name} {done}\n")
 
 
 def _wait_until_stable(api: Api, options: argparse.Namespace, clock: Callable[[], float] = time.monotonic) -> None:

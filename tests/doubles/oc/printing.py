@@ -19,7 +19,7 @@ def as_list(values: list[dict[str, Any]]) -> dict[str, Any]:
 
 
 def as_name(kind: Kind, value: dict[str, Any]) -> str:
-    return f"{kind.called}/{value['metadata']['name']}\n"
+    return f"{kind.kubectl_prefix}/{value['metadata']['name']}\n"
 
 
 def as_table(tables: list[dict[str, Any]], *, wide: bool, namespaces: bool, headers: bool) -> str:

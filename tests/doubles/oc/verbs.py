@@ -12,7 +12,7 @@ from doubles.oc.client import Api, Object
 from doubles.oc.failures import OcError, RefusedError
 from doubles.oc.printing import as_json, as_list, as_name, as_table
 from holdfast.local.machines.apiserver.kinds import Kind
-from holdfast.local.machines.jsonpath import TemplateError, printed
+from holdfast.local.machines.jsonpath import TemplateError, render
 
 _APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _POLL_S = 0.1
@@ -55,7 +55,7 @@ def _by_template(form: str, template: str, value: Object) -> str:
             "json,jsonpath,name,wide"
         )
     try:
-        return printed(template, value)
+        return render(template, value)
     except TemplateError as error:
         raise OcError(f"error: {error}") from error
 
@@ -111,7 +111,7 @@ def patch(api: Api, options: argparse.Namespace) -> None:
         before = api.get(kind, namespace, name)
         after = api.patch(kind, namespace, name, wanted)
         same = before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
-        _print(f"{kind.called}/{name} patched{' (no change)' if same else ''}\n")
+        _print(f"{kind.kubectl_prefix}/{name} patched{' (no change)' if same else ''}\n")
 
 
 def delete(api: Api, options: argparse.Namespace) -> None:
@@ -133,7 +133,7 @@ def delete(api: Api, options: argparse.Namespace) -> None:
         except RefusedError as error:
             errors += _unless_ignored(error, options)
             continue
-        _print(f'{kind.called} "{name}" deleted\n')
+        _print(f'{kind.kubectl_prefix} "{name}" deleted\n')
         gone.append((name, uid))
     if options.wait == "true":
         _wait_until_gone(api, kind, namespace, gone, time.monotonic() + options.timeout)
@@ -174,12 +174,12 @@ def apply(api: Api, options: argparse.Namespace) -> None:
             if error.reason != "NotFound":
                 raise
             api.create(kind, namespace, given)
-            _print(f"{kind.called}/{name} created\n")
+            _print(f"{kind.kubectl_prefix}/{name} created\n")
             continue
         last = json.loads((before["metadata"].get("annotations") or {}).get(_APPLIED, "{}"))
         after = api.patch(kind, namespace, name, _removing(last, given))
         same = before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
-        _print(f"{kind.called}/{name} {'unchanged' if same else 'configured'}\n")
+        _print(f"{kind.kubectl_prefix}/{name} {'unchanged' if same else 'configured'}\n")
 
 
 def _removing(last: Any, wanted: Any) -> Any:
@@ -194,7 +194,7 @@ def create(api: Api, options: argparse.Namespace) -> None:
     for value in _read_objects(options):
         kind, namespace = _kind_and_namespace(value, options)
         created = api.create(kind, namespace, value)
-        _print(f"{kind.called}/{created['metadata']['name']} created\n")
+        _print(f"{kind.kubectl_prefix}/{created['metadata']['name']} created\n")
 
 
 def _read_objects(options: argparse.Namespace) -> list[Object]:

@@ -13,7 +13,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local.machines.etcd_data import NewMember, restore_members
 from holdfast.local.machines.kubeadm import program
 from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.members import MembersOnMachines
+from holdfast.local.machines.members import EtcdAccessMixin
 from holdfast.local.machines.waiting import wait_for
 from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import EtcdTls
@@ -194,7 +194,7 @@ renew
 
 
 @dataclass
-class RkeCluster(MembersOnMachines):
+class RkeCluster(EtcdAccessMixin):
     nodes: tuple[RkeNode, ...]
     tls: EtcdTls
     state: dict[str, Any]

@@ -7,7 +7,7 @@ import pytest
 from builders.command_line import holdfast
 from builders.http_api import ANNA, HttpApi
 from builders.object_backups import backups_of, reveal_records
-from holdfast.api.pages import cursor_of
+from holdfast.api.pages import encode_cursor
 from holdfast.models.access import AccessSpec
 
 BACKUPS = "/clusters/prod-1/backups"
@@ -66,6 +66,6 @@ def test_errors_have_specific_codes_and_statuses() -> None:
     assert problem("object", kind="secret", **SECRET) == (409, "object_encrypted")
     assert problem("object", kind="pod", **SECRET) == (404, "object_unknown")
     assert problem("objects", selector="a in (") == (400, "selector_invalid")
-    assert problem("objects", cursor=cursor_of("-1")) == (400, "cursor_invalid")
+    assert problem("objects", cursor=encode_cursor("-1")) == (400, "cursor_invalid")
     services.bucket.remove([f"prod-1/{backup}/objects.index"])
     assert problem("objects") == (409, "object_index_missing")

@@ -29,7 +29,7 @@ def test_restore_is_requested_in_the_callers_name(services: MemoryServices) -> N
     )
     run = response.value["run_id"]
     assert (response.status, response.headers["Location"]) == (202, f"restores/{run}")
-    assert f'"requested_by":"{BEN}"' in services.changes.payloads[run]
+    assert f'"requested_by":"{BEN}"' in services.restore_executions.payloads[run]
     (decision,) = services.runs.decisions("prod-1", run)
     assert (decision.what, decision.by, decision.via) == ("start", BEN, "api")
 
@@ -38,9 +38,13 @@ def test_restore_is_requested_in_the_callers_name(services: MemoryServices) -> N
     "restore_body", [{}, {"backup": BACKUP, "quorum": True}, {"backup": "newest"}, {"backup": "../x"}]
 )
 def test_invalid_restore_request_starts_nothing(services: MemoryServices, restore_body: dict[str, str]) -> None:
-    before = len(services.changes.payloads)
+    before = len(services.restore_executions.payloads)
     response = HttpApi(services).post("/clusters/prod-1/restores", restore_body)
-    assert (response.status, response.value["code"], len(services.changes.payloads)) == (400, "input_invalid", before)
+    assert (response.status, response.value["code"], len(services.restore_executions.payloads)) == (
+        400,
+        "input_invalid",
+        before,
+    )
 
 
 def test_another_person_approves_once(services: MemoryServices) -> None:
@@ -48,7 +52,7 @@ def test_another_person_approves_once(services: MemoryServices) -> None:
     assert shown["digest"] == PLAN.digest
     first = HttpApi(services, BEN).post(f"{PATH}/approval", APPROVAL)
     assert (first.status, first.value["approved_by"]) == (200, BEN)
-    assert list(services.changes.answers) == [TOKEN]
+    assert list(services.restore_executions.answers) == [TOKEN]
     second = HttpApi(services, BEN).post(f"{PATH}/approval", APPROVAL)
     assert (second.status, second.value["code"]) == (409, "question_closed")
     decided = HttpApi(services).get(PATH).value["decisions"]
@@ -68,21 +72,25 @@ def test_invalid_approval_starts_nothing(
     services: MemoryServices, caller: str, change: dict[str, str], code: str
 ) -> None:
     response = HttpApi(services, caller).post(f"{PATH}/approval", APPROVAL | change)
-    assert (response.status, response.value["code"], services.changes.answers) == (409, code, {})
+    assert (response.status, response.value["code"], services.restore_executions.answers) == (409, code, {})
     assert services.runs.decisions("prod-1", RUN) == ()
 
 
 def test_late_approval_is_rejected(services: MemoryServices) -> None:
     end(services, code="approval_timeout", phase="Approval")
     response = HttpApi(services, BEN).post(f"{PATH}/approval", APPROVAL)
-    assert (response.status, response.value["code"], services.changes.answers) == (409, "nothing_to_approve", {})
+    assert (response.status, response.value["code"], services.restore_executions.answers) == (
+        409,
+        "nothing_to_approve",
+        {},
+    )
 
 
 def test_break_glass_approval_notifies_everyone_and_must_wait(services: MemoryServices) -> None:
     person = {"name": "anna", "roles": ["admin"], "iam": [ANNA]}
     services.access.put(AccessSpec.model_validate({"people": [person], "break_glass": {"people": ["anna"]}}))
     response = HttpApi(services).post(f"{PATH}/approval", APPROVAL | {"alone": "nobody answers the phone"})
-    assert (response.status, response.value["code"], services.changes.answers) == (409, "approval_waits", {})
+    assert (response.status, response.value["code"], services.restore_executions.answers) == (409, "approval_waits", {})
     assert "nobody answers the phone" in services.notifier.outcomes[-1].warnings[0]
 
 
@@ -99,13 +107,13 @@ def test_failed_run_can_be_resumed(services: MemoryServices) -> None:
     end(services, code="restore_disk_short", phase="Restore")
     response = HttpApi(services).post(f"{PATH}/resume")
     assert (response.status, response.headers["Location"]) == (202, f"../{RUN}")
-    assert f"{RUN}-2" in services.changes.payloads
+    assert f"{RUN}-2" in services.restore_executions.payloads
 
 
 def test_member_replacement_starts_a_run(services: MemoryServices) -> None:
     response = HttpApi(services).post("/clusters/prod-1/members/n3/replacement")
     assert (response.status, response.headers["Location"]) == (202, f"../../restores/{response.value['run_id']}")
-    assert '"replace":"n3"' in services.changes.payloads[response.value["run_id"]]
+    assert '"replace":"n3"' in services.restore_executions.payloads[response.value["run_id"]]
 
 
 def test_every_route_enforces_roles(services: MemoryServices) -> None:

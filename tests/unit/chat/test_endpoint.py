@@ -15,7 +15,7 @@ from doubles.aws_calls import KEYS, REGION, AwsEndpoint, aws_endpoint
 from doubles.slack import Person, Site, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
-from holdfast.chat.blocks import Button, message, rich
+from holdfast.chat.blocks import Button, format_markup, message
 from holdfast.chat.endpoint import MAX_BODY_BYTES, Endpoint
 
 SOURCE = Path(__file__).parents[3] / "layers/holdfast/src"
@@ -38,7 +38,7 @@ class Scene:
         self.aws.secret = SECRET
 
     def status(self, event: dict[str, Any]) -> int:
-        return int(self.endpoint.answer(event)["statusCode"])
+        return int(self.endpoint.handle(event)["statusCode"])
 
     @property
     def forwarded(self) -> list[dict[str, Any]]:
@@ -55,7 +55,7 @@ def scene() -> Iterator[Scene]:
 def test_command_is_acknowledged_and_forwarded(scene: Scene, packed: bool) -> None:
     """The signature covers the raw bytes, so the form encoding of spaces and special characters does not matter."""
     scene.site.packed = packed
-    response = scene.endpoint.answer(scene.site.types(ANNA, "backup prod-1 + 100% “schön” <now> & then"))
+    response = scene.endpoint.handle(scene.site.types(ANNA, "backup prod-1 + 100% “schön” <now> & then"))
     reply = json.loads(response["body"])
     assert (response["statusCode"], reply["response_type"]) == (200, "ephemeral")
     assert reply["text"] == "`/holdfast backup prod-1 + 100% “schön” &lt;now&gt; &amp; then`: one moment."
@@ -121,12 +121,14 @@ def test_unsigned_certificate_check_is_accepted(scene: Scene) -> None:
 
 def posted(scene: Scene) -> dict[str, Any]:
     button = Button("Approve", "approve", "a-run a-digest")
-    built = message(rich("text"), [rich("text")], buttons=[button, Button("Deny", "deny", "a-run a-digest")])
+    built = message(
+        format_markup("text"), [format_markup("text")], buttons=[button, Button("Deny", "deny", "a-run a-digest")]
+    )
     return {"channel": "C0OPS", "text": built.text, "blocks": list(built.blocks)}
 
 
 def test_only_the_approve_button_opens_a_dialog(scene: Scene) -> None:
-    response = scene.endpoint.answer(scene.site.presses(ANNA, posted(scene), "approve"))
+    response = scene.endpoint.handle(scene.site.presses(ANNA, posted(scene), "approve"))
     assert (response["statusCode"], response["body"]) == (200, "")
     ((name, view),) = scene.slack.views.items()
     assert view["private_metadata"] == "a-run a-digest"
@@ -168,7 +170,7 @@ def test_forwarding_failure_is_reported_for_each_kind_of_request(scene: Scene) -
         scene.site.presses(ANNA, posted(scene), "deny"),
     ):
         scene.aws.fails = [503]
-        responses.append(scene.endpoint.answer(event))
+        responses.append(scene.endpoint.handle(event))
     assert "did nothing" in json.loads(responses[0]["body"])["text"]
     assert "did nothing" in json.loads(responses[1]["body"])["errors"]["cluster"]
     assert responses[2]["statusCode"] == 500

@@ -7,11 +7,11 @@ import pytest
 from doubles.slack import Slack, slack
 from holdfast.chat import dialogs
 from holdfast.chat.base import ChatBusyError
-from holdfast.chat.blocks import Message, message, rich
+from holdfast.chat.blocks import Message, format_markup, message
 from holdfast.chat.slack import SlackApi
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 
-TEXT = message(rich("text"), [rich("text")])
+TEXT = message(format_markup("text"), [format_markup("text")])
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def api(site: Slack, token: str = "", *, timeout_s: float = 5) -> SlackApi:
 
 def test_message_is_posted_once_and_then_updated_in_place(site: Slack) -> None:
     posted = api(site).post("C0OPS", TEXT)
-    api(site).update(*posted, message(rich("later"), [rich("later")]))
+    api(site).update(*posted, message(format_markup("later"), [format_markup("later")]))
     assert site.read() == ["later"]
     with pytest.raises(PermanentError, match="slack_message_gone"):
         api(site).update("C0OPS", "1.2", TEXT)
@@ -93,7 +93,7 @@ def test_reply_is_sent_only_to_slack_urls(site: Slack) -> None:
 
 def test_dialog_opens_with_a_fresh_trigger_and_can_be_updated(site: Slack) -> None:
     view = api(site).open_view(site.trigger(), dialogs.approval("run digest"))
-    api(site).update_view(view, dialogs.refusal([rich("no")]))
+    api(site).update_view(view, dialogs.refusal([format_markup("no")]))
     assert "submit" not in site.views[view]
     with pytest.raises(PermanentError, match="expired_trigger_id"):
         api(site).open_view("long-ago", dialogs.approval("run digest"))
@@ -101,4 +101,4 @@ def test_dialog_opens_with_a_fresh_trigger_and_can_be_updated(site: Slack) -> No
 
 def test_message_without_text_is_rejected(site: Slack) -> None:
     with pytest.raises(PermanentError, match="no_text"):
-        api(site).post("C0OPS", Message(rich("")))
+        api(site).post("C0OPS", Message(format_markup("")))

@@ -13,7 +13,7 @@ from builders.messages import mentions
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
 from builders.stored import shelf
-from holdfast.cli.restores.change_live import lines_of, show_change
+from holdfast.cli.restores.change_live import progress_lines, show_change
 from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.journal import Mark
 from holdfast.executions.base import ExecutionView
@@ -98,7 +98,7 @@ def test_node_message_is_shown_below_its_step_while_it_runs() -> None:
     shown = "\n".join(screen_after(seen("Started"), with_message))
     assert "n1: waiting for etcd to stop" in shown
     assert "it is over" not in shown
-    lines = list(lines_of(with_message))
+    lines = list(progress_lines(with_message))
     assert "Shutdown stop-api: n1: waiting for etcd to stop" in lines
     assert [line for line in lines if "it is over" in line] == []
 
@@ -120,7 +120,7 @@ def test_message_of_another_step_is_not_shown() -> None:
     assert before.record
     other = MESSAGE.model_copy(update={"step": "stop-etcd"})
     with_message = replace(before, record=before.record.model_copy(update={"progress": other}))
-    assert [line for line in lines_of(with_message) if "says" in line] == []
+    assert [line for line in progress_lines(with_message) if "says" in line] == []
 
 
 def test_finished_run_is_shown_with_its_recorded_times() -> None:

@@ -22,19 +22,19 @@ def watched(services: MemoryServices, types: str) -> int:
     """Return the exit code. The run ends at the next poll, whether or not it was approved."""
 
     def ends(_: float) -> None:
-        if services.changes.answers:
+        if services.restore_executions.answers:
             approved(services)
         end(services)
 
-    session = Session(connect=lambda _: services, sleep=ends, attended=lambda: True, ask=lambda _: types)
+    session = Session(connect=lambda _: services, sleep=ends, is_interactive=lambda: True, ask=lambda _: types)
     with pytest.raises(typer.Exit) as result:
-        watch_change(session, "prod-1", RUN, approves=True)
+        watch_change(session, "prod-1", RUN, prompt_for_approval=True)
     return result.value.exit_code
 
 
 def test_run_starts_when_the_cluster_id_is_typed(services: MemoryServices, capsys: pytest.CaptureFixture[str]) -> None:
     assert watched(services, "prod-1") == 0
-    assert TOKEN in services.changes.answers
+    assert TOKEN in services.restore_executions.answers
     shown = capsys.readouterr()
     assert shown.err.count("needs approval by") == 1
     assert "succeeded" in shown.out
@@ -42,7 +42,7 @@ def test_run_starts_when_the_cluster_id_is_typed(services: MemoryServices, capsy
 
 def test_any_other_answer_leaves_the_run_waiting(services: MemoryServices, capsys: pytest.CaptureFixture[str]) -> None:
     watched(services, "")
-    assert services.changes.answers == {}
+    assert services.restore_executions.answers == {}
     shown = capsys.readouterr()
     assert "error[approval_mismatch]" in shown.err
     assert f"to approve it later: holdfast restore approve {RUN}" in shown.err
@@ -51,4 +51,4 @@ def test_any_other_answer_leaves_the_run_waiting(services: MemoryServices, capsy
 def test_with_four_eyes_the_requester_is_not_prompted(services: MemoryServices) -> None:
     services.four_eyes = True
     watched(services, "prod-1")
-    assert services.changes.answers == {}
+    assert services.restore_executions.answers == {}

@@ -20,7 +20,7 @@ from builders.object_backups import backups_of
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.ssh_keys import CLIENT
-from holdfast.cli.commands import GROUPS, every_command
+from holdfast.cli.commands import GROUPS, all_commands
 from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.cli.main import app
 from holdfast.cli.usage.examples import EXAMPLES
@@ -131,7 +131,7 @@ def options(parameters: list[Any]) -> set[str]:
     return {name for parameter in parameters for name in parameter.opts if name.startswith("--") and name != "--help"}
 
 
-COMMANDS = every_command()
+COMMANDS = all_commands()
 GLOBAL = options(typer.main.get_command(app).params)
 
 

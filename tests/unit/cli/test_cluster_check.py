@@ -42,7 +42,7 @@ def test_ipv6_endpoints_are_shown_unchanged() -> None:
     services = services_with(
         cluster_spec(transport={"kind": "etcd", "endpoints": endpoints, "credentials": "holdfast/x/etcd"})
     )
-    services.member.known = etcd_facts(
+    services.member.facts_result = etcd_facts(
         *(status(at).model_copy(update={"endpoint": endpoint}) for at, endpoint in enumerate(endpoints, start=1)),
         members=tuple(
             member(at).model_copy(update={"client_urls": (endpoint,)}) for at, endpoint in enumerate(endpoints, start=1)
@@ -69,7 +69,7 @@ def test_a_finding_has_its_code_and_its_hint() -> None:
 
 def test_refusal_exits_with_3_and_gives_the_reason() -> None:
     services = services_with()
-    services.member.known = etcd_facts(status(1, is_learner=True))
+    services.member.facts_result = etcd_facts(status(1, is_learner=True))
     result = holdfast("cluster", "check", "prod-1", "-o", "json", services=services)
     assert result.code == 3
     assert result.value["check"]["choice"] is None
@@ -78,7 +78,7 @@ def test_refusal_exits_with_3_and_gives_the_reason() -> None:
 
 def test_unreachable_cluster_is_an_error_with_the_reason() -> None:
     services = services_with()
-    services.member.known = PermanentError("etcd_untrusted", "foreign certificate")
+    services.member.facts_result = PermanentError("etcd_untrusted", "foreign certificate")
     result = holdfast("cluster", "check", "prod-1", services=services)
     assert result.code == 1
     assert "error[etcd_untrusted]" in result.stderr
@@ -141,7 +141,7 @@ def test_clusters_own_store_is_checked_and_the_secrets_store_only_if_needed() ->
     for changes in ({}, {"storage": own.model_dump()}, {"transport": through_nodes}):
         services = services_with(cluster_spec(**changes))
         holdfast("cluster", "check", "prod-1", services=services)
-        polled.append([(spec.bucket, side) for _, spec, side in services.store_probe.asked])
+        polled.append([(spec.bucket, side) for _, spec, side in services.store_probe.calls])
     assert polled == [[(None, "snapshots")], [("away", "snapshots")], [(None, "snapshots"), (None, "secrets")]]
 
 

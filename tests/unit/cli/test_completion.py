@@ -11,7 +11,7 @@ import pytest
 from builders.fleet_history import fleet
 from builders.runs import run_record
 from builders.services import MemoryServices
-from holdfast.cli.commands import COMPLETE
+from holdfast.cli.commands import COMPLETION_VARIABLE
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.cli.options import GlobalOptions
@@ -41,7 +41,7 @@ class Tab:
         self.detach: Callable[[Callable[[], None]], None] = lambda work: work()
 
     def __call__(self, typed: str, services: MemoryServices, shell: str = "bash") -> str:
-        self._monkeypatch.setenv(COMPLETE, f"complete_{shell}")
+        self._monkeypatch.setenv(COMPLETION_VARIABLE, f"complete_{shell}")
         self._monkeypatch.setenv(TYPER[shell], f"holdfast {typed}")
         self._monkeypatch.setenv("COMP_CWORD", str(len(f"x {typed}x".split()) - 1))
         self._monkeypatch.setenv("_TYPER_COMPLETE_FISH_ACTION", "get-args")
@@ -103,7 +103,7 @@ def test_slow_response_offers_nothing_now_and_is_cached_for_the_next_tab(
 
 def test_background_refresh_outlives_the_command(tmp_path: Path) -> None:
     done = tmp_path / "done"
-    completion_cache.detached(done.touch)
+    completion_cache.run_detached(done.touch)
     wait_for(done.exists, "the detached process", 10)
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from builders.command_line import holdfast
 from holdfast.cli.admin.contexts import OVERRIDING_VARIABLES, apply_context
-from holdfast.cli.files.context_file import NamedContext, add_context, read, remove_context, use_context
+from holdfast.cli.files.context_file import NamedContext, add_context, parse_contexts, remove_context, use_context
 from holdfast.cli.options import GlobalOptions
 from holdfast.errors import InvalidInputError
 
@@ -42,7 +42,7 @@ type Place = tuple[str, str | None, str | None]
 
 def place(*typed: str, environment: dict[str, str] | None = None, **options: Any) -> Place:
     """Return stack, profile and region. `typed` names the options that were on the command line."""
-    found = apply_context(GlobalOptions(**options, typed=frozenset(typed)), environment or {})
+    found = apply_context(GlobalOptions(**options, explicit=frozenset(typed)), environment or {})
     return found.stack, found.profile, found.region
 
 
@@ -136,7 +136,7 @@ def test_invalid_contexts_are_not_saved() -> None:
     assert holdfast("context", "add", "prod", "--stack", "a").code == 0
     assert holdfast("context", "add", "prod", "--stack", "b", "-o", "json").error["code"] == "context_exists"
     assert holdfast("context", "add", "prod", "--stack", "b", "--replace").code == 0
-    assert read("[prod]\nstack = b\n").get("prod") == NamedContext(stack="b")
+    assert parse_contexts("[prod]\nstack = b\n").get("prod") == NamedContext(stack="b")
 
 
 def test_concurrent_commands_lose_no_changes(file: Path) -> None:
@@ -146,4 +146,4 @@ def test_concurrent_commands_lose_no_changes(file: Path) -> None:
     commands = ([executable, "-c", code, name, "--stack", name] for name in names)
     with ThreadPoolExecutor(max_workers=len(names)) as pool:
         list(pool.map(lambda command: run(command, check=True, capture_output=True), commands))
-    assert sorted(read(file.read_text()).named) == names
+    assert sorted(parse_contexts(file.read_text()).named) == names

@@ -55,7 +55,7 @@ def test_run_is_started_for_the_named_nodes() -> None:
     result = holdfast("csr", "approve", "prod-1", "--node", "worker-3", "-o", "json", services=services)
     assert result.code == 0, result.stderr
     run = result.value["started"]["run_id"]
-    request = json.loads(services.changes.payloads[run])
+    request = json.loads(services.restore_executions.payloads[run])
     assert (request["csrs"], request["nodes"]) == (True, ["worker-3"])
 
 

@@ -15,7 +15,7 @@ from builders.specs import cluster_spec
 from doubles.rancher.clusters import MANAGED
 from doubles.rancher.rke1 import rke_settings
 from doubles.rancher.state import TOKEN
-from holdfast.cli.clusters.rancher_sign_in import TOKEN as VARIABLE
+from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE as VARIABLE
 from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.errors import PermanentError, TransientError
 

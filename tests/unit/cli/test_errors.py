@@ -9,7 +9,7 @@ import pytest
 from builders.command_line import holdfast
 from builders.services import services_with
 from holdfast import __version__
-from holdfast.cli.errors import guarded
+from holdfast.cli.errors import run_guarded
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
 
 PROGRAM = (sys.executable, "-c", "from holdfast.cli.main import run; run()")
@@ -19,7 +19,7 @@ def raising(error: BaseException) -> int:
     def work() -> None:
         raise error
 
-    return guarded(work, as_json=False)
+    return run_guarded(work, as_json=False)
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def test_debug_shows_the_stack_trace(capsys: pytest.CaptureFixture[str]) -> None
     def work() -> None:
         raise ValueError("deep")
 
-    assert guarded(work, as_json=False, debug=True) == 1
+    assert run_guarded(work, as_json=False, debug=True) == 1
     assert "Traceback" in capsys.readouterr().err
 
 

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from builders.command_line import holdfast
-from holdfast.cli.learn.explain import as_command
+from holdfast.cli.learn.explain import replace_doc_paths
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
 
@@ -33,8 +33,10 @@ def test_a_topic_that_was_mistyped_gets_the_nearest_ones() -> None:
 
 
 def test_a_hint_names_the_command_that_shows_the_page_and_json_keeps_the_path() -> None:
-    assert as_command("docs/reference/cluster.md has every field") == "`holdfast explain cluster` has every field"
-    assert as_command("docs/examples/cluster.yaml is a start") == "`holdfast explain cluster.yaml` is a start"
+    assert (
+        replace_doc_paths("docs/reference/cluster.md has every field") == "`holdfast explain cluster` has every field"
+    )
+    assert replace_doc_paths("docs/examples/cluster.yaml is a start") == "`holdfast explain cluster.yaml` is a start"
     ended = holdfast("cluster", "apply", "-f", str(DOCS / "examples" / "access.yaml"))
     assert "holdfast explain cluster" in ended.stderr
     as_json = holdfast("cluster", "apply", "-f", str(DOCS / "examples" / "access.yaml"), "-o", "json")

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 import pytest
 
 from builders.command_line import holdfast
-from holdfast.cli.commands import GROUPS, every_command, load
+from holdfast.cli.commands import GROUPS, all_commands, load
 
-COMMANDS = every_command()
+COMMANDS = all_commands()
 # The root, every group and every command.
 PATHS = sorted({tuple(path.split()[:depth]) for path in COMMANDS for depth in range(4)})
 

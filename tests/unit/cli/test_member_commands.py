@@ -59,7 +59,7 @@ def test_unreachable_node_is_reported_with_the_reason() -> None:
 
 def test_members_are_shown_but_not_replaceable_with_transport_etcd() -> None:
     services = services_with()
-    services.member.known = etcd_facts(
+    services.member.facts_result = etcd_facts(
         status(1), status(2), failures=(failure(3),), members=(member(1), member(2), member(3), member(4, name=""))
     )
     report = holdfast("member", "status", "prod-1", "-o", "json", services=services).value["members"]
@@ -70,19 +70,21 @@ def test_members_are_shown_but_not_replaceable_with_transport_etcd() -> None:
 
 def test_replace_starts_a_run_that_waits_for_an_approval() -> None:
     services, _, _ = restorable()
-    appears = [lambda: services.runs.open(run_record(next(iter(services.changes.payloads)), job="replace-member"))]
+    appears = [
+        lambda: services.runs.open(run_record(next(iter(services.restore_executions.payloads)), job="replace-member"))
+    ]
     result = holdfast("member", "replace", "prod-1", "n3", services=services, while_waiting=appears)
-    (name,) = services.changes.payloads
-    assert json.loads(services.changes.payloads[name]) == {
+    (name,) = services.restore_executions.payloads
+    assert json.loads(services.restore_executions.payloads[name]) == {
         "cluster": "prod-1",
         "replace": "n3",
         "requested_by": services.identity.name,
     }
-    assert ChangeRequest.model_validate_json(services.changes.payloads[name]).replace == "n3"
+    assert ChangeRequest.model_validate_json(services.restore_executions.payloads[name]).replace == "n3"
     assert f"holdfast restore approve {name}" in result.stdout
 
 
 def test_invalid_node_name_is_a_usage_error() -> None:
     services, _, _ = restorable()
     result = holdfast("member", "replace", "prod-1", "N 3;", "-o", "json", services=services)
-    assert (result.code, result.error["code"], services.changes.payloads) == (2, "input_invalid", {})
+    assert (result.code, result.error["code"], services.restore_executions.payloads) == (2, "input_invalid", {})

@@ -23,7 +23,7 @@ def run(scene: ObjectScene, command: str, *arguments: str) -> CliResult:
 
 
 def started_request(scene: ObjectScene) -> ChangeRequest:
-    (execution,) = scene.services.changes.payloads.values()
+    (execution,) = scene.services.restore_executions.payloads.values()
     return ChangeRequest.model_validate_json(execution)
 
 

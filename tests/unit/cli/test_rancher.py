@@ -18,7 +18,7 @@ from builders.specs import cluster_spec
 from doubles.rancher.clusters import PROVISIONED
 from doubles.rancher.planner import RESTORES, SAVES, Planner, add_snapshot
 from doubles.rancher.state import TOKEN
-from holdfast.cli.clusters.rancher_sign_in import TOKEN as VARIABLE
+from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE as VARIABLE
 from holdfast.engine.restore.observe import transport_of
 from holdfast.errors import RefusedError
 

@@ -5,7 +5,7 @@ import io
 import pytest
 from rich.console import Console
 
-from holdfast.cli.output.render import human_bytes, human_seconds, human_speed, say, table
+from holdfast.cli.output.render import echo, human_bytes, human_seconds, human_speed, table
 
 
 @pytest.mark.parametrize(
@@ -40,6 +40,6 @@ def test_speed_is_unknown_for_a_zero_duration() -> None:
 def test_files_get_unwrapped_lines_without_trailing_spaces() -> None:
     written = io.StringIO()
     screen = Console(file=written, width=40, markup=False)
-    say(screen, "a line to copy " + "x" * 60)
-    say(screen, table(("A", "B"), [("[brackets] stay", "")]), indent=2)
+    echo(screen, "a line to copy " + "x" * 60)
+    echo(screen, table(("A", "B"), [("[brackets] stay", "")]), indent=2)
     assert written.getvalue() == f"a line to copy {'x' * 60}\n  A                B\n  [brackets] stay\n"

@@ -24,7 +24,7 @@ def test_approve_shows_the_plan_prompts_for_the_id_and_records_the_caller() -> N
 
     result = holdfast("restore", "approve", RUN, services=services, person=person)
     assert result.code == 0, result.stderr
-    answer = Approval.model_validate_json(services.changes.answers[TOKEN])
+    answer = Approval.model_validate_json(services.restore_executions.answers[TOKEN])
     assert (answer.cluster, answer.digest) == ("prod-1", restore_plan().digest)
     assert answer.approved_by == services.identity.name
     assert len(prompts) == 1
@@ -39,7 +39,7 @@ def test_approve_shows_the_plan_prompts_for_the_id_and_records_the_caller() -> N
 def test_wrong_cluster_id_is_refused_and_the_run_keeps_waiting() -> None:
     services = waiting()
     result = holdfast("restore", "approve", RUN, services=services, person=lambda _: "prod-2")
-    assert (result.code, services.changes.answers) == (3, {})
+    assert (result.code, services.restore_executions.answers) == (3, {})
     assert "error[approval_mismatch]" in result.stderr
     assert holdfast("restore", "approve", RUN, "--cluster-id", "prod-1", services=services).code == 0
 
@@ -48,12 +48,12 @@ def test_without_a_terminal_the_id_must_be_passed_as_an_option() -> None:
     services = waiting()
     for form in ("human", "json"):
         result = holdfast("restore", "approve", RUN, "-o", form, services=services)
-        assert (result.code, services.changes.answers) == (2, {})
+        assert (result.code, services.restore_executions.answers) == (2, {})
         assert "approval_unattended" in result.stderr
     result = holdfast("restore", "approve", RUN, "--cluster-id", "prod-1", "-o", "json", services=services)
     assert result.value["approval"]["approved_by"] == services.identity.name
     assert result.value["next"]
-    assert TOKEN in services.changes.answers
+    assert TOKEN in services.restore_executions.answers
 
 
 def test_json_output_never_prompts() -> None:
@@ -67,7 +67,7 @@ def test_a_changed_plan_is_not_approved() -> None:
     wait_for_approval(services)
     begin(services, plan=restore_plan(mode="full"))
     result = holdfast("restore", "approve", RUN, "--cluster-id", "prod-1", services=services)
-    assert (result.code, services.changes.answers) == (3, {})
+    assert (result.code, services.restore_executions.answers) == (3, {})
     assert "error[plan_changed]" in result.stderr
 
 
@@ -79,15 +79,15 @@ def test_approve_waits_for_the_plan() -> None:
     result = holdfast("restore", "approve", RUN, "--confirm", "prod-1", services=services, while_waiting=steps)
     assert result.code == 0, result.stderr
     assert "is still planning" in result.stderr
-    assert TOKEN in services.changes.answers
+    assert TOKEN in services.restore_executions.answers
 
 
 def test_approve_waits_for_a_run_that_has_just_started() -> None:
     services = services_with()
-    services.changes.start(RUN, "{}")
+    services.restore_executions.start(RUN, "{}")
     steps = [lambda: begin(services), lambda: wait_for_approval(services)]
     result = holdfast("restore", "approve", RUN, "--confirm", "prod-1", services=services, while_waiting=steps)
-    assert (result.code, TOKEN in services.changes.answers) == (0, True)
+    assert (result.code, TOKEN in services.restore_executions.answers) == (0, True)
 
 
 def test_approve_can_follow_the_run_to_its_end() -> None:

@@ -44,14 +44,14 @@ def test_run_starts_an_execution_and_prints_the_next_command() -> None:
     services = services_with(nodes_spec())
 
     def opened() -> None:
-        services.runs.open(run_record(next(iter(services.changes.payloads)), job="restore"))
+        services.runs.open(run_record(next(iter(services.restore_executions.payloads)), job="restore"))
 
     words = ("restore", "run", "prod-1", BACKUP, "--mode", "full", "--allow", "cluster_healthy")
     result = holdfast(*words, services=services, while_waiting=[lambda: None, opened])
     assert result.code == 0, result.stderr
-    (name,) = services.changes.payloads
+    (name,) = services.restore_executions.payloads
     assert resolve_run_id(services, "latest", "prod-1", restores=True) == ("prod-1", name)
-    request = ChangeRequest.model_validate_json(services.changes.payloads[name])
+    request = ChangeRequest.model_validate_json(services.restore_executions.payloads[name])
     assert (request.backup, request.mode, request.allow) == (BACKUP, "full", ("cluster_healthy",))
     assert f"holdfast restore approve {name}" in result.stdout
 
@@ -59,7 +59,7 @@ def test_run_starts_an_execution_and_prints_the_next_command() -> None:
 def test_run_immediately_refuses_what_the_cluster_file_rules_out() -> None:
     services = services_with()
     result = holdfast("restore", "run", "prod-1", BACKUP, "-o", "json", services=services)
-    assert (result.code, result.error["code"], services.changes.payloads) == (3, "restore_needs_nodes", {})
+    assert (result.code, result.error["code"], services.restore_executions.payloads) == (3, "restore_needs_nodes", {})
 
 
 def test_new_hosts_conflicts_with_another_mode() -> None:
@@ -76,7 +76,7 @@ def test_a_quorum_restore_names_no_backup() -> None:
     words = ("restore", "run", "prod-1", "--quorum", "--allow", "cluster_healthy", "-o", "json")
     result = holdfast(*words, services=services)
     assert result.code == 0, result.stderr
-    (payload,) = services.changes.payloads.values()
+    (payload,) = services.restore_executions.payloads.values()
     request = ChangeRequest.model_validate_json(payload)
     assert (request.quorum, request.backup, request.job) == (True, None, "restore-quorum")
 
@@ -86,13 +86,13 @@ def test_restore_needs_either_a_backup_or_quorum(words: list[str]) -> None:
     services = services_with()
     for command in ("run", "plan"):
         assert holdfast("restore", command, "prod-1", *words, services=services).code == 2
-    assert services.changes.payloads == {}
+    assert services.restore_executions.payloads == {}
 
 
 def test_run_refuses_invalid_ids_before_anything_starts() -> None:
     services = services_with()
     result = holdfast("restore", "run", "prod-1", "yesterday", services=services)
-    assert (result.code, services.changes.payloads) == (2, {})
+    assert (result.code, services.restore_executions.payloads) == (2, {})
     assert holdfast("restore", "run", "prod-1", BACKUP, "--allow", "anything", services=services).code == 2
     assert holdfast("restore", "run", "prod-9", BACKUP, services=services).code == 1
 
@@ -187,14 +187,14 @@ def test_abort_of_a_waiting_run_declines_it_as_the_caller() -> None:
     result = holdfast("restore", "abort", RUN, services=services)
     assert result.code == 0, result.stderr
     assert "nothing was changed" in result.stdout
-    assert f"{services.identity.name} aborted it" in services.changes.answers[TOKEN]
+    assert f"{services.identity.name} aborted it" in services.restore_executions.answers[TOKEN]
 
 
 def test_abort_of_a_failed_run_starts_a_rollback() -> None:
     services = broken_at("fetch", "Restore")
     result = holdfast("restore", "abort", RUN, "-o", "json", services=services)
     back = result.value["aborted"]["execution"]
-    assert json.loads(services.changes.payloads[back]) == {"cluster": "prod-1", "abort": RUN}
+    assert json.loads(services.restore_executions.payloads[back]) == {"cluster": "prod-1", "abort": RUN}
 
 
 def test_abort_of_a_running_run_stops_it_first() -> None:
@@ -206,14 +206,14 @@ def test_abort_of_a_running_run_stops_it_first() -> None:
     )
     assert result.code == 0, result.stderr
     assert "being rolled back" in result.stdout
-    assert services.changes.payloads[f"{RUN}-2"]
+    assert services.restore_executions.payloads[f"{RUN}-2"]
 
 
 def test_resume_starts_an_execution_of_the_same_run() -> None:
     services = broken_at("fetch", "Restore")
     result = holdfast("restore", "resume", RUN, "-o", "json", services=services)
     assert result.value["started"] == {"run_id": RUN, "new": True, "execution": f"{RUN}-2"}
-    assert json.loads(services.changes.payloads[f"{RUN}-2"]) == {"cluster": "prod-1", "resume": RUN}
+    assert json.loads(services.restore_executions.payloads[f"{RUN}-2"]) == {"cluster": "prod-1", "resume": RUN}
 
 
 def test_resume_with_wait_follows_the_new_execution() -> None:
@@ -227,7 +227,7 @@ def test_resume_with_wait_follows_the_new_execution() -> None:
 
     def ends() -> None:
         end(services)
-        services.changes.finish(name)
+        services.restore_executions.finish(name)
 
     result = holdfast(
         "restore", "resume", RUN, "--wait", "-o", "json", services=services, while_waiting=[advance, ends]
@@ -246,7 +246,7 @@ def test_resume_with_wait_exits_as_refused_if_the_execution_is_refused() -> None
         error = ErrorInfo(code="run_taken_back", family="refused", message="it was taken back")
         fields = known.model_dump() | {"run_id": name, "status": "refused", "error": error}
         services.runs.close(Outcome.model_validate(fields))
-        services.changes.finish(name, error="RefusedError")
+        services.restore_executions.finish(name, error="RefusedError")
 
     result = holdfast("restore", "resume", RUN, "--wait", services=services, while_waiting=[refused])
     assert result.code == 3
@@ -305,7 +305,7 @@ def test_run_list_marks_restores() -> None:
 
 def test_watch_finds_a_run_without_a_record() -> None:
     services = services_with()
-    services.changes.start(RUN, "{}")
+    services.restore_executions.start(RUN, "{}")
     result = holdfast(
         "run", "watch", RUN, services=services, while_waiting=[lambda: begin(services), lambda: end(services)]
     )

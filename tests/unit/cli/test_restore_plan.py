@@ -11,8 +11,8 @@ from builders.command_line import CliResult, holdfast
 from builders.doubled_restores import restorable
 from builders.messages import mentions
 from builders.services import MemoryServices
-from holdfast.cli.output.render import say
-from holdfast.cli.restores.plan_view import NO_RETURN, plan_view, scripts_of
+from holdfast.cli.output.render import echo
+from holdfast.cli.restores.plan_view import NO_RETURN_BANNER, plan_view, scripts_of
 
 
 @pytest.fixture(autouse=True)
@@ -35,12 +35,15 @@ def test_dry_run_shows_every_step_and_changes_nothing() -> None:
     assert result.code == 0, result.stdout + result.stderr
     assert f"restore prod-1 from {backup}, mode etcd" in result.stdout
     assert "n1, n2, n3: stop_pods aside=/etc/kubernetes/holdfast-prod-1-" in result.stdout
-    marks = [result.stdout.index(text) for text in ("stop-api", "rebuild", NO_RETURN, "swap ", "start-etcd", "digest ")]
+    marks = [
+        result.stdout.index(text)
+        for text in ("stop-api", "rebuild", NO_RETURN_BANNER, "swap ", "start-etcd", "digest ")
+    ]
     assert marks == sorted(marks)
-    assert result.stdout.count(NO_RETURN) == 1
+    assert result.stdout.count(NO_RETURN_BANNER) == 1
     assert "       n2: name=n2 peer_urls=https://10.78.0.12:2380\n" in result.stdout
     assert mentions(result.stdout.splitlines()[-1], "Nothing", "changed", "holdfast restore run prod-1 ")
-    assert (objects(services), services.changes.payloads) == (before, {})
+    assert (objects(services), services.restore_executions.payloads) == (before, {})
     assert services.leases.holder("prod-1") is None
 
 
@@ -72,7 +75,7 @@ def test_scripts_and_arguments_are_shown_on_request() -> None:
     services, _, backup = restorable()
     brief = planned(services, backup, "--allow", "cluster_healthy").stdout
     assert "   5 swap  Move the old data aside" in brief
-    assert NO_RETURN in brief
+    assert NO_RETURN_BANNER in brief
     assert "data_dir=" not in brief
     assert len(brief.splitlines()) < 45
 
@@ -106,7 +109,7 @@ def lines_of_the_plan() -> list[str]:
     written = io.StringIO()
     screen = Console(file=written, width=400, highlight=False, markup=False)
     for part in plan_view(restore_plan()):
-        say(screen, part)
+        echo(screen, part)
     return written.getvalue().splitlines()
 
 

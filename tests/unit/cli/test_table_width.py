@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 from rich.text import Text
 
-from holdfast.cli.output.render import facts, say, table
+from holdfast.cli.output.render import echo, key_value_table, table
 
 ID = "prod-1-20261120T154300Z-r-1a2b3c"
 SENTENCE = "one of the newest 30, which always stay, and the last one of its day"
@@ -14,7 +14,7 @@ SENTENCE = "one of the newest 30, which always stay, and the last one of its day
 
 def printed(part: object, width: int, indent: int = 0) -> list[str]:
     written = io.StringIO()
-    say(Console(file=written, width=width, markup=False), part, indent=indent)  # type: ignore[arg-type]
+    echo(Console(file=written, width=width, markup=False), part, indent=indent)  # type: ignore[arg-type]
     return written.getvalue().splitlines()
 
 
@@ -50,7 +50,7 @@ def test_numbers_are_right_aligned_and_indentation_reduces_the_width() -> None:
 
 
 def test_long_words_in_facts_overflow_instead_of_breaking() -> None:
-    lines = printed(facts([("object", f"it lies in {'x' * 60} since then"), ("run", ID)]), 40)
+    lines = printed(key_value_table([("object", f"it lies in {'x' * 60} since then"), ("run", ID)]), 40)
     assert lines == ["object  it lies in", f"        {'x' * 60}", "        since then", f"run     {ID}"]
 
 
@@ -67,7 +67,7 @@ def test_control_characters_are_escaped() -> None:
     hostile = "\x1b[2Jgone\x07 \u202egnirts [red]not red[/red] :smile: \ud800"
     escaped = "�[2Jgone� �gnirts [red]not red[/red] :smile: �"
     assert printed(table(("A",), [(hostile,)]), 200) == ["A", escaped]
-    assert printed(facts([("name", hostile)]), 200) == [f"name  {escaped}"]
+    assert printed(key_value_table([("name", hostile)]), 200) == [f"name  {escaped}"]
     assert printed(hostile, 200) == [escaped]
     assert printed(Text(f"a {hostile}", "bold"), 200) == [f"a {escaped.replace('gone�', 'gone')}"]
 

@@ -59,14 +59,14 @@ def test_empty_change_set_reports_no_difference(stubber: Stubber) -> None:
     expect_change_set(stubber, Status="FAILED", StatusReason=reason)
     stubber.add_response("delete_change_set", {}, SET_IDS)
     with change_set(TARGET, "UPDATE", "https://example.com/t.json", []) as changes:
-        assert not changes.differs
+        assert not changes.needs_update
 
 
 def test_change_of_outputs_alone_counts_as_a_difference(stubber: Stubber) -> None:
     expect_change_set(stubber, Status="CREATE_COMPLETE", Changes=[])
     stubber.add_response("delete_change_set", {}, SET_IDS)
     with change_set(TARGET, "UPDATE", "https://example.com/t.json", []) as changes:
-        assert (changes.differs, changes.changes) == (True, ())
+        assert (changes.needs_update, changes.changes) == (True, ())
 
 
 def test_rejected_change_reports_the_reason_and_is_deleted(stubber: Stubber) -> None:

@@ -4,7 +4,7 @@ import json
 from typing import Any
 
 from builders.moto_aws import SESSION, moto_aws
-from holdfast.deployment.former_logs import former_log_groups
+from holdfast.deployment.legacy_log_groups import log_groups_to_retain
 from holdfast.deployment.target import Target
 
 DAYS = {"LogRetentionDays": {"Type": "Number", "Default": 30}}
@@ -27,7 +27,7 @@ def test_log_groups_of_the_deployed_release_are_retained() -> None:
         stacks.create_stack(StackName="holdfast", TemplateBody=template(former))
         target = Target(SESSION, None, "holdfast", "123456789012", "arn:aws:iam::123456789012:user/me")
 
-        kept = former_log_groups(target, current)
+        kept = log_groups_to_retain(target, current)
         stacks.update_stack(StackName="holdfast", TemplateBody=template(current | kept))
 
         assert set(kept) == set(former)

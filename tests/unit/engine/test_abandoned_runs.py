@@ -38,7 +38,7 @@ def another_failed(services: MemoryServices, name: str) -> None:
     run = run_of(record)
     put_bound(services, run, PLAN, restore_plan(run_id=name).model_dump_json().encode())
     fields = {"step": "swap", "node": "n1", "attempt": 1, "at": later, "started_at": later, "status": "started"}
-    Journal(services, run).note(StepRecord.model_validate(fields))
+    Journal(services, run).append(StepRecord.model_validate(fields))
     services.runs.close(failed_outcome(run_id=name, job="restore", started_at=later, phase="Restore"))
 
 

@@ -14,7 +14,7 @@ from builders.shell import Shell, toolbox
 from builders.specs import cluster_spec
 from holdfast.credentials.formats import parse_kubernetes_access
 from holdfast.credentials.memory import MemorySecretWriter
-from holdfast.engine.registry.admin_kubeconfig import StoredKubeconfig, program, secret_name, store_kubeconfig
+from holdfast.engine.registry.admin_kubeconfig import StoredKubeconfig, kubeconfig_script, secret_name, store_kubeconfig
 from holdfast.errors import HoldfastError
 from holdfast.local.pki import issue_ca
 
@@ -42,7 +42,7 @@ def pem_fields(client: Any) -> dict[str, str]:
 def run(folder: Path, shell: Shell, *, file: str = "", user: str = "0") -> bytes:
     path = toolbox(folder / f"tools-{shell}-{user}", shell, stubs={"id": f"echo {user}\n"})
     command = ["busybox", "sh", "-s"] if shell == "busybox" else [shell, "-s"]
-    text = program("prod-1", file).replace("root=\n", f"root={folder / 'node'}\n", 1)
+    text = kubeconfig_script("prod-1", file).replace("root=\n", f"root={folder / 'node'}\n", 1)
     return subprocess.run(
         [str(shutil.which(command[0])), *command[1:]],
         input=text.encode(),

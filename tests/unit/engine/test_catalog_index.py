@@ -10,7 +10,7 @@ from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.verification import verify_and_record
 from holdfast.engine.catalogue.catalog import find_backup, list_backups, read_catalog, scan_objects
-from holdfast.engine.catalogue.catalog_index import index
+from holdfast.engine.catalogue.catalog_index import rebuild_catalog
 from holdfast.errors import PermanentError
 from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_prefix, hold_key
 from holdfast.planning.naming import DAMAGED, FILES, MANIFEST, SNAPSHOT, VERIFIED, backup_key
@@ -67,7 +67,7 @@ def test_a_rebuild_adds_a_backup_whose_seal_failed_after_writing_the_manifest() 
     (stored,) = scan_objects(services.bucket, CLUSTER)
     assert stored.state == "sealed"
     services.store = None
-    (written,) = index(services, CLUSTER).written
+    (written,) = rebuild_catalog(services, CLUSTER).written
     assert list_backups(services.bucket, CLUSTER) == [written] == scan_objects(services.bucket, CLUSTER)
 
 
@@ -75,11 +75,11 @@ def test_a_lost_catalogue_is_rebuilt_unchanged(services: MemoryServices) -> None
     before = catalogue_keys(services)
     delete_catalogue(services)
     assert list_backups(services.bucket, CLUSTER) == []
-    result = index(services, CLUSTER)
+    result = rebuild_catalog(services, CLUSTER)
     assert catalogue_keys(services) == before
     assert [entry.backup_id for entry in result.written] == [only_backup(services)]
-    again = index(services, CLUSTER)
-    assert (again.written, again.gone, again.unreadable) == ((), (), ())
+    again = rebuild_catalog(services, CLUSTER)
+    assert (again.written, again.removed, again.unreadable) == ((), (), ())
 
 
 @pytest.mark.parametrize(
@@ -92,9 +92,9 @@ def test_a_rebuild_takes_each_state_from_the_objects(
     backup = only_backup(services)
     services.bucket.remove(backup_key(CLUSTER, backup, name) for name in removed)
     assert [entry.state for entry in list_backups(services.bucket, CLUSTER)] == ["verified"]
-    result = index(services, CLUSTER)
+    result = rebuild_catalog(services, CLUSTER)
     assert [entry.state for entry in list_backups(services.bucket, CLUSTER)] == ([state] if state else [])
-    assert result.gone == (() if state else (backup,))
+    assert result.removed == (() if state else (backup,))
     assert read_catalog(services.bucket, CLUSTER).superseded == ()
 
 
@@ -102,16 +102,16 @@ def test_a_backup_whose_snapshot_reappears_is_no_longer_damaged(services: Memory
     backup = only_backup(services)
     key = backup_key(CLUSTER, backup, SNAPSHOT)
     kept = services.bucket.objects.pop(key)
-    assert [entry.state for entry in index(services, CLUSTER).written] == ["damaged"]
+    assert [entry.state for entry in rebuild_catalog(services, CLUSTER).written] == ["damaged"]
     services.bucket.objects[key] = kept
-    assert [entry.state for entry in index(services, CLUSTER).written] == ["verified"]
+    assert [entry.state for entry in rebuild_catalog(services, CLUSTER).written] == ["verified"]
     assert [entry.state for entry in list_backups(services.bucket, CLUSTER)] == ["verified"]
 
 
 def test_recorded_damage_survives_a_rebuild(services: MemoryServices) -> None:
     services.bucket.put(backup_key(CLUSTER, only_backup(services), DAMAGED), b"{}")
     delete_catalogue(services)
-    index(services, CLUSTER)
+    rebuild_catalog(services, CLUSTER)
     assert [entry.state for entry in list_backups(services.bucket, CLUSTER)] == ["damaged"]
 
 
@@ -121,10 +121,10 @@ def test_an_unparsable_manifest_is_damage_and_another_clusters_manifest_is_only_
     backup = only_backup(services)
     delete_catalogue(services)
     rewrite_manifest(services, backup, cluster_id="prod-2")
-    result = index(services, CLUSTER)
+    result = rebuild_catalog(services, CLUSTER)
     assert (result.written, result.unreadable) == ((), ((backup, "backup_of_other_cluster"),))
     services.bucket.put(backup_key(CLUSTER, backup, MANIFEST), b"{")
-    assert [entry.state for entry in index(services, CLUSTER).written] == ["damaged"]
+    assert [entry.state for entry in rebuild_catalog(services, CLUSTER).written] == ["damaged"]
 
 
 def test_markers_survive_a_rebuild_and_a_hold_survives_its_backup(services: MemoryServices) -> None:
@@ -132,12 +132,12 @@ def test_markers_survive_a_rebuild_and_a_hold_survives_its_backup(services: Memo
     for key in (hold_key(CLUSTER, backup), accept_key(CLUSTER, backup)):
         services.bucket.put(key, b"")
     services.bucket.remove([backup_key(CLUSTER, backup, VERIFIED)])
-    index(services, CLUSTER)
+    rebuild_catalog(services, CLUSTER)
     (entry,) = list_backups(services.bucket, CLUSTER)
     assert (entry.state, entry.held, entry.accepted) == ("sealed", True, True)
     assert scan_objects(services.bucket, CLUSTER)[0].held
     services.bucket.remove(backup_key(CLUSTER, backup, name) for name in FILES)
-    index(services, CLUSTER)
+    rebuild_catalog(services, CLUSTER)
     assert catalogue_keys(services) == [f"{backup}.hold"]
 
 
@@ -163,12 +163,12 @@ def test_a_backup_verified_during_a_rebuild_stays_verified(services: MemoryServi
         return body
 
     services.bucket.read = verified_meanwhile  # type: ignore[method-assign]
-    index(services, CLUSTER)
+    rebuild_catalog(services, CLUSTER)
     assert [(entry.state, entry.live_keys) for entry in list_backups(services.bucket, CLUSTER)] == [("verified", 38)]
 
 
 def test_an_unparsable_manifest_is_indexed_only_once(services: MemoryServices) -> None:
     services.bucket.put(backup_key(CLUSTER, only_backup(services), MANIFEST), b"{")
     delete_catalogue(services)
-    assert [entry.state for entry in index(services, CLUSTER).written] == ["damaged"]
-    assert index(services, CLUSTER).written == ()
+    assert [entry.state for entry in rebuild_catalog(services, CLUSTER).written] == ["damaged"]
+    assert rebuild_catalog(services, CLUSTER).written == ()

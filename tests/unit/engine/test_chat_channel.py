@@ -89,12 +89,12 @@ def test_a_pending_restore_is_shown_without_buttons(services: MemoryServices) ->
 def test_the_channel_cannot_request_or_approve_restores(services: MemoryServices, text: str, instead: str) -> None:
     begin(services)
     wait_for_approval(services)
-    before = dict(services.changes.payloads)
+    before = dict(services.restore_executions.payloads)
     reply = answer(services, text)
     assert "(channel_shared)" in reply
     assert "/holdfast in Slack" in reply
     assert reply.endswith(f"On the command line: {instead}")
-    assert (services.changes.payloads, services.changes.answers) == (before, {})
+    assert (services.restore_executions.payloads, services.restore_executions.answers) == (before, {})
 
 
 @pytest.mark.parametrize("access", [None, AccessSpec(), AccessSpec.model_validate({"channel": {"roles": ["viewer"]}})])
@@ -113,7 +113,7 @@ def test_typed_text_cannot_inject_markup_or_another_command(services: MemoryServ
     assert not {"<", ">", "`"} & set(reply)
     assert "](" not in reply
     assert "channel_shared" in run(services, "backups", 'x","ask":"restore prod-1')
-    assert services.changes.payloads == {}
+    assert services.restore_executions.payloads == {}
 
 
 @pytest.mark.parametrize("text", ["help", "frobnicate", "backup", "backups a b c"])

@@ -62,7 +62,7 @@ def test_a_user_missing_from_the_access_file_can_neither_see_nor_start_anything(
     reply = site.types(person, text)
     assert f"the access file does not name slack:{person.home}/{person.id}" in reply
     assert "access_denied" in reply
-    assert site.services.executions.payloads == site.services.changes.payloads == {}
+    assert site.services.executions.payloads == site.services.restore_executions.payloads == {}
 
 
 def test_without_an_access_file_the_user_is_shown_their_id(site: ChatSite) -> None:
@@ -165,7 +165,7 @@ def test_the_run_starts_when_an_approver_types_the_cluster_id(waiting: ChatSite)
 
     waiting.on_sleep = advance
     assert waiting.approves(BEN, " “Prod-1” ") == ""
-    approval = Approval.model_validate_json(services.changes.answers[TOKEN])
+    approval = Approval.model_validate_json(services.restore_executions.answers[TOKEN])
     assert (approval.cluster, approval.approved_by) == ("prod-1", "slack:T0HOME/U0BEN")
     (decision,) = services.runs.decisions("prod-1", RUN)
     assert (decision.what, decision.person, decision.via) == ("approve", "ben", "slack")
@@ -181,7 +181,7 @@ def test_the_dialog_shows_what_would_be_lost(waiting: ChatSite) -> None:
 
 def test_typing_the_wrong_cluster_id_approves_nothing(waiting: ChatSite) -> None:
     assert "'prod-2'" in waiting.approves(BEN, "prod-2")
-    assert waiting.services.changes.answers == {}
+    assert waiting.services.restore_executions.answers == {}
 
 
 @pytest.mark.parametrize(
@@ -195,7 +195,9 @@ def test_typing_the_wrong_cluster_id_approves_nothing(waiting: ChatSite) -> None
 def test_the_dialog_explains_why_a_user_may_not_approve(waiting: ChatSite, person: Person, reason: str) -> None:
     assert reason in waiting.approves(person, "prod-1")
     assert reason in waiting.presses(person, "deny") or person is ANNA
-    assert waiting.services.changes.answers.get(TOKEN, "").startswith("Holdfast.Declined") is (person is ANNA)
+    assert waiting.services.restore_executions.answers.get(TOKEN, "").startswith("Holdfast.Declined") is (
+        person is ANNA
+    )
 
 
 @pytest.mark.parametrize("four_eyes", [True, False])
@@ -206,7 +208,7 @@ def test_requesters_cannot_approve_in_a_chat(site: ChatSite, four_eyes: bool) ->
     wait_for_approval(site.services)
     site.hears_all()
     assert "(`approval_own_request`)" in site.approves(CARL, "prod-1")
-    assert site.services.changes.answers == {}
+    assert site.services.restore_executions.answers == {}
 
 
 def test_a_run_requested_by_an_unlisted_iam_role_cannot_be_approved_in_a_chat(
@@ -221,7 +223,7 @@ def test_a_run_requested_by_an_unlisted_iam_role_cannot_be_approved_in_a_chat(
     reply = site.approves(CARL, "prod-1")
     assert "(`approval_requester_unknown`)" in reply
     assert f"Add {role} to a person" in reply
-    assert site.services.changes.answers == {}
+    assert site.services.restore_executions.answers == {}
 
 
 def test_break_glass_needs_a_reason_and_an_announced_waiting_period(site: ChatSite) -> None:
@@ -240,7 +242,7 @@ def test_break_glass_needs_a_reason_and_an_announced_waiting_period(site: ChatSi
     services.clock.advance(timedelta(minutes=11))
     site.on_sleep = lambda _: end(services)
     assert site.approves(CARL, "prod-1", reason="nobody else is awake") == ""
-    assert TOKEN in services.changes.answers
+    assert TOKEN in services.restore_executions.answers
 
 
 def test_a_button_for_an_earlier_plan_is_rejected(waiting: ChatSite) -> None:
@@ -249,7 +251,7 @@ def test_a_button_for_an_earlier_plan_is_rejected(waiting: ChatSite) -> None:
     wait_for_approval(waiting.services)
     for reply in (waiting.approves(BEN, "prod-1", old), waiting.presses(BEN, "deny", old)):
         assert mentions(reply, "earlier plan", RUN)
-    assert waiting.services.changes.answers == {}
+    assert waiting.services.restore_executions.answers == {}
     waiting.hears_all()
     assert len(waiting.slack.messages) == 1
     assert waiting.presses(BEN, "deny").startswith(f"{RUN} was denied")
@@ -261,7 +263,7 @@ def test_deny_never_stops_an_approved_run(waiting: ChatSite) -> None:
     waiting.approves(BEN, "prod-1")
     for person in (BEN, CARL):
         assert "question_closed" in waiting.presses(person, "deny", old)
-    assert waiting.services.changes.view(RUN).status == "RUNNING"
+    assert waiting.services.restore_executions.view(RUN).status == "RUNNING"
 
 
 def test_the_steps_can_be_shown_before_approval(waiting: ChatSite) -> None:
@@ -291,7 +293,7 @@ def test_a_run_without_a_message_can_be_approved_from_the_reply_to_the_run_comma
     site.types(BEN, f"run {RUN}")
     (shown,) = [each for replies in site.slack.answers.values() for each in replies]
     site.approves(BEN, "prod-1", {**shown, "channel": "C0OPS"})
-    assert TOKEN in site.services.changes.answers
+    assert TOKEN in site.services.restore_executions.answers
     (reply,) = site.slack.read()
     assert mentions(reply, RUN, "is approved")
     assert f"`holdfast run watch {RUN}`" in reply

@@ -15,7 +15,7 @@ from holdfast.engine.drills.history import recent_drills
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.overview.freshness import check_freshness, report_changes
 from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.observe import chosen_backup
+from holdfast.engine.restore.observe import load_chosen_backup
 from holdfast.errors import PermanentError
 from holdfast.models.drill import DrillRecord, DrillResult
 from holdfast.models.freshness import Freshness
@@ -23,7 +23,7 @@ from holdfast.notify.freshness_message import body
 from holdfast.pages.fleet import fleet_page
 from holdfast.planning.drills.record_key import record_key
 from holdfast.planning.naming import SNAPSHOT, backup_key
-from holdfast.planning.restores.restore_backup_checks import state
+from holdfast.planning.restores.restore_backup_checks import check_backup_state
 from holdfast.planning.text.metrics import freshness_metrics
 
 CLUSTER = "prod-1"
@@ -164,7 +164,7 @@ def test_a_restore_warns_about_a_backup_until_it_passes_a_drill_again() -> None:
     warnings = []
     for result in ("failed", "inconclusive", "passed"):
         site.drill(3, result)
-        findings = state(chosen_backup(site.services, CLUSTER, site.backups[3]))
+        findings = check_backup_state(load_chosen_backup(site.services, CLUSTER, site.backups[3]))
         warnings.append([each.code for each in findings if each.level == "warn"])
     assert warnings == [["backup_failed_drill"], ["backup_failed_drill"], []]
 

@@ -11,10 +11,10 @@ from holdfast.credentials.formats import parse_etcd_tls
 from holdfast.credentials.memory import MemorySecretWriter
 from holdfast.engine.registry.etcd_client import (
     MAX_SECRET_BYTES,
-    StoredClient,
+    StoredCertificate,
     refuse_existing,
     secret_name,
-    store_client,
+    store_certificate,
 )
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.local.pki import issue_ca
@@ -29,9 +29,9 @@ def printed(days: float = 400, **extra: Any) -> str:
     return json.dumps({"source": "issued", "ca": CA.certificate, "cert": client.certificate, "key": client.key} | extra)
 
 
-def stored(writer: MemorySecretWriter, data: str | bytes, *, replace: bool = False) -> StoredClient:
+def stored(writer: MemorySecretWriter, data: str | bytes, *, replace: bool = False) -> StoredCertificate:
     data = data.encode() if isinstance(data, str) else data
-    return store_client(writer, "prod-1", NAME, data, replace=replace, now=lambda: START)
+    return store_certificate(writer, "prod-1", NAME, data, replace=replace, now=lambda: START)
 
 
 def refused(data: str | bytes) -> HoldfastError:

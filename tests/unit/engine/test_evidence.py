@@ -144,7 +144,7 @@ def test_a_manual_rerun_names_the_alert_and_who_acted(services: MemoryServices) 
     services.clock.now = at("10-01 04:00")
     report_changes(services, check_freshness(services))
     services.clock.now = now = at("10-01 09:00")
-    run_id = start_manual(services, "prod-1", "seed", by="slack:T01/U01").run_id
+    run_id = start_manual(services, "prod-1", "seed", requester="slack:T01/U01").run_id
     run = succeeded(run_id, backup_id=run_id.removeprefix("prod-1-"), kind="manual", started_at=now, finished_at=now)
     services.writer.put(run_key("prod-1", run_id, "report.json"), run.model_dump_json().encode())
     (slot,) = facts_until(services, "10-01 12:00").clusters[0].expected

@@ -11,7 +11,7 @@ from builders.specs import cluster_spec
 from holdfast.engine.backups.start_backup import start_scheduled
 from holdfast.engine.overview.fleet import follow_fleet, poll_fleet, start_fleet
 from holdfast.errors import InvalidInputError, PermanentError, TransientError
-from holdfast.models.fleet import AT_ONCE, MAX_CLUSTERS, Fleet, FleetRequest
+from holdfast.models.fleet import DEFAULT_CONCURRENCY, MAX_CLUSTERS, Fleet, FleetRequest
 from holdfast.models.run import ScheduleEvent
 
 
@@ -36,12 +36,12 @@ def test_every_registered_cluster_is_backed_up_when_none_is_named() -> None:
     services = registered("a", "b", "c", "d", "e", "f")
     fleet = start_fleet(services, (), "seed")
     request = FleetRequest.model_validate_json(services.fleets.payloads[fleet.fleet_id])
-    assert (request.clusters, request.at_once) == (("a", "b", "c", "d", "e", "f"), AT_ONCE)
+    assert (request.clusters, request.at_once) == (("a", "b", "c", "d", "e", "f"), DEFAULT_CONCURRENCY)
     assert {each.run_id for each in fleet.backups} == {f"{name}-{request.suffix}" for name in "abcdef"}
 
 
 def test_named_clusters_keep_their_order_and_duplicates_are_dropped() -> None:
-    fleet = start_fleet(registered("a", "b", "c"), ("c", "a", "c"), "seed", at_once=7)
+    fleet = start_fleet(registered("a", "b", "c"), ("c", "a", "c"), "seed", concurrency=7)
     assert [each.cluster_id for each in fleet.backups] == ["c", "a"]
     assert fleet.at_once == 2
 

@@ -20,7 +20,7 @@ from holdfast.planning.schedules.freshness import codes
 from holdfast.storage.base import Bucket, ObjectInfo
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, slow_down
 from holdfast.storage.memory import MemoryBucket
-from holdfast.storage.routing import Place, RoutedBucket
+from holdfast.storage.routing import RoutedBucket, StorageLocation
 
 NOW = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 DAY, YEAR = timedelta(days=1), timedelta(days=365)
@@ -364,8 +364,11 @@ def test_a_cluster_with_its_own_store_is_checked_there() -> None:
     for key in [key for key in site.services.bucket.objects if key.startswith("own/")]:
         own.objects[f"etcd/{key}"] = site.services.bucket.objects.pop(key)
     refused = FaultyBucket(MemoryBucket(), [Fault("list", access_denied, times=99)])
-    places: dict[str, Place[Bucket]] = {"own": Place(own, "etcd"), "refused": Place(refused)}
-    usual: Place[Bucket] = Place(site.services.bucket)
+    places: dict[str, StorageLocation[Bucket]] = {
+        "own": StorageLocation(own, "etcd"),
+        "refused": StorageLocation(refused),
+    }
+    usual: StorageLocation[Bucket] = StorageLocation(site.services.bucket)
     services = RoutedServices(site, RoutedBucket(lambda name: places.get(name, usual)))
     site.services.clock.now = NOW
     found = {each.cluster_id: each for each in check_freshness(cast("Services", services)).clusters}

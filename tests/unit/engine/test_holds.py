@@ -7,7 +7,7 @@ import pytest
 from builders.backed_up import CLUSTER, one_backup, only_backup
 from builders.services import START, MemoryServices
 from holdfast.engine.catalogue.catalog import find_backup, list_backups
-from holdfast.engine.catalogue.holds import HoldResult, hold, hold_of, protection, unhold
+from holdfast.engine.catalogue.holds import HoldResult, hold, hold_of, lock_statuses, unhold
 from holdfast.engine.catalogue.removal import remove_backup
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError
@@ -79,7 +79,7 @@ def test_a_second_hold_keeps_the_first_reason_and_covers_newer_objects(services:
     services.bucket.put(late, b"# Manual restore\n")
     result = hold(services, CLUSTER, backup, reason="second")
     found = hold_of(services, CLUSTER, backup)
-    assert result.already == found
+    assert result.existing_hold == found
     assert found
     assert found.reason == "first"
     assert services.bucket.lock_state(late).held
@@ -187,11 +187,11 @@ def test_the_lock_of_each_object_is_shown_if_the_caller_may_read_it(services: Me
     key = backup_key(CLUSTER, backup, SNAPSHOT)
     services.bucket.lock(key, "compliance", START.replace(year=2027))
     services.secrets.hold(bundle_key(CLUSTER, backup, "n1"))
-    states = {each.key: each.state for each in protection(services, CLUSTER, backup)}
+    states = {each.key: each.state for each in lock_statuses(services, CLUSTER, backup)}
     assert list(states) == [key for _, key in objects(backup)]
     assert states[key] == LockState("compliance", START.replace(year=2027))
     assert states[bundle_key(CLUSTER, backup, "n1")] == LockState(held=True)
     services.store = FaultyBucket(services.bucket, [Fault("lock_state", access_denied, times=9)])
-    hidden = {each.key: each.state for each in protection(services, CLUSTER, backup)}
+    hidden = {each.key: each.state for each in lock_statuses(services, CLUSTER, backup)}
     assert hidden[key] is None
     assert hidden[bundle_key(CLUSTER, backup, "n1")] == LockState(held=True)

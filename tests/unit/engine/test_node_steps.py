@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from builders.services import START
-from holdfast.engine.nodes.node_steps import GRACE, MAX_MISSES, POLL_TIME_LIMIT, first_step, poll_steps, report_of
+from holdfast.engine.nodes.node_steps import GRACE, MAX_MISSES, POLL_TIME_LIMIT, new_step, parse_step_report, poll_steps
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import BundleReport, NodeStep
@@ -18,11 +18,11 @@ UNREACHABLE = TransientError("node_unreachable", "n1: no route to host")
 
 def transport(looks: int = 0, result: CommandResult | None = None) -> MemoryTransport:
     output = result or CommandResult(0, "{}")
-    return MemoryTransport(("n1", "n2"), lambda _node, _command: output, looks=looks)
+    return MemoryTransport(("n1", "n2"), lambda _node, _command: output, polls=looks)
 
 
 def steps(*nodes: str) -> tuple[NodeStep, ...]:
-    return tuple(first_step(node, "run-1", "Started", "survey", START) for node in nodes)
+    return tuple(new_step(node, "run-1", "Started", "survey", START) for node in nodes)
 
 
 def test_a_running_step_is_waited_for_until_it_is_done() -> None:
@@ -51,10 +51,10 @@ def test_an_impatient_poll_gives_up_on_a_node_after_a_few_misses() -> None:
     nodes.fail("run", *([UNREACHABLE] * MAX_MISSES))
     waiting = steps("n1")
     for _ in range(MAX_MISSES - 1):
-        polled = poll_steps(nodes, waiting, lambda _: COMMAND, START, patient=False)
+        polled = poll_steps(nodes, waiting, lambda _: COMMAND, START, wait_for_node=False)
         waiting = tuple(polled.waiting)
         assert waiting
-    assert poll_steps(nodes, waiting, lambda _: COMMAND, START, patient=False).failed == {"n1": UNREACHABLE}
+    assert poll_steps(nodes, waiting, lambda _: COMMAND, START, wait_for_node=False).failed == {"n1": UNREACHABLE}
 
 
 def test_the_miss_count_is_reset_when_a_node_responds_again() -> None:
@@ -80,7 +80,7 @@ def test_an_earlier_attempt_is_stopped_before_the_next_one_starts() -> None:
     nodes = transport(looks=9)
     poll_steps(nodes, steps("n1"), lambda _: COMMAND, START)
     (again,) = (
-        first_step("n1", "run-1", "Started", "survey", START, attempt=2).model_copy(update={"replaces": each.key})
+        new_step("n1", "run-1", "Started", "survey", START, attempt=2).model_copy(update={"replaces": each.key})
         for each in steps("n1")
     )
     waiting = poll_steps(nodes, (again,), lambda _: COMMAND, START).waiting
@@ -133,36 +133,36 @@ VALID_REPORT = '{"compression": "zstd", "size": 10, "object_sha256": "' + "0" * 
 )
 def test_each_kind_of_invalid_output_has_a_code(result: CommandResult, code: str) -> None:
     with pytest.raises(HoldfastError) as caught:
-        report_of("n1", result, BundleReport)
+        parse_step_report("n1", result, BundleReport)
     assert caught.value.code == code
     assert caught.value.message.startswith("n1: ")
 
 
 def test_a_lost_report_is_transient_and_the_error_shows_the_actual_output() -> None:
     with pytest.raises(TransientError, match="did not arrive; got 'Welcome to n1'") as caught:
-        report_of("n1", CommandResult(0, "Welcome to n1\n", "closed by remote host\n"), BundleReport)
+        parse_step_report("n1", CommandResult(0, "Welcome to n1\n", "closed by remote host\n"), BundleReport)
     assert caught.value.hint == "Last output: closed by remote host"
 
 
 def test_a_node_that_accepts_no_commands_is_unreachable_from_that_time_on() -> None:
     """Systems Manager queues the command for the node, so no poll counts as a miss."""
     nodes = transport(looks=1)
-    nodes.silent["n1"] = START
+    nodes.silent_since["n1"] = START
     (waiting,) = poll_steps(nodes, steps("n1"), lambda _: COMMAND, START).waiting
     assert (waiting.away_since, waiting.misses) == (START, 0)
 
 
 def test_a_killed_step_is_reported_as_killed() -> None:
     with pytest.raises(PermanentError, match=r"n2: .*killed") as caught:
-        report_of("n2", CommandResult(143, ""), BundleReport)
+        parse_step_report("n2", CommandResult(143, ""), BundleReport)
     assert caught.value.code == "node_script_failed"
 
 
 def test_a_valid_report_is_parsed() -> None:
-    assert report_of("n1", CommandResult(0, VALID_REPORT), BundleReport).files == 3
+    assert parse_step_report("n1", CommandResult(0, VALID_REPORT), BundleReport).files == 3
 
 
 def test_the_last_line_of_stderr_is_the_hint() -> None:
     with pytest.raises(HoldfastError) as caught:
-        report_of("n1", CommandResult(2, "", "one\n\ntar: no space left on device\n"), BundleReport)
+        parse_step_report("n1", CommandResult(2, "", "one\n\ntar: no space left on device\n"), BundleReport)
     assert "no space left" in caught.value.hint

@@ -37,15 +37,15 @@ def services(**secret: str) -> MemoryServices:
 def test_every_record_is_sent_with_its_own_id() -> None:
     doubles = services()
     relay_to_webhook(doubles, event("one", "two"), SECRET)
-    assert [json.loads(body)["id"] for _, body, _ in doubles.postman.sent] == ["id one", "id two"]
-    assert {url for url, _, _ in doubles.postman.sent} == {"https://hooks.example/a"}
-    assert "X-Holdfast-Signature" not in doubles.postman.sent[0][2]
+    assert [json.loads(body)["id"] for _, body, _ in doubles.webhook_sender.sent] == ["id one", "id two"]
+    assert {url for url, _, _ in doubles.webhook_sender.sent} == {"https://hooks.example/a"}
+    assert "X-Holdfast-Signature" not in doubles.webhook_sender.sent[0][2]
 
 
 def test_slack_gets_blocks() -> None:
     doubles = services()
     relay_to_slack(doubles, event("one"), SECRET)
-    ((_, body, headers),) = doubles.postman.sent
+    ((_, body, headers),) = doubles.webhook_sender.sent
     assert "blocks" in json.loads(body)
     assert headers["Content-Type"] == "application/json; charset=utf-8"
 
@@ -53,7 +53,7 @@ def test_slack_gets_blocks() -> None:
 def test_the_body_is_signed_if_there_is_a_key() -> None:
     doubles = services(key=KEY)
     relay_to_webhook(doubles, event("one"), SECRET)
-    ((_, body, headers),) = doubles.postman.sent
+    ((_, body, headers),) = doubles.webhook_sender.sent
     expected = hmac.new(KEY.encode(), body, hashlib.sha256).hexdigest()
     assert headers["X-Holdfast-Signature"] == f"sha256={expected}"
 
@@ -74,17 +74,17 @@ def test_a_short_key_is_refused() -> None:
 
 def test_a_failed_delivery_raises_an_error() -> None:
     doubles = services()
-    doubles.postman.fail("post", TransientError("webhook_unavailable", "503"))
+    doubles.webhook_sender.fail("post", TransientError("webhook_unavailable", "503"))
     with pytest.raises(TransientError):
         relay_to_slack(doubles, event("one"), SECRET)
     relay_to_slack(doubles, event("one"), SECRET)
-    assert len(doubles.postman.sent) == 1
+    assert len(doubles.webhook_sender.sent) == 1
 
 
 def test_a_message_is_delivered_over_https_with_a_private_ca() -> None:
     with receiver() as site:
         doubles = services(url=f"https://127.0.0.1:{site.port}/in", ca=authority().certificate, key=KEY)
-        doubles.postman = HttpsWebhookSender()  # type: ignore[assignment]
+        doubles.webhook_sender = HttpsWebhookSender()  # type: ignore[assignment]
         relay_to_webhook(doubles, event("one"), SECRET)
         ((path, headers, body),) = site.heard
     assert path == "/in"
@@ -104,7 +104,7 @@ def test_amazon_q_gets_alarms_and_outcomes_except_successful_scheduled_backups()
     alarm = record(json.dumps({"AlarmName": "holdfast-nobody-looks", "NewStateValue": "ALARM"}))
     doubles = MemoryServices()
     relay_to_amazon_q(doubles, SnsEvent.model_validate({"Records": [*records, alarm]}))
-    descriptions = [json.loads(each)["content"]["description"] for each in doubles.notifier.passed_on]
+    descriptions = [json.loads(each)["content"]["description"] for each in doubles.notifier.texts]
     assert [text.splitlines()[1] for text in descriptions[:2]] == ["outcome 1", "outcome 2"]
     assert len(descriptions) == 3
-    assert json.loads(doubles.notifier.passed_on[2])["metadata"]["eventType"] == "alarm"
+    assert json.loads(doubles.notifier.texts[2])["metadata"]["eventType"] == "alarm"

@@ -16,7 +16,7 @@ from builders.object_restores import ObjectScene, outcomes, sample_scene, scene_
 from builders.restore_machine import Killed
 from builders.stored_objects import DATA
 from holdfast.engine.object_restore.selection import MAX_OBJECTS
-from holdfast.engine.object_restore.steps import BATCH_TIME
+from holdfast.engine.object_restore.steps import MAX_BATCH_TIME
 from holdfast.engine.registry.unfinished import refuse_unfinished
 from holdfast.engine.restore.approval import approve, decline
 from holdfast.engine.restore.run_state import load_plan
@@ -77,9 +77,9 @@ def test_nothing_is_written_before_another_person_approves() -> None:
     def approve_as_both(services: Services, run: ChangeRun) -> None:
         digest = load_plan(services, run).digest
         with pytest.raises(RefusedError, match="approval_own_request"):
-            approve(services, CLUSTER, run.run_id, approved_by=anna, typed=CLUSTER, digest=digest)
+            approve(services, CLUSTER, run.run_id, approved_by=anna, confirmation=CLUSTER, digest=digest)
         assert scene.api.writes == []
-        approve(services, CLUSTER, run.run_id, approved_by=ben, typed=CLUSTER, digest=digest)
+        approve(services, CLUSTER, run.run_id, approved_by=ben, confirmation=CLUSTER, digest=digest)
 
     assert scene.execute(request, approve_as_both).status == "succeeded"
     assert scene.api.writes == [("POST", "Secret", "login")]
@@ -245,7 +245,7 @@ def test_a_run_that_lost_the_api_server_can_be_resumed_or_repeated(resume: bool)
 
 def test_a_long_restore_is_split_over_function_calls() -> None:
     scene = scene_with(*(config_map(f"c{number}") for number in range(120)))
-    scene.api.after_write = lambda: scene.services.clock.advance(BATCH_TIME / 50)
+    scene.api.after_write = lambda: scene.services.clock.advance(MAX_BATCH_TIME / 50)
     progress: list[int] = []
     scene.on_wait = lambda: progress.append(len(scene.api.writes))
     assert scene.restore(namespace="shop").status == "succeeded"

@@ -39,6 +39,7 @@ FIRST_RELEASE = [
     "etcd",
     "nodes",
 ]
+RENAMED = {"changes": "restore_executions", "postman": "webhook_sender"}
 
 
 class OwnServices:
@@ -50,7 +51,7 @@ class OwnServices:
     def __getattr__(self, name: str) -> Any:
         if name not in FIRST_RELEASE:
             raise AttributeError(name)
-        return getattr(self._services, name)
+        return getattr(self._services, RENAMED.get(name, name))
 
 
 def test_a_backup_succeeds() -> None:
@@ -67,6 +68,11 @@ def test_another_person_approves_a_restore() -> None:
     wait_for_approval(services)
     other = "arn:aws:iam::123456789012:user/other"
     approval = approve(
-        cast("Services", OwnServices(services)), "prod-1", RUN, approved_by=other, typed="prod-1", digest=plan.digest
+        cast("Services", OwnServices(services)),
+        "prod-1",
+        RUN,
+        approved_by=other,
+        confirmation="prod-1",
+        digest=plan.digest,
     )
     assert (approval.approved_by, approval.alone) == (other, "")

@@ -13,7 +13,7 @@ from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import put_manifest, start
-from holdfast.engine.backups.node_snapshot import snapshot_by_node
+from holdfast.engine.backups.node_snapshot import poll_node_snapshot
 from holdfast.engine.backups.secrets import bundle_secrets, nodes_with_secrets
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.command import Command
@@ -54,14 +54,14 @@ class Site:
             kind="manual",
             now=START,
             force=force,
-            pairs=DRIVER.pairs,
+            saves_pair=DRIVER.snapshot_includes_bundle,
         )
         run = BackupRun(run_id=RUN, cluster_id=CLUSTER, backup_id=BACKUP, kind="manual", started_at=START)
         self.state = BackupState(run=run, bundled=True)
 
     def snapshot(self) -> BackupState:
         """Poll once."""
-        self.state = snapshot_by_node(self.services, self.transport, DRIVER, self.plan, self.state)
+        self.state = poll_node_snapshot(self.services, self.transport, DRIVER, self.plan, self.state)
         return self.state
 
     def snapshots(self) -> BackupState:

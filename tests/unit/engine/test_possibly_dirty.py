@@ -11,7 +11,7 @@ from builders.machine import BackupMachine
 from builders.services import MemoryServices
 from holdfast.engine.backups.verification import find_report, verify_and_record
 from holdfast.engine.catalogue.catalog import find_backup, newest_verified, read_catalog
-from holdfast.engine.catalogue.catalog_index import index
+from holdfast.engine.catalogue.catalog_index import rebuild_catalog
 from holdfast.engine.catalogue.retention import retain
 from holdfast.errors import DamagedError, RefusedError
 from holdfast.models.run import BackupRun, Outcome
@@ -40,7 +40,7 @@ def test_the_catalogue_marks_it_as_dirty_even_after_a_rebuild(dirty: tuple[Memor
     before = read_catalog(services.reader, CLUSTER).entries
     assert [(entry.state, entry.possibly_dirty) for entry in before] == [("sealed", True)]
     services.bucket.remove([info.key for info in services.bucket.list(catalog_prefix(CLUSTER))])
-    index(services, CLUSTER)
+    rebuild_catalog(services, CLUSTER)
     assert read_catalog(services.reader, CLUSTER).entries == before
 
 

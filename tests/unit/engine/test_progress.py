@@ -6,7 +6,7 @@ import pytest
 
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups import backup
-from holdfast.engine.progress import UPDATE_INTERVAL, ReportedProgress
+from holdfast.engine.progress import UPDATE_INTERVAL, ProgressReporter
 from holdfast.errors import PermanentError, TransientError
 from holdfast.etcd.memory import FailsBefore
 from holdfast.models.run import BackupRequest, BackupState, Progress
@@ -34,7 +34,7 @@ def test_a_phase_is_recorded_before_its_work_begins() -> None:
 
 def test_progress_is_written_at_most_every_two_seconds() -> None:
     services, state = started()
-    progress = ReportedProgress(services, state.run, "Snapshot", total=100)
+    progress = ProgressReporter(services, state.run, "Snapshot", total=100)
     for done in (10, 20):
         progress.report(done)
     assert recorded(services).done == 10
@@ -45,7 +45,7 @@ def test_progress_is_written_at_most_every_two_seconds() -> None:
 
 def test_a_dynamodb_error_loses_one_update_but_not_the_backup() -> None:
     services, state = started()
-    progress = ReportedProgress(services, state.run, "Snapshot", total=100)
+    progress = ProgressReporter(services, state.run, "Snapshot", total=100)
     services.runs.fail("progress", TransientError("state_unavailable", "throttled"))
     progress.report(10)
     services.clock.advance(UPDATE_INTERVAL + timedelta(seconds=1))

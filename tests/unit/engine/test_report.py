@@ -18,7 +18,7 @@ from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
 from holdfast.errors import InvalidInputError
 from holdfast.models.report import ClusterReport
 from holdfast.planning.naming import SIGNATURE, backup_key
-from holdfast.planning.text.status_text import obstacle, restorable
+from holdfast.planning.text.status_text import obstacle, restorable_summary
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
 
 
@@ -36,7 +36,7 @@ def test_the_worst_cluster_comes_first_and_the_headline_counts_todays_backups(se
     found = fleet_report(services)
     names = [each.status.cluster_id for each in found.clusters]
     assert names == ["new-1", "late-1", "damaged-1", "prod-1", "prod-2"]
-    assert restorable(found).startswith("2 of 5 clusters can be restored")
+    assert restorable_summary(found).startswith("2 of 5 clusters can be restored")
 
 
 def test_a_cluster_counts_only_if_a_restore_would_accept_it() -> None:
@@ -70,7 +70,7 @@ def test_every_cluster_that_is_not_counted_has_a_reason() -> None:
         site.put(name, NOW.replace(hour=3) - timedelta(days=days))
     site.services.clock.now = NOW
     reasons = {each.status.cluster_id: obstacle(each) for each in fleet_report(site.services).clusters}
-    assert {name: reason.short for name, reason in reasons.items() if reason} == {
+    assert {name: reason.label for name, reason in reasons.items() if reason} == {
         "by-etcd": "database only",
         "paused": "backup too old",
         "manual": "no backup",

@@ -5,7 +5,7 @@ import pytest
 from builders.changes import RUN, begin, end, restore_plan, wait_for_approval
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.approval import accept, approve, request_approval
+from holdfast.engine.restore.approval import accept_approval, approve, request_approval
 from holdfast.engine.restore.run_state import APPROVAL, find_approval, put_bound, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.approval import Approval
@@ -54,9 +54,9 @@ def test_a_matching_approval_replaces_a_stale_one() -> None:
     services, run = started_run()
     store_stale_approval(services)
     fresh = approval_of(restore_plan().digest)
-    accept(services, run, restore_plan(), fresh)
+    accept_approval(services, run, restore_plan(), fresh)
     assert find_approval(services, run) == fresh
-    accept(services, run, restore_plan(), None)
+    accept_approval(services, run, restore_plan(), None)
 
 
 @pytest.mark.parametrize("given", [None, approval_of("1" * 64)])
@@ -64,15 +64,15 @@ def test_nothing_starts_without_a_matching_approval(given: Approval | None) -> N
     services, run = started_run()
     old = store_stale_approval(services)
     with pytest.raises(RefusedError, match="approval_of_other_plan"):
-        accept(services, run, restore_plan(), given)
+        accept_approval(services, run, restore_plan(), given)
     assert find_approval(services, run) == old
 
 
 def test_a_matching_approval_is_not_replaced_by_a_later_one() -> None:
     services, run = started_run()
     first = approval_of(restore_plan().digest, "the first")
-    accept(services, run, restore_plan(), first)
-    accept(services, run, restore_plan(), approval_of(restore_plan().digest, "the second"))
+    accept_approval(services, run, restore_plan(), first)
+    accept_approval(services, run, restore_plan(), approval_of(restore_plan().digest, "the second"))
     assert find_approval(services, run) == first
 
 
@@ -91,22 +91,22 @@ def awaiting_approval(by: str, *, four_eyes: bool = True) -> tuple[MemoryService
 def test_four_eyes_refuse_own_and_anonymous_requests(by: str, code: str) -> None:
     services, _, plan = awaiting_approval(by)
     with pytest.raises(RefusedError, match=code):
-        approve(services, CLUSTER, RUN, approved_by=OPS, typed=CLUSTER, digest=plan.digest)
+        approve(services, CLUSTER, RUN, approved_by=OPS, confirmation=CLUSTER, digest=plan.digest)
     assert services.runs.get(CLUSTER, RUN).question is not None, "the run is still waiting"
 
 
 @pytest.mark.parametrize(("four_eyes", "by"), [(True, OTHER), (False, OPS), (False, "")])
 def test_another_person_may_approve_and_without_four_eyes_anyone_may(by: str, *, four_eyes: bool) -> None:
     services, _, plan = awaiting_approval(by, four_eyes=four_eyes)
-    assert approve(services, CLUSTER, RUN, approved_by=OPS, typed=CLUSTER, digest=plan.digest).approved_by == OPS
+    assert approve(services, CLUSTER, RUN, approved_by=OPS, confirmation=CLUSTER, digest=plan.digest).approved_by == OPS
 
 
 def test_four_eyes_also_apply_to_an_approval_sent_by_another_program() -> None:
     services, run, plan = awaiting_approval(OPS)
     with pytest.raises(RefusedError, match="approval_own_request"):
-        accept(services, run, plan, approval_of(plan.digest, OPS))
+        accept_approval(services, run, plan, approval_of(plan.digest, OPS))
     assert find_approval(services, run) is None
-    accept(services, run, plan, approval_of(plan.digest, OTHER))
+    accept_approval(services, run, plan, approval_of(plan.digest, OTHER))
 
 
 def test_the_requester_is_part_of_the_approved_digest() -> None:

@@ -9,14 +9,14 @@ import pytest
 from builders.changes import RUN, TOKEN, begin, restore_plan, wait_for_approval
 from builders.doubled_nodes import nodes_spec
 from builders.services import MemoryServices, services_with
-from holdfast.engine.restore.approval import accept, approve
+from holdfast.engine.restore.approval import accept_approval, approve
 from holdfast.engine.restore.authorized import abort_for, approve_for, start_for
 from holdfast.engine.restore.run_state import find_approval, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.access import caller_of
+from holdfast.planning.access import parse_caller
 
 CLUSTER = "prod-1"
 ANNA, BEN = Caller(kind="slack", id="T1AB/U1AB"), Caller(kind="slack", id="T1AB/U2AB")
@@ -45,23 +45,23 @@ def waiting(*, break_glass: bool = False, requested_by: str = ANNA_ARN) -> Memor
 
 def approve_as(services: MemoryServices, caller: Caller, alone: str = "") -> Approval:
     digest = restore_plan(requested_by=ANNA_ARN).digest
-    return approve_for(services, caller, CLUSTER, RUN, typed=CLUSTER, digest=digest, alone=alone)
+    return approve_for(services, caller, CLUSTER, RUN, confirmation=CLUSTER, digest=digest, self_approval_reason=alone)
 
 
 def test_a_start_is_recorded_in_the_callers_name() -> None:
     services = waiting()
     started = start_for(services, ANNA, REQUEST, "seed")
-    assert '"requested_by":"slack:T1AB/U1AB"' in services.changes.payloads[started.run_id]
+    assert '"requested_by":"slack:T1AB/U1AB"' in services.restore_executions.payloads[started.run_id]
     (decision,) = services.runs.decisions(CLUSTER, started.run_id)
     assert (decision.what, decision.by, decision.person, decision.via) == ("start", "slack:T1AB/U1AB", "anna", "slack")
 
 
 def test_a_caller_without_permission_starts_nothing() -> None:
     services = waiting()
-    before = dict(services.changes.payloads)
+    before = dict(services.restore_executions.payloads)
     with pytest.raises(RefusedError, match="access_denied"):
         start_for(services, BEN, REQUEST, "seed")
-    assert services.changes.payloads == before
+    assert services.restore_executions.payloads == before
 
 
 def test_an_idempotency_key_starts_one_run_and_cannot_be_reused_for_another_request() -> None:
@@ -80,7 +80,7 @@ def test_an_iam_requester_is_recognized_in_a_chat() -> None:
     for reason in ("", "nobody else is awake"):
         with pytest.raises(RefusedError, match="approval_own_request"):
             approve_as(services, ANNA, reason)
-    assert (services.changes.answers, services.notifier.outcomes) == ({}, [])
+    assert (services.restore_executions.answers, services.notifier.outcomes) == ({}, [])
     assert approve_as(services, BEN).approved_by == "slack:T1AB/U2AB"
     (decision,) = services.runs.decisions(CLUSTER, RUN)
     assert (decision.what, decision.person, decision.digest) == (
@@ -99,17 +99,17 @@ def test_break_glass_needs_a_reason_and_a_notified_delay() -> None:
             approve_as(services, ANNA, "nobody else is awake")
     (notice,) = services.notifier.outcomes
     assert "because: nobody else is awake" in notice.warnings[0]
-    assert services.changes.answers == {}
+    assert services.restore_executions.answers == {}
     services.clock.advance(timedelta(minutes=11))
     with pytest.raises(RefusedError, match="approval_own_request"):
         approve_as(services, ANNA, " ")
     approval = approve_as(services, ANNA, "nobody else is awake")
-    assert TOKEN in services.changes.answers
+    assert TOKEN in services.restore_executions.answers
     run = run_of(services.runs.get(CLUSTER, RUN))
     plan = restore_plan(requested_by=ANNA_ARN)
-    accept(services, run, plan, approval)
+    accept_approval(services, run, plan, approval)
     services.access.put(AccessSpec())
-    accept(services, run, plan, approval)
+    accept_approval(services, run, plan, approval)
     assert find_approval(services, run) == approval
 
 
@@ -128,7 +128,15 @@ def test_an_approval_reads_the_access_file_and_the_decisions_once(monkeypatch: p
     monkeypatch.setattr(services.runs, "decisions", recorded("decisions", services.runs.decisions))
     digest = restore_plan(requested_by=ANNA_ARN).digest
     with pytest.raises(RefusedError, match="approval_waits"):
-        approve(services, CLUSTER, RUN, approved_by=ANNA_ARN, typed=CLUSTER, digest=digest, alone="nobody is awake")
+        approve(
+            services,
+            CLUSTER,
+            RUN,
+            approved_by=ANNA_ARN,
+            confirmation=CLUSTER,
+            digest=digest,
+            self_approval_reason="nobody is awake",
+        )
     assert read == ["access file", "decisions"]
 
 
@@ -140,13 +148,13 @@ def test_a_forged_break_glass_approval_is_refused() -> None:
         cluster=CLUSTER, digest=plan.digest, approved_by=ANNA_ARN, approved_at=services.clock(), alone="hurry"
     )
     with pytest.raises(RefusedError, match="approval_waits"):
-        accept(services, run_of(services.runs.get(CLUSTER, RUN)), plan, forged)
+        accept_approval(services, run_of(services.runs.get(CLUSTER, RUN)), plan, forged)
 
 
 def test_an_approver_may_also_abort() -> None:
     services = waiting()
     assert abort_for(services, BEN, CLUSTER, RUN, sleep=never_sleep) is None
-    assert services.changes.answers[TOKEN].startswith("Holdfast.Declined: slack:T1AB/U2AB aborted it")
+    assert services.restore_executions.answers[TOKEN].startswith("Holdfast.Declined: slack:T1AB/U2AB aborted it")
     assert [each.what for each in services.runs.decisions(CLUSTER, RUN)] == ["abort"]
     with pytest.raises(RefusedError, match="access_denied"):
-        abort_for(services, caller_of("arn:aws:iam::123456789012:user/eve"), CLUSTER, RUN, sleep=never_sleep)
+        abort_for(services, parse_caller("arn:aws:iam::123456789012:user/eve"), CLUSTER, RUN, sleep=never_sleep)

@@ -37,8 +37,8 @@ def test_an_abort_past_the_point_of_no_return_is_refused_and_the_restore_continu
     with pytest.raises(RefusedError) as raised:
         abort(services)
     assert raised.value.code == "past_no_return"
-    assert services.changes.view(RUN).status == "RUNNING"
-    assert list(services.changes.payloads) == [RUN]
+    assert services.restore_executions.view(RUN).status == "RUNNING"
+    assert list(services.restore_executions.payloads) == [RUN]
 
 
 def test_a_successful_run_cannot_be_aborted() -> None:
@@ -53,7 +53,7 @@ def test_a_successful_run_cannot_be_resumed() -> None:
     end(services)
     with pytest.raises(RefusedError, match="nothing_to_resume"):
         resume(services)
-    assert list(services.changes.payloads) == [RUN]
+    assert list(services.restore_executions.payloads) == [RUN]
 
 
 def test_an_approved_run_waiting_for_a_backup_is_stopped_and_rolled_back() -> None:
@@ -61,11 +61,11 @@ def test_an_approved_run_waiting_for_a_backup_is_stopped_and_rolled_back() -> No
     services = services_with()
     begin(services)
     wait_for_approval(services)
-    services.changes.answer(services.runs.get(CLUSTER, RUN).question.token, "{}")  # type: ignore[union-attr]
+    services.restore_executions.answer(services.runs.get(CLUSTER, RUN).question.token, "{}")  # type: ignore[union-attr]
     rollback = abort(services, lambda _: end(services, code="run_aborted", phase="Shutdown"))
     assert rollback is not None
-    assert json.loads(services.changes.payloads[rollback.execution]) == {"cluster": CLUSTER, "abort": RUN}
-    assert services.changes.view(RUN).error == "run_aborted"
+    assert json.loads(services.restore_executions.payloads[rollback.execution]) == {"cluster": CLUSTER, "abort": RUN}
+    assert services.restore_executions.view(RUN).error == "run_aborted"
 
 
 def test_a_run_aborted_before_it_has_a_plan_needs_no_rollback() -> None:
@@ -73,7 +73,7 @@ def test_a_run_aborted_before_it_has_a_plan_needs_no_rollback() -> None:
     begin(services)
     services.bucket.remove([run_key(CLUSTER, RUN, "plan.json")])
     assert abort(services, lambda _: end(services, code="run_aborted", phase="Started")) is None
-    assert list(services.changes.payloads) == [RUN]
+    assert list(services.restore_executions.payloads) == [RUN]
 
 
 @pytest.mark.parametrize("action", [abort, resume])
@@ -83,7 +83,7 @@ def test_resume_and_abort_record_an_outcome_that_was_never_reported(
     """The event was lost or its function failed, so the record says that the run is running although it has stopped."""
     services = running()
     services.leases.acquire(CLUSTER, RUN, now=services.clock(), expires_at=services.clock().replace(year=2027))
-    services.changes.stop(RUN, "stopped in the console")
+    services.restore_executions.stop(RUN, "stopped in the console")
     started = action(services)
     record = services.runs.get(CLUSTER, RUN)
     assert record.outcome is not None
@@ -91,12 +91,12 @@ def test_resume_and_abort_record_an_outcome_that_was_never_reported(
     assert (record.outcome.error.code, record.outcome.phase) == ("run_aborted", "Restore")
     assert services.notifier.outcomes == [record.outcome]
     assert services.leases.holder(CLUSTER) is None
-    assert services.changes.payloads[started.execution]
+    assert services.restore_executions.payloads[started.execution]
 
 
 def test_an_outcome_that_arrives_in_the_meantime_is_not_reported_twice() -> None:
     services = running()
-    services.changes.stop(RUN, "stopped in the console")
+    services.restore_executions.stop(RUN, "stopped in the console")
     resume(services, lambda _: end(services, code="run_timeout", phase="Restore"))
     outcome = services.runs.get(CLUSTER, RUN).outcome
     assert outcome is not None
@@ -107,7 +107,7 @@ def test_an_outcome_that_arrives_in_the_meantime_is_not_reported_twice() -> None
 
 def test_a_run_whose_execution_has_expired_can_be_resumed() -> None:
     services = running()
-    services.changes = type(services.changes)()
+    services.restore_executions = type(services.restore_executions)()
     assert resume(services).execution == f"{RUN}-2"
     assert services.runs.get(CLUSTER, RUN).outcome is not None
 
@@ -117,7 +117,7 @@ def test_a_running_run_cannot_be_resumed() -> None:
     with pytest.raises(RefusedError, match="run_at_work") as refused:
         resume(services)
     assert f"holdfast run watch {RUN}" in refused.value.hint
-    assert list(services.changes.payloads) == [RUN]
+    assert list(services.restore_executions.payloads) == [RUN]
 
 
 def rolled_back(*nodes: str) -> MemoryServices:
@@ -134,7 +134,7 @@ def test_after_a_rollback_the_only_option_is_a_new_run(action: Callable[[MemoryS
     with pytest.raises(RefusedError, match="run_taken_back") as refused:
         action(services)
     assert refused.value.hint == f"Start a new one: holdfast restore run {CLUSTER} {BACKUP}"
-    assert list(services.changes.payloads) == [RUN]
+    assert list(services.restore_executions.payloads) == [RUN]
 
 
 def test_an_abort_completes_a_partial_rollback() -> None:
@@ -150,4 +150,4 @@ def test_a_backup_cannot_be_aborted_as_a_restore() -> None:
     begin(services, job="backup")
     with pytest.raises(PermanentError, match="not_a_change"):
         abort(services)
-    assert services.changes.view(RUN).status == "RUNNING"
+    assert services.restore_executions.view(RUN).status == "RUNNING"

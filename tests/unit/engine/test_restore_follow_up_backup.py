@@ -16,7 +16,7 @@ from holdfast.errors import PermanentError, TransientError
 from holdfast.executions.memory import MemoryExecutions
 from holdfast.models.run import BackupRequest, Outcome
 from holdfast.notify.message import body
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.naming import backup_id_of_run, parse_backup_id
 
 CLUSTER = "prod-1"
@@ -44,11 +44,11 @@ def after_last_step(*, backup_after: bool = True) -> MemoryServices:
     for step in plan.steps[:-1]:
         note(services, step.name, NODES)
     reach(services, "Finished")
-    services.leases.acquire(CLUSTER, RUN, now=services.clock(), expires_at=services.clock() + LEASE)
+    services.leases.acquire(CLUSTER, RUN, now=services.clock(), expires_at=services.clock() + LEASE_DURATION)
 
     def acquire_lease(name: str) -> None:
         now = services.clock()
-        services.leases.acquire(CLUSTER, name, now=now, expires_at=now + LEASE)
+        services.leases.acquire(CLUSTER, name, now=now, expires_at=now + LEASE_DURATION)
 
     services.executions = EagerExecutions(acquire_lease)
     return services

@@ -25,17 +25,17 @@ from holdfast.engine.restore.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.restore import (
     CHANGE_PHASES,
-    ChangeEnded,
-    ChangeFailed,
+    ChangeEndedEvent,
+    ChangeFailedEvent,
     ChangeRequest,
-    Decided,
     EndedState,
     ExecutionContext,
+    FailureDecision,
     RestorePlan,
     RestoreStep,
 )
 from holdfast.models.run import CaughtError, Outcome
-from holdfast.planning.restores.restore_seen import ObservedCluster
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
 
@@ -197,9 +197,9 @@ def test_a_run_that_ends_with_the_quorum_guard_off_warns_about_it(at: str, off: 
     assert all("oc patch etcd/cluster" in each for each in warnings)
     error = CaughtError(Error="TransientError", Cause="{}")
     execution = ExecutionContext.model_validate({"Name": RUN, "StartTime": scene.services.clock()})
-    failure = decide(scene.services, ChangeFailed(execution=execution, run=scene.run, error=error))
-    ended = EndedState(run=scene.run, decided=Decided(told=failure))
-    outcome = end(scene.services, ChangeEnded(execution=execution, state=ended))
+    failure = decide(scene.services, ChangeFailedEvent(execution=execution, run=scene.run, error=error))
+    ended = EndedState(run=scene.run, decided=FailureDecision(told=failure))
+    outcome = end(scene.services, ChangeEndedEvent(execution=execution, state=ended))
     assert isinstance(outcome, Outcome)
     assert set(warnings) <= set(outcome.warnings)
 

@@ -14,15 +14,15 @@ from holdfast.engine.restore import outcome
 from holdfast.engine.restore.run_state import resume_or_abort, run_of, take_over
 from holdfast.errors import RefusedError
 from holdfast.models.restore import (
-    ChangeEnded,
-    ChangeFailed,
+    ChangeEndedEvent,
+    ChangeFailedEvent,
     ChangeRequest,
     ChangeRun,
     ChangeState,
-    Decided,
     EndedState,
     ExecutionContext,
     Failure,
+    FailureDecision,
 )
 from holdfast.models.run import CaughtError, ErrorInfo, Outcome
 from holdfast.planning.naming import run_key
@@ -61,8 +61,8 @@ def continue_run(services: MemoryServices, number: int, action: str = "resume") 
 def ended(
     services: MemoryServices, run: ChangeRun, context: ExecutionContext, failure: Failure
 ) -> Outcome | ChangeState:
-    state = EndedState(run=run, decided=Decided(told=failure))
-    return outcome.end(services, ChangeEnded(execution=context, state=state))
+    state = EndedState(run=run, decided=FailureDecision(told=failure))
+    return outcome.end(services, ChangeEndedEvent(execution=context, state=state))
 
 
 def failure(redrives: int = 0, *, goes_back: bool = False) -> Failure:
@@ -78,7 +78,7 @@ def test_a_redriven_execution_does_not_interfere_with_the_one_that_resumed_its_r
     services.notifier.outcomes.clear()
 
     redriven = execution(RUN, 1, backup="20261120T120000Z-r-1a2b3c")
-    decided = outcome.decide(services, ChangeFailed(execution=redriven, run=old, error=LOST))
+    decided = outcome.decide(services, ChangeFailedEvent(execution=redriven, run=old, error=LOST))
     assert (decided.goes_back, transport.cancelled) == (False, [])
 
     result = ended(services, old, redriven, decided)
@@ -119,7 +119,7 @@ def test_a_failure_after_the_run_has_ended_rolls_nothing_back() -> None:
     """An execution that was stopped in a phase and then redriven enters that phase again, and is refused."""
     services, transport = running()
     end(services, code="run_aborted", phase="Restore")
-    event = ChangeFailed(execution=execution(RUN, 1), run=current_run(services), error=LOST)
+    event = ChangeFailedEvent(execution=execution(RUN, 1), run=current_run(services), error=LOST)
     assert outcome.decide(services, event).goes_back is False
     assert transport.cancelled == []
 
@@ -157,8 +157,8 @@ def test_a_redriven_abort_that_fails_again_ends() -> None:
     services, _ = running()
     end(services, code="run_aborted", phase="Restore")
     rollback, redriven = continue_run(services, 2, "abort"), execution(f"{RUN}-2", 1, abort=RUN)
-    state = EndedState(run=rollback, decided=Decided(told=failure(goes_back=True), execution=redriven))
-    assert isinstance(outcome.end(services, ChangeEnded(execution=redriven, state=state)), Outcome)
+    state = EndedState(run=rollback, decided=FailureDecision(told=failure(goes_back=True), execution=redriven))
+    assert isinstance(outcome.end(services, ChangeEndedEvent(execution=redriven, state=state)), Outcome)
 
 
 def test_a_redrive_of_a_run_without_a_plan_is_refused() -> None:

@@ -14,7 +14,7 @@ from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.restore.steps import POLL_WAIT_S
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.restore import ChangePhase, PhaseWork, StepRecord
+from holdfast.models.restore import ChangePhase, PhaseState, StepRecord
 from holdfast.models.run import RunRecord
 from holdfast.planning.waiting import PROGRESS_POLL_S
 from holdfast.state.memory import MemoryRuns
@@ -30,7 +30,7 @@ def scene() -> PhaseScene:
     return phase_scene(PLAN)
 
 
-def refused(scene: PhaseScene, phase: ChangePhase, before: PhaseWork | None = None) -> HoldfastError:
+def refused(scene: PhaseScene, phase: ChangePhase, before: PhaseState | None = None) -> HoldfastError:
     with pytest.raises(HoldfastError) as caught:
         scene.look(phase, before)
     return caught.value
@@ -90,8 +90,8 @@ def test_a_record_written_by_a_concurrent_poll_is_not_overwritten(scene: PhaseSc
     first, second = scene.journal, scene.journal
     now = scene.services.clock()
     record = StepRecord(step="stop-api", node="n1", attempt=1, status="started", at=now, started_at=now)
-    first.note(record)
-    second.note(record.model_copy(update={"at": now + timedelta(seconds=9)}))
+    first.append(record)
+    second.append(record.model_copy(update={"at": now + timedelta(seconds=9)}))
     assert scene.journal.records() == (record,)
     assert second.marks == first.marks
 
@@ -130,7 +130,7 @@ def test_a_poll_reads_the_runs_record_once_and_again_whenever_a_step_starts() ->
     scene = phase_scene(PLAN, services, looks=1)
     phases: tuple[tuple[ChangePhase, int], ...] = (("Shutdown", 1), ("Restore", 2))  # Restore has a no_return step
     for phase, reads_per_start in phases:
-        work = PhaseWork(run=scene.run, phase=phase, approval=approval_of(PLAN))
+        work = PhaseState(run=scene.run, phase=phase, approval=approval_of(PLAN))
         while work.looks == 0 or work.pending:
             ran_before, runs.reads = len(scene.nodes.ran), 0
             work = scene.look(phase, work)
@@ -180,7 +180,7 @@ def test_a_partial_rollback_completes_despite_a_record_from_a_superseded_poll(sc
     assert refused(scene, "Rollback").code == "restore_tool_failed"
     now = scene.services.clock()
     lost = StepRecord(step="swap", node="n1", attempt=1, status="started", at=now, started_at=now)
-    scene.journal.note(lost)
+    scene.journal.append(lost)
     del scene.nodes.said["put_pods_back"]
     scene.go_through("Rollback")
     undone = {(mark.step, mark.node) for mark in scene.journal.marks if mark.undo and mark.status == "done"}
@@ -190,10 +190,10 @@ def test_a_partial_rollback_completes_despite_a_record_from_a_superseded_poll(sc
 def test_a_rollback_waits_for_running_nodes_after_one_has_failed() -> None:
     scene = phase_scene(PLAN, looks=3)
     scene.go_through("Shutdown")
-    scene.transport.looks = 5
+    scene.transport.polls = 5
     scene.nodes.said["put_pods_back"] = lambda node_name: failing() if node_name == "n1" else {"back": ["etcd"]}
     work = scene.look("Rollback")
-    scene.transport.end("n1")
+    scene.transport.finish_steps("n1")
     work = scene.look("Rollback", work)
     assert work.pending is not None
     assert (work.pending.step, {each.node for each in work.pending.steps}) == ("stop-etcd", {"n2", "n3"})
@@ -208,20 +208,20 @@ def test_a_rollback_waits_for_running_nodes_after_one_has_failed() -> None:
 
 def test_components_that_are_still_down_are_reported_and_do_not_block_the_rollback(scene: PhaseScene) -> None:
     scene.go_through("Shutdown")
-    assert scene.journal.still_down() == ()
+    assert scene.journal.still_down_warnings() == ()
     scene.nodes.said["put_pods_back"] = lambda node_name: {
         "back": ["etcd"],
         "down": ["etcd"] if node_name == "n2" else [],
     }
     scene.go_through("Rollback")
-    warnings = scene.journal.still_down()
+    warnings = scene.journal.still_down_warnings()
     assert len(warnings) == 2, "one for each step: the same script stands for both here"
     assert all(mentions(each, "etcd", "n2", "back", "not running") for each in warnings)
 
 
 def test_a_superseded_execution_does_not_touch_its_successors_approval_request(scene: PhaseScene) -> None:
     """It was approved and stopped before its first poll. Then the run was resumed, and the old execution redriven."""
-    work = PhaseWork(run=scene.run, phase="Shutdown", approval=approval_of(PLAN))
+    work = PhaseState(run=scene.run, phase="Shutdown", approval=approval_of(PLAN))
     scene.taken_over(OTHER)
     wait_for_approval(scene.services)
     assert refused(scene, "Shutdown", work).code == "lease_lost"
@@ -233,7 +233,7 @@ def test_a_superseded_execution_does_not_touch_its_successors_approval_request(s
 
 def test_progress_lines_stay_in_the_runs_record_until_the_step_ends() -> None:
     scene = phase_scene(PLAN, looks=3)
-    scene.transport.says = {"n1": "waiting for kube-apiserver"}
+    scene.transport.last_lines = {"n1": "waiting for kube-apiserver"}
     work = scene.look("Shutdown")
     while work.pending and not work.pending.said:
         work = scene.look("Shutdown", work)
@@ -241,7 +241,7 @@ def test_progress_lines_stay_in_the_runs_record_until_the_step_ends() -> None:
     assert (progress.step, progress.said) == ("stop-api", {"n1": "waiting for kube-apiserver"})
     assert work.pending
     assert work.pending.wait_s <= PROGRESS_POLL_S
-    scene.transport.says.clear()
+    scene.transport.last_lines.clear()
     scene.go_through("Shutdown", work)
     assert scene.services.runs.get(CLUSTER, RUN).progress.said == {}
 
@@ -252,7 +252,7 @@ def test_an_unreachable_node_appears_in_the_runs_record_within_30_seconds() -> N
     work = scene.look("Shutdown")
     for _ in range(30):
         work = scene.look("Shutdown", work)
-    scene.transport.lost = frozenset(("n3",))
+    scene.transport.unreachable = frozenset(("n3",))
     lost_at = scene.services.clock()
     while not (away := scene.services.runs.get(CLUSTER, RUN).progress.away):
         work = scene.look("Shutdown", work)
@@ -263,14 +263,14 @@ def test_an_unreachable_node_appears_in_the_runs_record_within_30_seconds() -> N
     for _ in range(3):
         work = scene.look("Shutdown", work)
     assert scene.services.runs.get(CLUSTER, RUN).progress.away["n3"].since == since
-    scene.transport.lost = frozenset()
+    scene.transport.unreachable = frozenset()
     scene.look("Shutdown", work)
     assert scene.services.runs.get(CLUSTER, RUN).progress.away == {}
 
 
 def test_a_failed_progress_update_fails_no_step() -> None:
     scene = phase_scene(PLAN, looks=3)
-    scene.transport.says = {"n1": "waiting"}
+    scene.transport.last_lines = {"n1": "waiting"}
     failures = [TransientError("state_unavailable", "the test says so")]
 
     def once(_script: str, _node: str) -> None:
@@ -289,7 +289,7 @@ def test_a_failed_progress_update_fails_no_step() -> None:
 @pytest.mark.parametrize("handles", [True, False], ids=["through a service", "over SSH"])
 def test_the_state_machine_waits_for_a_long_step_instead_of_the_function(handles: bool) -> None:
     scene = phase_scene(PLAN, looks=1_000_000)
-    scene.transport.handles = handles
+    scene.transport.returns_handles = handles
     before = scene.services.clock()
     work = scene.look("Shutdown")
     assert work.pending
@@ -302,12 +302,12 @@ def test_a_poll_blocks_on_running_steps_only_during_its_first_minute(
     monkeypatch: pytest.MonkeyPatch, poll_s: int, stays: int
 ) -> None:
     scene = phase_scene(PLAN, looks=1_000_000)
-    scene.transport.handles = False
+    scene.transport.returns_handles = False
     calls: list[tuple[str, int]] = []
     run = scene.transport.run
 
     def record_call(node_name: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
-        calls.append((node_name, command.stay_s))
+        calls.append((node_name, command.poll_wait_s))
         scene.services.clock.advance(timedelta(seconds=poll_s))
         return run(node_name, key, command, handle)
 

@@ -15,7 +15,7 @@ from holdfast.engine.restore.outcome import decide
 from holdfast.engine.restore.run_state import find_approval, resume_or_abort, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.approval import Approval
-from holdfast.models.restore import ChangeFailed, ChangeRequest, ExecutionContext, RestorePlan
+from holdfast.models.restore import ChangeFailedEvent, ChangeRequest, ExecutionContext, RestorePlan
 from holdfast.models.run import CaughtError
 from holdfast.planning.naming import run_key
 
@@ -93,5 +93,5 @@ def test_a_failure_is_still_handled_if_the_plan_was_overwritten() -> None:
     overwrite(scene, tampered_plan())
     execution = ExecutionContext.model_validate({"Name": RUN, "StartTime": scene.services.clock()})
     caught = CaughtError(Error="RefusedError", Cause="{}")
-    failure = decide(scene.services, ChangeFailed(execution=execution, run=scene.run, error=caught))
+    failure = decide(scene.services, ChangeFailedEvent(execution=execution, run=scene.run, error=caught))
     assert not failure.goes_back

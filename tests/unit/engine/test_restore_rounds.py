@@ -17,7 +17,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import CHANGE_PHASES, RestoreStep, StepRecord
 
-STEPS = csr_steps("n1", named=["worker-7"])
+STEPS = csr_steps("n1", expected_nodes=["worker-7"])
 MINUTE = timedelta(minutes=1)
 
 
@@ -123,7 +123,7 @@ def test_another_invocation_continues_with_the_round_that_was_decided() -> None:
     """It reads the decision from the journal, and finds the round's step on the node."""
     cluster = Cluster(page(client()), quiet(5, not_ready=[], not_ready_count=0))
     scene = scene_of(cluster)
-    scene.transport.looks = 2
+    scene.transport.polls = 2
     work = scene.look("Finished")
     while work.pending:
         work = scene.look("Finished")  # the state from the previous poll was lost

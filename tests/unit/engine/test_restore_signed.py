@@ -11,8 +11,8 @@ from builders.doubled_restores import NAME, restorable, started
 from builders.doubled_runs import CLUSTER
 from builders.services import MemoryServices, small_snapshot
 from holdfast.engine.catalogue.catalog import load_manifest
-from holdfast.engine.restore.observe import chosen_backup
-from holdfast.engine.restore.steps import StepWork
+from holdfast.engine.restore.observe import load_chosen_backup
+from holdfast.engine.restore.steps import StepRunner
 from holdfast.errors import RefusedError
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.naming import MANIFEST, SIGNATURE, backup_key, run_key
@@ -61,7 +61,7 @@ def test_an_emergency_backup_is_signed_too() -> None:
     services, _, backup = restorable()
     plan = started(services, backup=backup, allow=HEALTHY)
     assert plan.emergency
-    assert chosen_backup(services, CLUSTER, plan.emergency).signature == "valid"
+    assert load_chosen_backup(services, CLUSTER, plan.emergency).signature == "valid"
 
 
 def test_a_mistaken_restore_can_be_undone_from_its_emergency_backup() -> None:
@@ -69,7 +69,7 @@ def test_a_mistaken_restore_can_be_undone_from_its_emergency_backup() -> None:
     services, _, backup = restorable()
     emergency_id = started(services, backup=backup, allow=HEALTHY).emergency
     assert emergency_id
-    found = chosen_backup(services, CLUSTER, emergency_id)
+    found = load_chosen_backup(services, CLUSTER, emergency_id)
     assert found.plan
     assert found.plan.backup_id == emergency_id
     assert {survey.node for survey in found.plan.surveys} == {"n1", "n2", "n3"}
@@ -108,7 +108,7 @@ def test_an_installation_without_keys_skips_the_signature_check() -> None:
 
 def fetch_values(services: MemoryServices, plan: RestorePlan) -> list[Mapping[str, str]]:
     """Return the variables of each node's fetch step, including the hash to check."""
-    work = StepWork(services, None, None, plan, None, plan.step("fetch"))  # type: ignore[arg-type]
+    work = StepRunner(services, None, None, plan, None, plan.step("fetch"))  # type: ignore[arg-type]
     return [work._command(each.node).values for each in plan.step("fetch").commands]
 
 
@@ -160,6 +160,6 @@ def test_the_manifest_that_was_checked_is_the_one_that_is_used() -> None:
         return read(each, **options)
 
     services.bucket.read = counted  # type: ignore[method-assign,assignment]
-    found = chosen_backup(services, CLUSTER, backup)
+    found = load_chosen_backup(services, CLUSTER, backup)
     assert len(reads) == 1
     assert found.signature == "valid"

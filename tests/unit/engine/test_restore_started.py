@@ -15,13 +15,13 @@ from holdfast.cli.restores.plan_view import _header
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.leases import take_lease
 from holdfast.engine.nodes.members import inspect_members
-from holdfast.engine.restore.run_state import LEASE, find_plan, load_plan, resume_or_abort, run_of
+from holdfast.engine.restore.run_state import LEASE_DURATION, find_plan, load_plan, resume_or_abort, run_of
 from holdfast.engine.restore.started import start
 from holdfast.errors import InvalidInputError, RefusedError, TransientError
 from holdfast.facts.sections import sections
 from holdfast.handler import parse
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.restore import ChangeRequest, StartedChange
+from holdfast.models.restore import ChangeRequest, ChangeStartedEvent
 from holdfast.planning.naming import run_key
 from holdfast.storage.faulty import Fault, FaultyBucket, slow_down
 
@@ -193,7 +193,7 @@ def test_a_node_that_has_its_files_keeps_them() -> None:
 def test_an_invalid_execution_name_is_refused_as_input() -> None:
     event = {"execution": {"Name": "a.b", "StartTime": START, "Input": {}}}
     with pytest.raises(InvalidInputError, match="Name"):
-        parse(StartedChange, event)
+        parse(ChangeStartedEvent, event)
 
 
 def test_a_run_keeps_its_lease_if_the_registry_is_unavailable_or_empty_between_polls() -> None:
@@ -205,6 +205,6 @@ def test_a_run_keeps_its_lease_if_the_registry_is_unavailable_or_empty_between_p
     with pytest.raises(TransientError, match="state_unavailable"):
         start(services, request, NAME, START, state.look)
     with pytest.raises(RefusedError, match="lease_held"):
-        take_lease(services, CLUSTER, "a-backup", LEASE)
+        take_lease(services, CLUSTER, "a-backup", LEASE_DURATION)
     services.clusters.remove(CLUSTER)
     assert start(services, request, NAME, START, state.look).run == state.run

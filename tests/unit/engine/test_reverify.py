@@ -41,7 +41,7 @@ def test_an_intact_backup_is_unchanged_and_the_run_reports_success() -> None:
     assert services.leases.holder(CLUSTER) is None
     record = services.runs.get(CLUSTER, outcome.run_id)
     assert (record.read_again, record.status) == (True, "succeeded")
-    assert observe(services, CLUSTER, outcome.run_id).entered == ("Started", "Verify", "Finished")
+    assert observe(services, CLUSTER, outcome.run_id).entered_phases == ("Started", "Verify", "Finished")
     assert detail_type(outcome) == "Holdfast Verification Succeeded"
     assert "The verification of prod-1 succeeded" in body(outcome)
 

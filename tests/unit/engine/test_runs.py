@@ -5,9 +5,9 @@ import pytest
 from builders.runs import BACKUP_ID, failed, run_record, succeeded
 from builders.services import MemoryServices, services_with
 from holdfast.engine.runs import (
-    APPEARS_WITHIN_POLLS,
-    CLOSES_WITHIN_POLLS,
     MAX_FAILED_POLLS,
+    MAX_POLLS_UNTIL_OUTCOME,
+    MAX_POLLS_UNTIL_VISIBLE,
     Observation,
     follow,
     observe,
@@ -70,14 +70,14 @@ def test_a_phase_that_finished_between_two_polls_counts_as_entered() -> None:
     services = running()
     services.executions.enter(RUN, "Verify")
     observed = observe(services, "prod-1", RUN)
-    assert observed.entered == ("Started", "Snapshot", "Seal", "Verify")
+    assert observed.entered_phases == ("Started", "Snapshot", "Seal", "Verify")
     assert observed.phase == "Verify"
 
 
 def test_the_failed_state_is_not_a_phase() -> None:
     services = running()
     services.executions.enter(RUN, "Failed")
-    assert observe(services, "prod-1", RUN).entered == ("Started",)
+    assert observe(services, "prod-1", RUN).entered_phases == ("Started",)
 
 
 def test_progress_belongs_to_the_current_phase() -> None:
@@ -90,7 +90,7 @@ def test_progress_belongs_to_the_current_phase() -> None:
 
 def test_a_run_that_has_not_started_has_no_phases() -> None:
     observed = Observation(None, None)
-    assert (observed.entered, observed.phase, observed.progress, observed.ended) == ((), "", None, False)
+    assert (observed.entered_phases, observed.phase, observed.progress, observed.ended) == ((), "", None, False)
 
 
 def test_an_unknown_run_fails_at_once_and_a_new_one_has_time_to_appear() -> None:
@@ -98,7 +98,7 @@ def test_an_unknown_run_fails_at_once_and_a_new_one_has_time_to_appear() -> None
     assert raised_by(services_with(), sleeps).code == "run_unknown"
     assert sleeps.count == 0
     assert raised_by(services_with(), sleeps, just_started=True).code == "run_unknown"
-    assert sleeps.count == APPEARS_WITHIN_POLLS
+    assert sleeps.count == MAX_POLLS_UNTIL_VISIBLE
 
 
 def test_an_execution_that_ended_without_an_outcome_is_an_error_after_a_while() -> None:
@@ -106,7 +106,7 @@ def test_an_execution_that_ended_without_an_outcome_is_an_error_after_a_while() 
     services.executions.finish(RUN, error="States.Timeout")
     sleeps = Sleeps()
     assert raised_by(services, sleeps).code == "run_outcome_missing"
-    assert sleeps.count == CLOSES_WITHIN_POLLS
+    assert sleeps.count == MAX_POLLS_UNTIL_OUTCOME
 
 
 def test_a_limited_number_of_transient_errors_is_tolerated() -> None:

@@ -20,7 +20,7 @@ def services() -> MemoryServices:
 
 
 def test_the_cluster_and_its_runs_are_readable(services: MemoryServices) -> None:
-    assert services.clusters.get(CLUSTER).transport.places == ("10.78.0.11:22", "10.78.0.12:22", "10.78.0.13:22")
+    assert services.clusters.get(CLUSTER).transport.addresses == ("10.78.0.11:22", "10.78.0.12:22", "10.78.0.13:22")
     assert {(run.run_id, run.job, run.status) for run in services.runs.list(CLUSTER, 10)} == {
         (f"{CLUSTER}-{BACKUP}", "backup", "succeeded"),
         (RESTORE, "restore", "running"),

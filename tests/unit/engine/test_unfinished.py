@@ -9,7 +9,7 @@ from builders.changes import RUN, approved, begin, end, note, reach, wait_for_ap
 from builders.runs import run_record, succeeded
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
-from holdfast.engine.leases import begin_work
+from holdfast.engine.leases import lease_cluster
 from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
 from holdfast.engine.registry.unfinished import registration_lease
 from holdfast.errors import PermanentError, RefusedError, TransientError
@@ -67,7 +67,7 @@ def failed(*steps: str) -> MemoryServices:
 def stopped() -> MemoryServices:
     """Set up a run that was stopped before its outcome was recorded."""
     services = restoring("stop-api")
-    services.changes.stop(RUN, "stopped in the console")
+    services.restore_executions.stop(RUN, "stopped in the console")
     return services
 
 
@@ -166,15 +166,15 @@ def test_a_run_that_starts_while_a_spec_is_written_retries_and_gets_the_new_spec
     services = services_with()
     with registration_lease(services, CLUSTER):
         with pytest.raises(TransientError, match="cluster_being_changed"):
-            begin_work(services, CLUSTER, "a-run", SPAN)
+            lease_cluster(services, CLUSTER, "a-run", SPAN)
         services.clusters.put(moved_spec(), replace=True)
-    assert begin_work(services, CLUSTER, "a-run", SPAN) == moved_spec()
+    assert lease_cluster(services, CLUSTER, "a-run", SPAN) == moved_spec()
 
 
 def test_a_run_of_an_unknown_cluster_leaves_the_lease_free() -> None:
     services = services_with()
     with pytest.raises(PermanentError, match="cluster_unknown"):
-        begin_work(services, "ghost", "a-run", SPAN)
+        lease_cluster(services, "ghost", "a-run", SPAN)
     services.clock.advance(timedelta(seconds=1))
     with registration_lease(services, "ghost"):
         assert str(services.leases.holder("ghost")).startswith("registration-")

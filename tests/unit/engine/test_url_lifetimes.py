@@ -11,8 +11,8 @@ from builders.doubled_restores import restorable, started
 from builders.doubled_runs import CLUSTER, run
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.backup import load_plan, start, take_snapshot
-from holdfast.engine.backups.node_snapshot import RENEWAL_INTERVAL, URL_LIFE_S, URLS
-from holdfast.engine.restore.steps import StepWork
+from holdfast.engine.backups.node_snapshot import RENEWAL_INTERVAL, URL_LIFETIME_S, URLS
+from holdfast.engine.restore.steps import StepRunner
 from holdfast.models.command import Command
 from holdfast.models.run import BackupRequest, BackupState
 from holdfast.planning.naming import run_key
@@ -61,8 +61,8 @@ def test_upload_urls_expire_within_15_minutes(
     services, _ = uploading
     *parts, renewal = listed_urls(services)
     assert parts
-    assert all(0 < seconds_left(services, url) <= URL_LIFE_S == 900 for url in parts)
-    assert 0 < seconds_left(services, renewal.removeprefix("renew ")) <= URL_LIFE_S
+    assert all(0 < seconds_left(services, url) <= URL_LIFETIME_S == 900 for url in parts)
+    assert 0 < seconds_left(services, renewal.removeprefix("renew ")) <= URL_LIFETIME_S
 
 
 def test_the_listed_urls_always_have_minutes_left_during_an_upload(
@@ -77,7 +77,7 @@ def test_the_listed_urls_always_have_minutes_left_during_an_upload(
         first_urls.add(parts[0])
         for url in (*parts, renewal.removeprefix("renew ")):
             # Allow one minute until the node rereads the list, and one until the function polls.
-            assert seconds_left(services, url) > URL_LIFE_S - (RENEWAL_INTERVAL + 2 * MINUTE).total_seconds()
+            assert seconds_left(services, url) > URL_LIFETIME_S - (RENEWAL_INTERVAL + 2 * MINUTE).total_seconds()
     assert 24 <= len(first_urls) <= 32
 
 
@@ -130,10 +130,10 @@ def test_download_urls_expire_within_15_minutes() -> None:
     plan = started(services, backup=backup, mode="full", allow=HEALTHY)
     for name in ("fetch", "fetch-bundle"):
         step = plan.step(name)
-        work = StepWork(services, None, None, plan, None, step)  # type: ignore[arg-type]
+        work = StepRunner(services, None, None, plan, None, step)  # type: ignore[arg-type]
         for each in step.commands:
             for url in work._command(each.node).secrets.values():
-                assert 0 < seconds_left(services, url.get_secret_value()) <= URL_LIFE_S
+                assert 0 < seconds_left(services, url.get_secret_value()) <= URL_LIFETIME_S
 
 
 def test_bundle_urls_expire_just_as_soon() -> None:
@@ -146,4 +146,4 @@ def test_bundle_urls_expire_just_as_soon() -> None:
     services.transport = nodes.transport()
     assert run(services).status == "succeeded"
     assert len(lifetimes) == 6
-    assert all(0 < lifetime <= URL_LIFE_S for lifetime in lifetimes)
+    assert all(0 < lifetime <= URL_LIFETIME_S for lifetime in lifetimes)

@@ -3,7 +3,7 @@
 import pytest
 
 from builders.services import START
-from holdfast.engine.backups.usable_snapshots import misnamed_before
+from holdfast.engine.backups.usable_snapshots import leading_misnamed_files
 from holdfast.models.node import OwnSnapshot
 
 SNAPSHOT = "etcd-snapshot-s1-1766484000"
@@ -27,6 +27,6 @@ def on_node(*files: str) -> list[OwnSnapshot]:
     ],
 )
 def test_files_with_other_names_are_skipped_if_there_is_a_snapshot(files: list[str], skipped: list[str]) -> None:
-    found = misnamed_before(on_node(*files))
+    found = leading_misnamed_files(on_node(*files))
     assert [each.snapshot.name for each in found] == skipped
     assert all(each.snapshot.path in each.finding.text for each in found)

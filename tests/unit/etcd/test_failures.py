@@ -4,7 +4,7 @@ import grpc
 import pytest
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.etcd.failures import failure_of, stalled
+from holdfast.etcd.failures import failure_of, stalled_error
 
 ENDPOINT = "https://10.0.0.1:2379"
 
@@ -92,6 +92,6 @@ def test_stream_that_exceeds_its_deadline_is_not_retried() -> None:
 
 
 def test_stalled_stream_reports_the_wait_and_the_bytes_received() -> None:
-    error = stalled(ENDPOINT, 30.0, 4096)
+    error = stalled_error(ENDPOINT, 30.0, 4096)
     assert (type(error), error.code) == (TransientError, "etcd_stream_stalled")
     assert "no data for 30 s after 4096 bytes" in error.message

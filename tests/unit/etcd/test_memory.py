@@ -70,4 +70,4 @@ def test_calls_are_recorded() -> None:
     cluster = FakeEtcdCluster(etcd_facts(), keys=("/a/1", "/a/2", "/b"))
     cluster.facts()
     assert cluster.key_count(endpoint(2), "/a/") == 2
-    assert cluster.asked == ["facts", f"key_count {endpoint(2)}"]
+    assert cluster.calls == ["facts", f"key_count {endpoint(2)}"]

@@ -7,7 +7,7 @@ import pytest
 
 from builders.frames import captured, printed
 from holdfast.errors import PermanentError
-from holdfast.facts.sections import LARGEST_BYTES, sections
+from holdfast.facts.sections import MAX_DECOMPRESSED_BYTES, sections
 from holdfast.models.command import CommandResult
 
 NAME = "holdfast-survey-1"
@@ -55,7 +55,7 @@ def test_section_with_a_wrong_length_is_unreadable() -> None:
 
 
 def test_decompression_bomb_is_unreadable() -> None:
-    line = base64.b64encode(gzip.compress(b"a" * (LARGEST_BYTES + 1))).decode()
+    line = base64.b64encode(gzip.compress(b"a" * (MAX_DECOMPRESSED_BYTES + 1))).decode()
     assert code_of(CommandResult(0, f"{NAME} gzip 9\n{line}\n")) == "node_output_unreadable"
 
 

@@ -61,7 +61,7 @@ def test_each_distribution_has_a_scene_with_its_driver(distribution: DemoDistrib
 
 
 def test_simulated_programs_are_disclosed_at_the_start_and_in_the_summary() -> None:
-    assert "stand-in" in K3sScene.node_has
+    assert "stand-in" in K3sScene.node_description
     assert "no real K3s" in K3sScene.stand_in
     assert scene_of(DEFAULT).stand_in == ""
 
@@ -79,7 +79,7 @@ def test_rewritten_cluster_file_shows_only_new_lines(tmp_path: Path) -> None:
     scene = K3sScene(servers())
     first = workspace.write_cluster_file(folder, scene, scene.driver).splitlines()
     assert first == folder.cluster_file.read_text().splitlines()
-    scene.lost = 3
+    scene.machines_lost = 3
     second = workspace.write_cluster_file(folder, scene, scene.driver).splitlines()
     assert len(second) == 3
     assert all("instance" in line and line not in first for line in second)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from holdfast.local.deploy import REASON_CHARACTERS, failure_reasons
+from holdfast.local.deploy import MAX_REASON_CHARACTERS, failure_reasons
 
 
 def event(resource: str, reason: str | None = None, status: str = "CREATE_FAILED") -> dict[str, Any]:
@@ -16,7 +16,7 @@ def test_only_failed_resources_with_a_reason_are_listed() -> None:
 
 
 def test_long_reason_is_truncated() -> None:
-    assert len(failure_reasons({}, [event("StateMachine", "word " * 500)])) < REASON_CHARACTERS + 50
+    assert len(failure_reasons({}, [event("StateMachine", "word " * 500)])) < MAX_REASON_CHARACTERS + 50
 
 
 def test_stack_reason_is_used_if_no_resource_has_one() -> None:

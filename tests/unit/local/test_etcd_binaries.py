@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from holdfast.errors import PermanentError
-from holdfast.local.etcd_binaries import SETTING, etcd_binary
+from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
 
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setenv(SETTING, str(tmp_path))
+    monkeypatch.setenv(ENV_VAR, str(tmp_path))
     return tmp_path
 
 
@@ -31,9 +31,9 @@ def test_missing_binary_is_an_error_without_fallback(folder: Path, name: str) ->
     with pytest.raises(PermanentError) as refused:
         etcd_binary("etcdutl")
     assert refused.value.code == "etcd_binaries_missing"
-    assert SETTING in refused.value.hint
+    assert ENV_VAR in refused.value.hint
 
 
 def test_without_the_setting_there_is_a_default(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(SETTING, " ")
+    monkeypatch.setenv(ENV_VAR, " ")
     assert etcd_binary("etcd").name == "etcd"

@@ -6,16 +6,16 @@ The expected output comes from a real kubectl, and tests/cluster checks it again
 import pytest
 
 from builders.jsonpath_cases import CASES, LIST, REFUSED
-from holdfast.local.machines.jsonpath import TemplateError, printed
+from holdfast.local.machines.jsonpath import TemplateError, render
 
 
 @pytest.mark.parametrize(("template", "expected"), CASES.items())
 def test_a_template_prints_what_kubectl_prints(template: str, expected: str) -> None:
-    assert printed(template, LIST) == expected
+    assert render(template, LIST) == expected
 
 
 @pytest.mark.parametrize(("template", "words"), REFUSED.items())
 def test_invalid_template_fails_with_the_kubectl_message(template: str, words: str) -> None:
     with pytest.raises(TemplateError) as caught:
-        printed(template, LIST)
+        render(template, LIST)
     assert words in str(caught.value)

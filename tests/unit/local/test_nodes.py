@@ -36,8 +36,8 @@ def test_registering_again_replaces(home: Home) -> None:
 
 def test_forget_removes_the_node_and_is_idempotent(home: Home) -> None:
     nodes.register(home, INSTANCE, ["a"])
-    nodes.forget(home, INSTANCE)
-    nodes.forget(home, INSTANCE)
+    nodes.deregister(home, INSTANCE)
+    nodes.deregister(home, INSTANCE)
     assert managed_node(home.nodes, INSTANCE) is None
 
 

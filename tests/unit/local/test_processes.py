@@ -32,7 +32,7 @@ class Family:
 
 @pytest.fixture
 def stubborn() -> Iterator[Family]:
-    environment = {**os.environ, processes.MARK: STACK}
+    environment = {**os.environ, processes.MARKER_VARIABLE: STACK}
     command = [sys.executable, "-c", PARENT]
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as parent:
         assert parent.stdout is not None
@@ -44,11 +44,11 @@ def stubborn() -> Iterator[Family]:
 
 
 def test_all_marked_processes_are_found_and_killed(stubborn: Family) -> None:
-    assert processes.marked(STACK) == sorted([stubborn.parent.pid, stubborn.child])
+    assert processes.pids_of(STACK) == sorted([stubborn.parent.pid, stubborn.child])
 
     assert processes.kill(STACK) == 2
 
-    assert processes.marked(STACK) == []
+    assert processes.pids_of(STACK) == []
     assert stubborn.parent.wait() < 0
 
 

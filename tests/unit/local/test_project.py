@@ -33,7 +33,7 @@ def package(tmp_path: Path) -> Path:
 
 def test_bundled_files_and_package_are_laid_out_like_a_clone(tmp_path: Path, package: Path) -> None:
     root = tmp_path / "cache" / "project"
-    project.provide(root, carried=package / "project", package=package)
+    project.ensure_copied(root, bundled=package / "project", package=package)
 
     assert {str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()} == {
         "template.yaml",
@@ -41,20 +41,20 @@ def test_bundled_files_and_package_are_laid_out_like_a_clone(tmp_path: Path, pac
         "layers/holdfast/src/holdfast/__init__.py",
         "layers/holdfast/src/holdfast/cli/main.py",
     }
-    assert project.clone_around(root / "functions") == root
+    assert project.enclosing_clone(root / "functions") == root
     assert [path.name for path in root.parent.iterdir()] == ["project"]
 
 
 def test_existing_project_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "template.yaml").write_text("mine")
-    project.provide(tmp_path, carried=tmp_path / "none", package=tmp_path / "none")
+    project.ensure_copied(tmp_path, bundled=tmp_path / "none", package=tmp_path / "none")
 
     assert [path.name for path in tmp_path.iterdir()] == ["template.yaml"]
 
 
 def test_installation_without_bundled_files_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(InvalidInputError) as caught:
-        project.provide(tmp_path / "new", carried=tmp_path / "none", package=tmp_path)
+        project.ensure_copied(tmp_path / "new", bundled=tmp_path / "none", package=tmp_path)
 
     assert caught.value.code == "template_missing"
     assert not (tmp_path / "new").exists()

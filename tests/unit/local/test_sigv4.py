@@ -7,7 +7,7 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from holdfast.local.plugin.sigv4 import is_signed, signature_of
+from holdfast.local.plugin.sigv4 import is_valid_signature, signature_of
 
 URL = "http://127.0.0.1:4566/_aws/execute-api/ab12/v1/clusters/prod-1/backups"
 
@@ -31,8 +31,8 @@ def test_botocore_signature_is_accepted(query: str) -> None:
     found = signature_of(request["headers"]["authorization"])
     assert found is not None
     assert found.key == "AKID"
-    assert is_signed(found, "secret", **request)
-    assert not is_signed(found, "another", **request)
+    assert is_valid_signature(found, "secret", **request)
+    assert not is_valid_signature(found, "another", **request)
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_altered_request_is_rejected(change: dict[str, Any]) -> None:
     request = signed()
     found = signature_of(request["headers"]["authorization"])
     assert found is not None
-    assert not is_signed(found, "secret", **request | change)
+    assert not is_valid_signature(found, "secret", **request | change)
 
 
 @pytest.mark.parametrize("header", ["", "Bearer x", "AWS4-HMAC-SHA256 Credential=a/b", "AWS a:b"])

@@ -12,7 +12,7 @@ from holdfast.models.cluster import ClusterSpec, SshHost
 
 def endpoint(text: str) -> str:
     transport = {"kind": "etcd", "endpoints": [text], "credentials": "holdfast/prod-1/etcd"}
-    return cluster_spec(transport=transport).transport.places[0]
+    return cluster_spec(transport=transport).transport.addresses[0]
 
 
 @pytest.mark.parametrize(
@@ -89,5 +89,5 @@ def test_spec_stored_before_address_validation_can_still_be_read() -> None:
     """One unreachable member out of three does not prevent a backup."""
     stored: dict[str, Any] = json.loads(cluster_spec().model_dump_json())
     stored["transport"]["endpoints"] = ["https://ETCD-1:2379", "https://$NODE:2379", "https://10.0.0.3,:2379"]
-    places = ClusterSpec.model_validate_json(json.dumps(stored)).transport.places
+    places = ClusterSpec.model_validate_json(json.dumps(stored)).transport.addresses
     assert places == ("https://etcd-1:2379", "https://$node:2379", "https://10.0.0.3,:2379")

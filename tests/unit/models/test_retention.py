@@ -9,11 +9,11 @@ from holdfast.planning.lifecycle.retention import describe_retention, summarize_
 
 @pytest.mark.parametrize("given", [{}, {"keep_at_least": 5}, {"unverified_days": 1, "manual": {"keep_days": 9}}])
 def test_default_keeps_the_newest_thirty(given: dict[str, object]) -> None:
-    assert RetentionSpec.model_validate(given).numbers == {"last": 30}
+    assert RetentionSpec.model_validate(given).active_rules == {"last": 30}
 
 
 def test_explicit_rule_replaces_the_default() -> None:
-    assert RetentionSpec.model_validate({"keep_daily": 7}).numbers == {"daily": 7}
+    assert RetentionSpec.model_validate({"keep_daily": 7}).active_rules == {"daily": 7}
 
 
 @pytest.mark.parametrize("given", [{"keep_last": 0}, {"manual": {}}, {"keep_at_least": 0}, {"keep_days": -1}])

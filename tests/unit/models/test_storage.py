@@ -23,7 +23,7 @@ def refusal(**changes: Any) -> str:
 
 def test_default_is_the_buckets_of_the_stack() -> None:
     spec = StorageSpec()
-    assert (spec.is_elsewhere, spec.bucket, spec.encryption.headers("snapshots")) == (False, None, {})
+    assert (spec.is_external, spec.bucket, spec.encryption.headers("snapshots")) == (False, None, {})
 
 
 @pytest.mark.parametrize(

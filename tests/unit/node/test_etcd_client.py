@@ -14,7 +14,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from builders.shell import Shell, toolbox
 from holdfast.credentials.formats import parse_etcd_tls
-from holdfast.engine.registry.etcd_client import program
+from holdfast.engine.registry.etcd_client import certificate_script
 from holdfast.local.pki import CertificateAuthority, issue_ca
 
 KUBEADM, K3S, RKE2 = "etc/kubernetes/pki", "var/lib/rancher/k3s/server/tls/etcd", "var/lib/rancher/rke2/server/tls/etcd"
@@ -47,7 +47,7 @@ def run(
     stubs = {"id": f"echo {user}\n", "openssl": openssl or f'exec {real} "$@"\n', "kubectl": kubectl or "exit 1\n"}
     path = toolbox(folder / f"tools-{shell}", shell, stubs=stubs)
     command = ["busybox", "sh", "-s"] if shell == "busybox" else [shell, "-s"]
-    text = program(90, namespace).replace("root=\n", f"root={folder / 'node'}\n", 1)
+    text = certificate_script(90, namespace).replace("root=\n", f"root={folder / 'node'}\n", 1)
     completed = subprocess.run(
         [str(shutil.which(command[0])), *command[1:]],
         input=text,
@@ -149,7 +149,12 @@ def _remove_tools(folder: Path, shell: Shell = "dash") -> Path:
 def test_script_refuses_to_print_a_key_to_a_terminal(tmp_path: Path) -> None:
     reader, terminal = os.openpty()
     completed = subprocess.run(
-        ["sh", "-s"], input=program(90).encode(), stdout=terminal, stderr=subprocess.PIPE, check=False, timeout=30
+        ["sh", "-s"],
+        input=certificate_script(90).encode(),
+        stdout=terminal,
+        stderr=subprocess.PIPE,
+        check=False,
+        timeout=30,
     )
     os.close(terminal)
     os.close(reader)

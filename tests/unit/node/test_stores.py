@@ -18,7 +18,7 @@ from builders.stores import server_tls, storage, stores
 from holdfast.engine.backups.urls import script_variables
 from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.node import BundleReport
-from holdfast.storage.base import UploadGrants, UrlUse
+from holdfast.storage.base import UploadGrants, UrlSettings
 
 KMS = {"kind": "kms", "key": "a-key", "secrets_key": "the-key-for-secrets"}
 # Simulates a bucket policy that requires the KMS key for secrets.
@@ -51,7 +51,7 @@ def store(s3_url: str, client: Any, tmp_path: Path) -> Iterator[PrivateStore]:
 
 
 def send_bundle(
-    folder: Path, grants: UploadGrants, use: UrlUse, shell: Shell = "dash", **environment: str
+    folder: Path, grants: UploadGrants, use: UrlSettings, shell: Shell = "dash", **environment: str
 ) -> ScriptResult:
     secret = folder / "etc" / "sa.key"
     secret.parent.mkdir()
@@ -97,7 +97,7 @@ def test_each_wrong_store_setting_has_its_own_code(
     use = grants.url_use("bundle")
     if changes.get("ca"):
         changes = {"ca": issue_ca().certificate}
-    result = send_bundle(tmp_path, grants, UrlUse(**{**vars(use), **changes}))
+    result = send_bundle(tmp_path, grants, UrlSettings(**{**vars(use), **changes}))
     assert result.code == code
     assert store.direct.list_objects_v2(Bucket=store.bucket)["KeyCount"] == 0
     assert ("127.0.0.1:1" in result.report["message"]) == ("proxy" in changes)

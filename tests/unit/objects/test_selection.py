@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.errors import InvalidInputError
-from holdfast.objects.etcd_key import place_of
+from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.kinds import KindName
 from holdfast.objects.selector import Selector
 
@@ -24,14 +24,14 @@ from holdfast.objects.selector import Selector
     ],
 )
 def test_a_key_names_resource_namespace_and_name(key: str, place: tuple[str, str, str] | None) -> None:
-    assert place_of(key.encode()) == place
+    assert parse_etcd_key(key.encode()) == place
 
 
 @pytest.mark.parametrize("name", ["Deployment", "deployments", "deploy", "DEPLOYMENT", "deployments.apps"])
 def test_a_kind_has_the_names_that_kubectl_knows(name: str) -> None:
-    assert KindName(name).fits("Deployment", "deployments", "apps/v1")
-    assert not KindName(name).fits("DaemonSet", "daemonsets", "apps/v1")
-    assert [KindName(name).may_be(each) for each in ("deployments", "daemonsets", "a.example.com")] == [
+    assert KindName(name).matches("Deployment", "deployments", "apps/v1")
+    assert not KindName(name).matches("DaemonSet", "daemonsets", "apps/v1")
+    assert [KindName(name).may_match(each) for each in ("deployments", "daemonsets", "a.example.com")] == [
         True,
         False,
         True,
@@ -41,9 +41,9 @@ def test_a_kind_has_the_names_that_kubectl_knows(name: str) -> None:
 @pytest.mark.parametrize("name", ["Mooring", "mooring", "moorings", "moorings.quay.example.com"])
 def test_a_custom_resource_is_found_by_kind_and_by_resource(name: str) -> None:
     resource = "moorings.quay.example.com"
-    assert KindName(name).fits("Mooring", resource, "quay.example.com/v1")
-    assert KindName(name).fits(resource, resource, "")  # encrypted
-    assert not KindName("moorings.example.com").fits("Mooring", resource, "quay.example.com/v1")
+    assert KindName(name).matches("Mooring", resource, "quay.example.com/v1")
+    assert KindName(name).matches(resource, resource, "")  # encrypted
+    assert not KindName("moorings.example.com").matches("Mooring", resource, "quay.example.com/v1")
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_custom_resource_is_found_by_kind_and_by_resource(name: str) -> None:
     ],
 )
 def test_a_selector_selects_what_kubectl_would(text: str, fits: bool) -> None:
-    assert Selector(text).fits({"tier": "web", "example.com/team": "pilots", "note": ""}) is fits
+    assert Selector(text).matches({"tier": "web", "example.com/team": "pilots", "note": ""}) is fits
 
 
 @pytest.mark.parametrize("text", ["=web", "tier=web team=a", "tier in db", "tier=web,,", "(tier)", "tier in (db"])

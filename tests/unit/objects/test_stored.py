@@ -15,7 +15,7 @@ PROTOBUF = b"k8s\0"
 
 
 def test_every_object_is_listed_as_the_api_server_names_it() -> None:
-    listed = {str(found.revision): found for each in stored_objects() if (found := each.listed())}
+    listed = {str(found.revision): found for each in stored_objects() if (found := each.listing_entry())}
     assert listed.keys() == api_objects().keys()
     for revision, served in api_objects().items():
         found, meta = listed[revision], served["metadata"]
@@ -25,7 +25,7 @@ def test_every_object_is_listed_as_the_api_server_names_it() -> None:
 
 
 def test_the_metadata_of_every_kind_is_that_of_the_api_server() -> None:
-    decoded = [each.decoded()[0]["metadata"] for each in stored_objects() if each.listed()]
+    decoded = [each.decoded()[0]["metadata"] for each in stored_objects() if each.listing_entry()]
     assert {meta["resourceVersion"]: meta for meta in decoded} == {
         revision: served["metadata"] for revision, served in api_objects().items()
     }
@@ -41,7 +41,7 @@ def test_custom_resources_and_their_definitions_are_shown_in_full() -> None:
 def test_built_in_kinds_are_shown_in_full() -> None:
     compared = set()
     for each in stored_objects():
-        if each.listed() is None:
+        if each.listing_entry() is None:
             continue
         found, unknown = each.decoded()
         served = api_objects()[found["metadata"]["resourceVersion"]]
@@ -91,7 +91,7 @@ def test_cbor_is_shown_as_json_would_be() -> None:
     ],
 )
 def test_encrypted_object_gets_its_name_from_the_key(value: bytes, encryption: str) -> None:
-    found = StoredObject(b"/registry/secrets/harbour/door-code", 7, value).listed()
+    found = StoredObject(b"/registry/secrets/harbour/door-code", 7, value).listing_entry()
     assert found is not None
     assert (found.kind, found.namespace, found.name) == ("Secret", "harbour", "door-code")
     assert (found.encryption, found.created_at, found.labels) == (encryption, None, {})
@@ -121,7 +121,7 @@ def test_encrypted_object_gets_its_name_from_the_key(value: bytes, encryption: s
 )
 def test_damaged_value_raises_object_damaged(value: bytes) -> None:
     with pytest.raises(DamagedError, match="object_damaged"):
-        StoredObject(b"/registry/pods/default/web", 7, value).listed()
+        StoredObject(b"/registry/pods/default/web", 7, value).listing_entry()
 
 
 def test_a_definition_of_the_wrong_shape_is_damaged() -> None:
@@ -141,7 +141,7 @@ def test_mutated_value_is_decoded_or_reported_as_damaged() -> None:
             broken[rng.randrange(len(broken))] = rng.randrange(256)
         stored = StoredObject(b"/registry/pods/default/web", 7, bytes(broken))
         try:
-            stored.listed()
+            stored.listing_entry()
             if not stored.encryption:
                 stored.decoded()
         except DamagedError as error:

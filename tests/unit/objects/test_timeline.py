@@ -2,7 +2,7 @@
 
 import random
 
-from holdfast.objects.timeline import Point, Timelines, spans
+from holdfast.objects.timeline import Point, TimelineMerger, spans
 
 
 def test_backups_can_be_added_and_removed_in_any_order() -> None:
@@ -14,7 +14,7 @@ def test_backups_can_be_added_and_removed_in_any_order() -> None:
         for _ in range(6):
             kept = [each for each in covered if rng.random() < 0.8]
             added = [each for each in table if each not in kept and rng.random() < 0.3]
-            points = Timelines(kept, added).merge(points, {each: table[each] for each in added if table[each]})
+            points = TimelineMerger(kept, added).merge(points, {each: table[each] for each in added if table[each]})
             covered = sorted(kept + added)
             remaining = [each for each in covered if rng.random() < 0.8]
             found = {each: version for start, end, version in spans(points, remaining) for each in remaining[start:end]}

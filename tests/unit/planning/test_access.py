@@ -5,7 +5,7 @@ from pydantic import ValidationError
 
 from builders.messages import mentions
 from holdfast.models.access import AccessSpec, Action, Caller
-from holdfast.planning.access import caller_of, decide, person_of, text_of, validation_errors
+from holdfast.planning.access import decide, format_caller, parse_caller, person_of, validation_errors
 
 ACCOUNT = "123456789012"
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/platform"
@@ -29,12 +29,12 @@ OTHER = Caller(kind="iam", id=ROLE, name="carl")
     ("caller", "allowed"),
     [
         (ANNA, {"view", "backup", "restore"}),
-        (caller_of(SESSION % "Anna.K"), {"view", "backup", "restore"}),
-        (caller_of(USER), {"view", "backup", "restore"}),
+        (parse_caller(SESSION % "Anna.K"), {"view", "backup", "restore"}),
+        (parse_caller(USER), {"view", "backup", "restore"}),
         (BEN, {"view", "approve"}),
         (OTHER, {"view"}),
         (Caller(kind="slack", id="T2AB/U1AB"), set()),
-        (caller_of(USER.replace("anna", "ann")), set()),
+        (parse_caller(USER.replace("anna", "ann")), set()),
         (Caller(kind="slack", id=USER), set()),
     ],
 )
@@ -54,9 +54,11 @@ def test_denial_names_the_missing_role_or_entry() -> None:
 
 
 def test_identities_map_to_their_person_or_else_to_the_session_name() -> None:
-    assert {person_of(SPEC, caller) for caller in (ANNA, caller_of(USER), caller_of(SESSION % "anna.k"))} == {"anna"}
+    assert {person_of(SPEC, caller) for caller in (ANNA, parse_caller(USER), parse_caller(SESSION % "anna.k"))} == {
+        "anna"
+    }
     assert person_of(SPEC, OTHER) == "carl"
-    assert person_of(None, caller_of(f"arn:aws:iam::{ACCOUNT}:root")) == "root"
+    assert person_of(None, parse_caller(f"arn:aws:iam::{ACCOUNT}:root")) == "root"
 
 
 def test_channel_cannot_have_a_restore_role() -> None:
@@ -76,7 +78,7 @@ def test_channel_cannot_have_a_restore_role() -> None:
 
 @pytest.mark.parametrize("name", ["channel", SESSION % "anna", USER, "slack:T1AB/U1AB", f"arn:aws:iam::{ACCOUNT}:root"])
 def test_caller_survives_a_round_trip_through_text(name: str) -> None:
-    assert text_of(caller_of(name)) == name
+    assert format_caller(parse_caller(name)) == name
 
 
 def test_validation_reports_the_location_of_each_error() -> None:

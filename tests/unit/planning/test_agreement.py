@@ -21,10 +21,10 @@ from builders.restore_shapes import (
 )
 from holdfast.errors import PermanentError
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.restores.agreement import check
+from holdfast.planning.restores.agreement import check_agreement
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.replace_plan import plan_replacement
 from holdfast.planning.restores.restore_plan import REVISIONS_PER_S, plan_restore
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restored_hash import hash_after_restore
 
 SHAPE = Shape(members=2)
@@ -50,7 +50,7 @@ def plan(*, bumps: bool, chosen: ChosenBackup | None = None) -> RestorePlan:
 def error_code(name: str, step: str, one: dict[str, Any], other: dict[str, Any], restore_plan: RestorePlan) -> str:
     """Return the error code, or "" if the reports agree."""
     try:
-        check(name, restore_plan.step(step), {"n1": one, "n2": other}, restore_plan)
+        check_agreement(name, restore_plan.step(step), {"n1": one, "n2": other}, restore_plan)
     except PermanentError as error:
         return error.code
     return ""
@@ -141,14 +141,14 @@ def test_members_under_writes_are_compared_at_their_own_revisions() -> None:
         "n2": AT_NEWEST | {"alike": 3, "revision": 9_001, "hash": 7},
         "n3": AT_NEWEST | {"alike": 3, "revision": 9_002, "hash": 8},
     }
-    check("same-hash", step, reports, restore_plan)
+    check_agreement("same-hash", step, reports, restore_plan)
     for one, code in (
         ({"alike": 2}, "hash_not_compared"),
         ({"alike": 0}, "hash_not_compared"),
         ({"revision": 9_001, "hash": 9}, "hash_differs"),
     ):
         with pytest.raises(PermanentError) as caught:
-            check("same-hash", step, reports | {"n1": reports["n1"] | one}, restore_plan)
+            check_agreement("same-hash", step, reports | {"n1": reports["n1"] | one}, restore_plan)
         assert caught.value.code == code
 
 
@@ -156,18 +156,18 @@ def test_object_counts_must_match_the_backup() -> None:
     restore_plan = plan(bumps=False)
     step = restore_plan.step("count-keys")
     counted = {"revision": 9_000, "keys": 13, "other": 2, "resources": {"pods": 7, "secrets": 4}}
-    check("same-counts", step, {"n1": counted}, restore_plan)
+    check_agreement("same-counts", step, {"n1": counted}, restore_plan)
     for resources in ({"pods": 7}, {"pods": 8, "secrets": 4}, {"pods": 7, "secrets": 4, "more": 1}):
         with pytest.raises(PermanentError) as caught:
-            check("same-counts", step, {"n1": counted | {"resources": resources}}, restore_plan)
+            check_agreement("same-counts", step, {"n1": counted | {"resources": resources}}, restore_plan)
         assert caught.value.code == "counts_differ"
     with pytest.raises(PermanentError):
-        check("same-counts", step, {"n1": counted | {"other": 3}}, restore_plan)
+        check_agreement("same-counts", step, {"n1": counted | {"other": 3}}, restore_plan)
 
 
 def test_without_counts_nothing_is_compared() -> None:
     restore_plan = plan(bumps=False).model_copy(update={"counts": {}})
-    check("same-counts", restore_plan.step("count-keys"), {"n1": {"resources": {"pods": 1}}}, restore_plan)
+    check_agreement("same-counts", restore_plan.step("count-keys"), {"n1": {"resources": {"pods": 1}}}, restore_plan)
 
 
 WITH_LEADER = {"cluster_id": "c", "leader": "a1"}

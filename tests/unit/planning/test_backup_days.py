@@ -25,7 +25,7 @@ def days(
 ) -> str:
     """Return the last ten days as one character each."""
     request = schedule_request(cluster_spec(schedule=schedule or DAILY))
-    found = backup_days(request, backups, runs, NOW, all_runs=all_runs)
+    found = backup_days(request, backups, runs, NOW, runs_complete=all_runs)
     assert (len(found), found[-1].date) == (DAYS, NOW.date())
     return "".join(SYMBOLS[day.state] for day in found)[-10:]
 

@@ -7,7 +7,12 @@ import pytest
 
 from builders.installations import ACCOUNT, STACK, policy_of
 from builders.messages import mentions
-from holdfast.planning.installation.bucket_policy import DENY_STATEMENTS, OWN, SECRETS_ONLY, policy_weaknesses
+from holdfast.planning.installation.bucket_policy import (
+    DENY_STATEMENTS,
+    SECRETS_ONLY,
+    STACK_SPECIFIC,
+    policy_weaknesses,
+)
 from template.stack import Statement, bucket_statements
 
 ROLES = (f"arn:aws:iam::{ACCOUNT}:role/{STACK}",)
@@ -34,7 +39,7 @@ def test_expected_statements_match_the_template() -> None:
 
 def _condition(statement: Statement) -> dict[str, dict[str, str]]:
     return {
-        operator: {key: value if isinstance(value, str) else OWN for key, value in keys.items()}
+        operator: {key: value if isinstance(value, str) else STACK_SPECIFIC for key, value in keys.items()}
         for operator, keys in statement.condition.items()
     }
 

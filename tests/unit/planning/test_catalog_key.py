@@ -12,7 +12,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     catalog_key,
     catalog_prefix,
     hold_key,
-    read_catalog_keys,
+    parse_catalog_keys,
 )
 from holdfast.planning.naming import backup_id
 
@@ -47,9 +47,9 @@ ENTRIES = st.builds(
 
 @given(ENTRIES)
 def test_entry_survives_a_round_trip_through_its_key(original: BackupEntry) -> None:
-    catalog = read_catalog_keys(CLUSTER, [catalog_key(original)])
+    catalog = parse_catalog_keys(CLUSTER, [catalog_key(original)])
     assert catalog.entries == (original,)
-    assert catalog.superseded == catalog.strangers == ()
+    assert catalog.superseded == catalog.unrecognized == ()
 
 
 @given(st.lists(ENTRIES, max_size=8), st.randoms())
@@ -57,7 +57,7 @@ def test_each_backup_has_one_entry_regardless_of_key_order(original: list[Backup
     keys = [catalog_key(each) for each in original]
     shuffled = list(keys)
     random.shuffle(shuffled)  # type: ignore[attr-defined]
-    catalog, other = read_catalog_keys(CLUSTER, keys), read_catalog_keys(CLUSTER, shuffled)
+    catalog, other = parse_catalog_keys(CLUSTER, keys), parse_catalog_keys(CLUSTER, shuffled)
     assert catalog.entries == other.entries
     ids = [each.backup_id for each in catalog.entries]
     assert ids == sorted({each.backup_id for each in original}, reverse=True)
@@ -66,9 +66,9 @@ def test_each_backup_has_one_entry_regardless_of_key_order(original: list[Backup
 
 def test_damaged_outranks_verified_and_verified_outranks_sealed() -> None:
     sealed, verified, damaged = (entry(state=state) for state in ("sealed", "verified", "damaged"))
-    catalog = read_catalog_keys(CLUSTER, [catalog_key(verified), catalog_key(sealed)])
+    catalog = parse_catalog_keys(CLUSTER, [catalog_key(verified), catalog_key(sealed)])
     assert (catalog.entries, catalog.superseded) == ((verified,), (catalog_key(sealed),))
-    catalog = read_catalog_keys(CLUSTER, [catalog_key(damaged), catalog_key(verified), catalog_key(sealed)])
+    catalog = parse_catalog_keys(CLUSTER, [catalog_key(damaged), catalog_key(verified), catalog_key(sealed)])
     assert catalog.entries == (damaged,)
     assert set(catalog.superseded) == {catalog_key(verified), catalog_key(sealed)}
 
@@ -81,10 +81,10 @@ def test_markers_apply_to_their_backup_and_are_not_entries() -> None:
         catalog_key(second),
         accept_key(CLUSTER, second.backup_id),
     ]
-    catalog = read_catalog_keys(CLUSTER, keys)
+    catalog = parse_catalog_keys(CLUSTER, keys)
     assert [(each.held, each.accepted) for each in catalog.entries] == [(False, True), (True, False)]
-    marker_only = read_catalog_keys(CLUSTER, [hold_key(CLUSTER, first.backup_id)])
-    assert (marker_only.entries, marker_only.held, marker_only.strangers) == ((), frozenset({first.backup_id}), ())
+    marker_only = parse_catalog_keys(CLUSTER, [hold_key(CLUSTER, first.backup_id)])
+    assert (marker_only.entries, marker_only.held, marker_only.unrecognized) == ((), frozenset({first.backup_id}), ())
 
 
 @pytest.mark.parametrize(
@@ -114,14 +114,14 @@ def test_markers_apply_to_their_backup_and_are_not_entries() -> None:
 def test_unrecognized_key_is_set_aside_and_hides_no_entry(name: str) -> None:
     original = entry()
     unrecognized = f"{catalog_prefix(CLUSTER)}{name}"
-    catalog = read_catalog_keys(CLUSTER, [unrecognized, catalog_key(original)])
-    assert (catalog.entries, catalog.strangers, catalog.held) == ((original,), (unrecognized,), frozenset())
+    catalog = parse_catalog_keys(CLUSTER, [unrecognized, catalog_key(original)])
+    assert (catalog.entries, catalog.unrecognized, catalog.held) == ((original,), (unrecognized,), frozenset())
 
 
 @given(st.lists(st.text(max_size=60), max_size=5))
 def test_arbitrary_keys_do_not_break_the_listing(names: list[str]) -> None:
     original = entry()
-    catalog = read_catalog_keys(
+    catalog = parse_catalog_keys(
         CLUSTER, [*(f"{catalog_prefix(CLUSTER)}{name}" for name in names), catalog_key(original)]
     )
     assert original in catalog.entries
@@ -129,7 +129,7 @@ def test_arbitrary_keys_do_not_break_the_listing(names: list[str]) -> None:
 
 def test_keys_of_another_cluster_are_unrecognized() -> None:
     other = catalog_key(entry(cluster_id="prod-2"))
-    assert read_catalog_keys(CLUSTER, [other]).strangers == (other,)
+    assert parse_catalog_keys(CLUSTER, [other]).unrecognized == (other,)
 
 
 def test_key_records_a_possibly_dirty_backup() -> None:
@@ -137,4 +137,4 @@ def test_key_records_a_possibly_dirty_backup() -> None:
     dirty = entry(state="sealed", possibly_dirty=True)
     key = catalog_key(dirty)
     assert ".s." in key
-    assert read_catalog_keys(dirty.cluster_id, [key]).entries == (dirty,)
+    assert parse_catalog_keys(dirty.cluster_id, [key]).entries == (dirty,)

@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.errors import InvalidInputError
-from holdfast.planning.text.chat_command import ChatCommand, read, typed_id
+from holdfast.planning.text.chat_command import ChatCommand, normalize_id, parse_command
 
 RESTORE = ChatCommand("restore", ("prod-1", "latest"), ("cluster_healthy",))
 
@@ -43,7 +43,7 @@ RESTORE = ChatCommand("restore", ("prod-1", "latest"), ("cluster_healthy",))
     ],
 )
 def test_command_is_parsed(text: str, command: ChatCommand) -> None:
-    assert read(text) == command
+    assert parse_command(text) == command
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_command_is_parsed(text: str, command: ChatCommand) -> None:
     ],
 )
 def test_each_command_has_a_cli_equivalent(text: str, line: str) -> None:
-    assert read(text).command_line == line
+    assert parse_command(text).command_line == line
 
 
 @pytest.mark.parametrize(
@@ -83,10 +83,10 @@ def test_each_command_has_a_cli_equivalent(text: str, line: str) -> None:
 )
 def test_invalid_command_gets_a_suggestion(text: str, expected: str) -> None:
     with pytest.raises(InvalidInputError) as caught:
-        read(text)
+        parse_command(text)
     assert caught.value.code == "chat_command_invalid"
     assert expected in f"{caught.value.message} {caught.value.hint}"
 
 
 def test_id_typed_in_the_dialog_may_be_capitalized() -> None:
-    assert typed_id(" \u201cProd-1\u201d\n") == "prod-1"
+    assert normalize_id(" \u201cProd-1\u201d\n") == "prod-1"

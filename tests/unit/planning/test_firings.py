@@ -21,7 +21,7 @@ def cron(expression: str, timezone: str = "UTC") -> Cron:
 def firings(schedule: Cron, after: datetime, until: datetime) -> list[str]:
     """Return every firing in (after, until], newest first, using only `last`."""
     found = []
-    while (moment := schedule.last(until)) is not None and moment > after:
+    while (moment := schedule.last_firing(until)) is not None and moment > after:
         found.append(f"{moment:%m-%d %H:%M}")
         until = moment - timedelta(minutes=1)
     return found
@@ -54,10 +54,10 @@ def test_firings_match_the_reference_implementation(
               for h, m in sorted(eventbridge_times(expression))]  # fmt: skip
     after = datetime(first.year, first.month, first.day, tzinfo=UTC) - timedelta(minutes=1)
     until = after + timedelta(days=20)
-    assert cron(expression).count(after, until, most=10_000) == len(expected)
+    assert cron(expression).count(after, until, limit=10_000) == len(expected)
     if expected:
-        assert cron(expression).last(until) == expected[-1]
-        assert cron(expression).following(after) == expected[0]
+        assert cron(expression).last_firing(until) == expected[-1]
+        assert cron(expression).next_firing(after) == expected[0]
 
 
 @pytest.mark.parametrize(
@@ -78,24 +78,24 @@ def test_days_relative_to_the_month_fire_correctly(expression: str, expected: li
 
 def test_the_29th_of_february_is_found_years_later() -> None:
     leap = cron("0 3 29 2 ? *")
-    assert leap.last(NOW) == datetime(2024, 2, 29, 3, tzinfo=UTC)
-    assert leap.last(datetime(2103, 1, 1, tzinfo=UTC)) == datetime(2096, 2, 29, 3, tzinfo=UTC)
+    assert leap.last_firing(NOW) == datetime(2024, 2, 29, 3, tzinfo=UTC)
+    assert leap.last_firing(datetime(2103, 1, 1, tzinfo=UTC)) == datetime(2096, 2, 29, 3, tzinfo=UTC)
 
 
 def test_schedule_fires_only_in_its_year() -> None:
-    assert cron("0 3 * * ? 2025").last(NOW) == datetime(2025, 12, 31, 3, tzinfo=UTC)
-    assert cron("0 3 * * ? 2030").last(NOW) is None
+    assert cron("0 3 * * ? 2025").last_firing(NOW) == datetime(2025, 12, 31, 3, tzinfo=UTC)
+    assert cron("0 3 * * ? 2030").last_firing(NOW) is None
     assert cron("0 3 * * ? 2030").longest_gap(NOW) is None
 
 
 def test_times_are_in_the_time_zone_of_the_schedule() -> None:
     berlin = cron("30 3 * * ? *", "Europe/Berlin")
-    assert berlin.last(datetime(2026, 7, 1, 1, 30, tzinfo=UTC)) == datetime(2026, 7, 1, 1, 30, tzinfo=UTC)
-    assert berlin.last(datetime(2026, 12, 1, 2, 29, tzinfo=UTC)) == datetime(2026, 11, 30, 2, 30, tzinfo=UTC)
+    assert berlin.last_firing(datetime(2026, 7, 1, 1, 30, tzinfo=UTC)) == datetime(2026, 7, 1, 1, 30, tzinfo=UTC)
+    assert berlin.last_firing(datetime(2026, 12, 1, 2, 29, tzinfo=UTC)) == datetime(2026, 11, 30, 2, 30, tzinfo=UTC)
 
 
 def test_a_time_zone_ahead_of_utc_fires_on_its_own_day() -> None:
-    assert cron("0 1 ? * MON *", "Asia/Tokyo").last(NOW) == datetime(2026, 11, 15, 16, 0, tzinfo=UTC)
+    assert cron("0 1 ? * MON *", "Asia/Tokyo").last_firing(NOW) == datetime(2026, 11, 15, 16, 0, tzinfo=UTC)
 
 
 def test_time_skipped_by_daylight_saving_does_not_fire() -> None:
@@ -113,9 +113,9 @@ def test_a_time_that_daylight_saving_repeats_fires_once() -> None:
 
 def test_count_stops_at_the_limit() -> None:
     every_five = cron("0/5 * * * ? *")
-    assert every_five.count(NOW - timedelta(hours=1), NOW, most=1000) == 12
-    assert every_five.count(NOW - timedelta(days=400), NOW, most=1000) == 1000
-    assert every_five.count(NOW, NOW, most=1000) == 0
+    assert every_five.count(NOW - timedelta(hours=1), NOW, limit=1000) == 12
+    assert every_five.count(NOW - timedelta(days=400), NOW, limit=1000) == 1000
+    assert every_five.count(NOW, NOW, limit=1000) == 0
 
 
 @pytest.mark.parametrize(
@@ -155,4 +155,4 @@ def test_a_rate_is_an_interval(expression: str, interval: timedelta) -> None:
 )
 def test_the_next_firing(expression: str, timezone: str, after: str, following: str | None) -> None:
     expected = datetime.fromisoformat(following) if following else None
-    assert cron(expression, timezone).following(datetime.fromisoformat(after)) == expected
+    assert cron(expression, timezone).next_firing(datetime.fromisoformat(after)) == expected

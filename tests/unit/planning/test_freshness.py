@@ -18,7 +18,7 @@ from holdfast.planning.schedules.freshness import (
     changes,
     codes,
     freshness,
-    unknown,
+    unknown_freshness,
 )
 
 # A Saturday.
@@ -207,11 +207,11 @@ def test_finding_is_notified_again_if_the_record_is_lost() -> None:
 
 @pytest.mark.parametrize("notified", [{}, {"prod-1": ("backup_stale",)}])
 def test_transient_store_error_is_not_a_change(notified: dict[str, tuple[str, ...]]) -> None:
-    assert changes(report(unknown("prod-1", TransientError("storage_unavailable", "503"))), notified) is None
+    assert changes(report(unknown_freshness("prod-1", TransientError("storage_unavailable", "503"))), notified) is None
 
 
 def test_permanent_store_error_is_notified() -> None:
-    refused = unknown("prod-1", PermanentError("storage_access_denied", "s3://b/prod-1: no", hint="ask"))
+    refused = unknown_freshness("prod-1", PermanentError("storage_access_denied", "s3://b/prod-1: no", hint="ask"))
     result = changes(report(refused), {"prod-1": ("backup_stale",)})
     assert result is not None
     assert (result.worse, result.cleared) == ((refused,), ())
@@ -221,5 +221,5 @@ def test_permanent_store_error_is_notified() -> None:
 def test_version_watch_does_not_count_as_a_backup_schedule() -> None:
     nodes = {"kind": "ssm", "nodes": [{"name": "n1", "instance": "i-0123456789abcdef0"}]}
     spec = cluster_spec(driver="openshift", transport=nodes, schedule=None)
-    assert spec.watched is not None
+    assert spec.effective_version_watch is not None
     assert freshness(spec, (observed(at(3, day=1)),), (), (), NOW).state == "unscheduled"

@@ -5,7 +5,7 @@ import pytest
 from builders.specs import cluster_spec
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.schedules.groups import as_scheduled, of_group, refuse_second_leader
+from holdfast.planning.schedules.groups import group_members, refuse_second_leader, with_effective_schedules
 
 NIGHTLY = {"cron": "0 1 * * *", "group": True}
 
@@ -19,18 +19,18 @@ SITE = (member("a-user"), ADMIN, member("z-user"), member("elsewhere", group="si
 
 
 def test_the_cluster_with_the_schedule_comes_first() -> None:
-    assert [spec.id for spec in of_group(SITE, "site-a")] == ["m-admin", "a-user", "z-user"]
+    assert [spec.id for spec in group_members(SITE, "site-a")] == ["m-admin", "a-user", "z-user"]
 
 
 def test_a_group_without_clusters_is_unknown() -> None:
     with pytest.raises(PermanentError) as error:
-        of_group(SITE, "site-c")
+        group_members(SITE, "site-c")
     assert error.value.code == "group_unknown"
 
 
 def test_members_inherit_the_schedule_of_the_group() -> None:
     own = member("own", schedule={"cron": "0 5 * * *"})
-    scheduled = {spec.id: spec.schedule for spec in as_scheduled((*SITE, own))}
+    scheduled = {spec.id: spec.schedule for spec in with_effective_schedules((*SITE, own))}
     assert scheduled["a-user"] == scheduled["z-user"] == ADMIN.schedule
     assert (scheduled["elsewhere"], scheduled["own"]) == (None, own.schedule)
 

@@ -24,7 +24,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import FiringAlarm, KeyState, QueueState, SkippedCheck, Subscription
 from holdfast.models.plan import Finding
 from holdfast.planning.installation.installation_findings import installation_findings
-from holdfast.planning.installation.stack_findings import OUTPUTS
+from holdfast.planning.installation.stack_findings import REQUIRED_OUTPUTS
 from template.stack import stack
 
 NIGHTLY = {"cron": "0 0 * * *"}
@@ -133,7 +133,7 @@ def test_outputs_and_release_are_compared_with_the_cli() -> None:
 
 def test_required_outputs_match_the_template() -> None:
     always = {name for name, each in stack()["Outputs"].items() if "Condition" not in each}
-    assert always - {"Release", "DrillMachineArn"} == OUTPUTS
+    assert always - {"Release", "DrillMachineArn"} == REQUIRED_OUTPUTS
 
 
 def test_unusable_key_is_reported_with_the_command_to_recover_it() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.planning.runbooks.markdown import fenced, prose
+from holdfast.planning.runbooks.markdown import escape_markdown, fenced
 
 
 @pytest.mark.parametrize(
@@ -20,7 +20,7 @@ from holdfast.planning.runbooks.markdown import fenced, prose
     ],
 )
 def test_markup_is_escaped(text: str, page: str) -> None:
-    assert prose(text) == page
+    assert escape_markdown(text) == page
 
 
 def test_content_cannot_close_its_code_block() -> None:

@@ -8,7 +8,7 @@ from builders.etcd_facts import endpoint, etcd_facts, failure, member, status
 from builders.messages import mentions
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm, EtcdFacts, MemberStatus
-from holdfast.planning.backups.member_choice import LAG_LIMIT, choose_member
+from holdfast.planning.backups.member_choice import MAX_LAG, choose_member
 
 
 def corrupt(number: int) -> Alarm:
@@ -35,11 +35,11 @@ def test_among_followers_the_least_lag_wins() -> None:
 
 
 def test_a_follower_at_the_lag_limit_still_comes_before_the_leader() -> None:
-    assert choose_member(etcd_facts(status(1), status(2, applied=5_000 - LAG_LIMIT))).name == "etcd-2"
+    assert choose_member(etcd_facts(status(1), status(2, applied=5_000 - MAX_LAG))).name == "etcd-2"
 
 
 def test_a_follower_beyond_the_lag_limit_comes_after_the_leader() -> None:
-    choice = choose_member(etcd_facts(status(1), status(2, applied=5_000 - LAG_LIMIT - 1)))
+    choice = choose_member(etcd_facts(status(1), status(2, applied=5_000 - MAX_LAG - 1)))
     assert choice.name == "etcd-1"
     assert mentions(choice.reason, "leader", "no follower")
     assert "etcd-2 (1001 entries behind)" in choice.reason

@@ -7,22 +7,22 @@ from builders.node_facts import GIB, node_etcd, survey, without
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm
 from holdfast.planning.backups.node_requirements import why_unusable
-from holdfast.planning.node_facts import assemble, unusable_nodes
+from holdfast.planning.node_facts import merge_etcd_reports, unusable_nodes
 
 
 def test_each_member_has_one_status_whatever_the_order() -> None:
-    facts = assemble((), (node_etcd(3), node_etcd(1), node_etcd(2)), (failure(4),))
+    facts = merge_etcd_reports((), (node_etcd(3), node_etcd(1), node_etcd(2)), (failure(4),))
     assert [each.member_id for each in facts.statuses] == ["a1", "a2", "a3"]
     assert (facts.cluster_id, facts.failures) == ("c", (failure(4),))
 
 
 def test_two_nodes_that_report_the_same_member_yield_one_status() -> None:
-    assert len(assemble((), (node_etcd(1), node_etcd(1, node="n9")), ()).statuses) == 1
+    assert len(merge_etcd_reports((), (node_etcd(1), node_etcd(1, node="n9")), ()).statuses) == 1
 
 
 def test_nodes_of_two_clusters_are_refused_with_their_names() -> None:
     with pytest.raises(RefusedError, match="n2 is in other") as caught:
-        assemble((), (node_etcd(1), node_etcd(2, cluster="other")), ())
+        merge_etcd_reports((), (node_etcd(1), node_etcd(2, cluster="other")), ())
     assert caught.value.code == "etcd_clusters_differ"
 
 
@@ -30,18 +30,20 @@ def test_member_list_comes_from_the_most_advanced_voter() -> None:
     old = node_etcd(1, members=1, status=status(1, applied=10))
     learner = node_etcd(2, members=2, status=status(2, applied=99, is_learner=True))
     newest = node_etcd(3, members=3, status=status(3, applied=50))
-    assert assemble((), (old, learner, newest), ()).members == tuple(member(each) for each in (1, 2, 3))
+    assert merge_etcd_reports((), (old, learner, newest), ()).members == tuple(member(each) for each in (1, 2, 3))
 
 
 def test_a_list_from_a_learner_is_better_than_none() -> None:
     learner = node_etcd(2, status=status(2, is_learner=True))
-    assert len(assemble((), (node_etcd(1, members=0), learner), ()).members) == 3
+    assert len(merge_etcd_reports((), (node_etcd(1, members=0), learner), ()).members) == 3
 
 
 def test_listed_alarms_are_merged_with_alarms_in_statuses() -> None:
     nospace, corrupt = Alarm(member_id="a", kind="NOSPACE"), Alarm(member_id="b", kind="CORRUPT")
     with_alarm = status(2).model_copy(update={"errors": ("memberID:11 alarm:CORRUPT ",)})
-    found = assemble((), (node_etcd(1, alarms=(nospace,)), node_etcd(2, alarms=(nospace,), status=with_alarm)), ())
+    found = merge_etcd_reports(
+        (), (node_etcd(1, alarms=(nospace,)), node_etcd(2, alarms=(nospace,), status=with_alarm)), ()
+    )
     assert found.alarms == (nospace, corrupt)
 
 

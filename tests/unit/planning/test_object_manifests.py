@@ -8,7 +8,7 @@ import pytest
 
 from builders.object_restores import stored
 from builders.stored_objects import api_objects, live_objects
-from holdfast.local.machines.apiserver.objects import merged
+from holdfast.local.machines.apiserver.objects import merge_patch
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.candidates import candidate_of
@@ -67,7 +67,7 @@ def test_a_patch_turns_any_object_into_any_other_of_its_kind() -> None:
     assert len(deployments) > 2
     for live in deployments:
         for wanted in map(manifest_of, deployments):
-            patched = merged(live, overwrite_patch(wanted, live))
+            patched = merge_patch(live, overwrite_patch(wanted, live))
             assert (differences(wanted, patched), patched["status"]) == ((), live["status"])
 
 
@@ -85,8 +85,10 @@ def test_a_value_with_random_damage_is_exported_or_reported() -> None:
         value = bytearray(each.value)
         value[rng.randrange(len(value))] = rng.randrange(256)
         damaged = StoredObject(each.key, each.revision, bytes(value))
-        assert damaged.place
-        (exported,) = export([candidate_of(damaged, damaged.place)], ObjectRequest(namespace="harbour"), secrets=True)
+        assert damaged.parsed_key
+        (exported,) = export(
+            [candidate_of(damaged, damaged.parsed_key)], ObjectRequest(namespace="harbour"), include_secrets=True
+        )
         assert exported.file or exported.item.reason
         actions.add(exported.item.action)
     assert actions == {"create", "skip", "blocked"}

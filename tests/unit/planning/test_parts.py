@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.planning.backups.parts import MAX_PARTS, MIB, SMALLEST_PART, part_size
+from holdfast.planning.backups.parts import MAX_PARTS, MIB, MIN_PART_BYTES, part_size
 
 
 @pytest.mark.parametrize("size", [0, 1, 100 * MIB, 2_000 * MIB, 8_000 * MIB])
@@ -16,7 +16,7 @@ def test_usual_databases_get_the_smallest_part(size: int) -> None:
 def test_a_database_that_doubles_and_does_not_compress_still_fits(size: int) -> None:
     part = part_size(size)
     assert part * MAX_PARTS >= size * 2
-    assert part >= SMALLEST_PART
+    assert part >= MIN_PART_BYTES
     assert part % MIB == 0
 
 

@@ -8,11 +8,11 @@ from builders.etcd_facts import etcd_facts, member, status
 from builders.restore_shapes import KUBEADM, NOW, VERSION, Shape, facts, one_down, replacement, seen, spec, survey
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm, EtcdFacts
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.planning.restores.quorum import Tally, healthy_voters, quorum_of, tally
 from holdfast.planning.restores.replace_findings import forecast_quorum, replacement_findings
 from holdfast.planning.restores.replace_plan import plan_replacement
-from holdfast.planning.restores.restore_node_checks import healthy
-from holdfast.planning.restores.restore_seen import ObservedCluster
+from holdfast.planning.restores.restore_node_checks import check_cluster_health
 
 
 @pytest.mark.parametrize(("voters", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])
@@ -50,7 +50,7 @@ def test_health_is_judged_by_all_member_nodes_if_the_member_list_is_unavailable(
     """Right after a loss of quorum, the last member still reports a leader."""
     etcd = etcd_facts(*map(status, responding), members=())
     observed = replace(seen(Shape(members=3)), etcd=etcd, members=())
-    assert [finding.code for finding in healthy(observed)] == (["cluster_healthy"] if refused else [])
+    assert [finding.code for finding in check_cluster_health(observed)] == (["cluster_healthy"] if refused else [])
 
 
 def codes(before: ObservedCluster, node: str = "n3", shape: Shape | None = None) -> list[tuple[str, str]]:
@@ -95,7 +95,11 @@ def test_a_replacement_needs_a_quorum_before_and_after(members: int, down: tuple
 def test_forecast_has_a_tally_for_each_stage() -> None:
     forecast = forecast_quorum(one_down(Shape()), "n3")
     assert forecast is not None
-    assert (forecast.before, forecast.removed, forecast.promoted) == (Tally(3, 2), Tally(2, 2), Tally(3, 3))
+    assert (forecast.before, forecast.after_removal, forecast.after_promotion) == (
+        Tally(3, 2),
+        Tally(2, 2),
+        Tally(3, 3),
+    )
 
 
 def test_already_removed_member_is_only_added() -> None:

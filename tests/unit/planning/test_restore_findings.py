@@ -25,9 +25,9 @@ from builders.restore_shapes import (
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import Certificate
 from holdfast.models.restore import RestoreMode
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
-from holdfast.planning.restores.restore_node_checks import LOG_BYTES
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_node_checks import WAL_BYTES
 
 SHAPE = Shape()
 HEALTHY = etcd_facts(*(status(number, version=VERSION) for number in (1, 2, 3)))
@@ -110,7 +110,7 @@ REFUSALS = [
         "certificate_expires",
         id="a certificate that expires tomorrow",
     ),
-    pytest.param(with_facts(data_free=3 * RAW_SIZE + LOG_BYTES - 1), None, "restore_disk_short", id="disk"),
+    pytest.param(with_facts(data_free=3 * RAW_SIZE + WAL_BYTES - 1), None, "restore_disk_short", id="disk"),
     pytest.param(seen(SHAPE, etcd=HEALTHY), None, "cluster_healthy", id="healthy"),
 ]
 

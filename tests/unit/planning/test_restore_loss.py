@@ -8,7 +8,7 @@ from builders.etcd_facts import etcd_facts, status
 from builders.messages import mentions
 from builders.restore_shapes import Shape, backup, seen
 from holdfast.planning.restores.restore_loss import written_since
-from holdfast.planning.restores.restore_plan import BUMP
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
 
 SHAPE = Shape()
 BACKUP_REVISION = backup(SHAPE).manifest.database.revision
@@ -20,7 +20,7 @@ BACKUP_REVISION = backup(SHAPE).manifest.database.revision
         (BACKUP_REVISION + 2, ("2 writes", f"{BACKUP_REVISION} to {BACKUP_REVISION + 2}")),
         (BACKUP_REVISION + 1, ("1 write", f"{BACKUP_REVISION} to {BACKUP_REVISION + 1}")),
         (BACKUP_REVISION, ("no writes", f"revision {BACKUP_REVISION}")),
-        (BACKUP_REVISION + 3 * BUMP, ("unknown", "restored")),
+        (BACKUP_REVISION + 3 * MIN_REVISION_BUMP, ("unknown", "restored")),
     ],
 )
 def test_writes_since_the_backup_are_counted_if_possible(revision: int, facts: tuple[str, ...]) -> None:

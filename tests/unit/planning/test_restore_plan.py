@@ -25,9 +25,14 @@ from builders.restore_shapes import (
 )
 from holdfast.models.restore import CHANGE_PHASES, RestoreMode, RestorePlan
 from holdfast.node import restore_script
+from holdfast.planning.restores.observed_cluster import (
+    ChosenBackup,
+    ObservedCluster,
+    cluster_from_backup,
+    with_restored_layout,
+)
 from holdfast.planning.restores.replace_plan import plan_replacement
-from holdfast.planning.restores.restore_plan import BUMP, REVISIONS_PER_S, plan_restore
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, restored, seen_in_backup
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP, REVISIONS_PER_S, plan_restore
 
 MODES: tuple[RestoreMode, ...] = ("etcd", "full", "one-first", "new-hosts")
 SHAPES = [
@@ -75,7 +80,7 @@ def every_plan() -> dict[str, RestorePlan]:
                 continue  # refused: mode_unsupported; a bare host has no unit for etcd
             before = fresh(shape) if mode == "new-hosts" else seen(shape)
             plans[f"{shape} {mode}"] = planned(shape, mode, before)
-        from_backup = seen_in_backup(KUBEADM.assumed_facts, backup(shape))
+        from_backup = cluster_from_backup(KUBEADM.assumed_facts, backup(shape))
         plans[f"{shape} beside a backup"] = planned(shape, "etcd", from_backup)
     for members in (3, 4, 5):
         shape = Shape(members=members)
@@ -329,7 +334,7 @@ def test_restore_of_an_older_backup_exceeds_the_revision_of_an_earlier_restore()
     written = 1_500 * 3_600
     assert restored_to(now=NOW + timedelta(hours=1)) > first + written
     far = 10**15
-    assert restored_to(far) == far + BUMP
+    assert restored_to(far) == far + MIN_REVISION_BUMP
 
 
 def test_plan_has_the_hash_and_counts_of_the_backup() -> None:
@@ -360,7 +365,7 @@ def test_steps_get_the_node_name_if_it_differs_from_the_hostname() -> None:
     assert stopped == {"n1": "n1.example", "n2": None, "n3": None}
     assert all("node_name" not in command.values for command in plan.step("start-controllers").commands)
     before = survey(shape, "n1", node_name="n1.before", kubelet_files=("/var/lib/kubelet/pki/x.pem",))
-    then = restored(survey(shape, "n1"), before)
+    then = with_restored_layout(survey(shape, "n1"), before)
     assert (then.node_name, then.kubelet_files) == (before.node_name, before.kubelet_files)
 
 
@@ -400,4 +405,4 @@ def test_a_lost_host_gets_its_files_back_before_it_joins() -> None:
 def test_restored_survey_keeps_the_current_tools_and_disks() -> None:
     shape = Shape(members=1)
     today = survey(shape, "n1", topology="none", etcd=None, data_free=5)
-    assert restored(today, survey(shape, "n1")) == survey(shape, "n1", data_free=5)
+    assert with_restored_layout(today, survey(shape, "n1")) == survey(shape, "n1", data_free=5)

@@ -17,7 +17,7 @@ TLS_ERROR = ErrorInfo(code="storage_tls", family="permanent", message="no trust"
 
 def findings_for(spec: StorageSpec = AWS, *, locks: bool = False, **facts: Any) -> list[tuple[str, str, str]]:
     store = healthy_facts("snapshots").model_copy(update=facts)
-    return [(each.level, each.code, each.hint) for each in store_findings(spec, store, locks=locks)]
+    return [(each.level, each.code, each.hint) for each in store_findings(spec, store, require_lock=locks)]
 
 
 def test_healthy_store_is_reported_as_working() -> None:

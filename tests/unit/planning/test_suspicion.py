@@ -14,11 +14,11 @@ from holdfast.planning.backups.suspicion import (
     BASELINE_SIZE,
     ESSENTIAL,
     SHORT_LIVED,
+    backups_to_compare,
     resources_digest,
     suspicions,
-    to_compare,
-    vanished,
     vanished_findings,
+    vanished_resources,
 )
 from holdfast.planning.naming import backup_id
 
@@ -182,22 +182,22 @@ def test_short_lived_resources_do_not_change_the_digest() -> None:
 def test_reports_are_compared_while_the_baseline_has_other_resources() -> None:
     other = resources_digest(set(NAMES) - {"deployments"})
     history = [*week(), *[entry(7 + day, resources=other) for day in range(BASELINE_SIZE + 1)]]
-    assert to_compare(history[:7]) is None
-    assert to_compare(history[:8]) == (history[6], history[7])
-    assert to_compare(history[:9]) == (history[6], history[8])
-    assert to_compare(history) is None
+    assert backups_to_compare(history[:7]) is None
+    assert backups_to_compare(history[:8]) == (history[6], history[7])
+    assert backups_to_compare(history[:9]) == (history[6], history[8])
+    assert backups_to_compare(history) is None
 
 
 def test_reports_are_not_compared_for_an_accepted_backup() -> None:
-    assert to_compare([*week(), entry(7, resources="ff0000", accepted=True)]) is None
-    assert to_compare([]) is None
+    assert backups_to_compare([*week(), entry(7, resources="ff0000", accepted=True)]) is None
+    assert backups_to_compare([]) is None
 
 
 def test_resource_that_lost_all_its_keys_has_vanished() -> None:
     before = summary(secrets=3, pods=2, events=9, leases=4, widgets=0)
-    assert vanished(before, summary(pods=1, widgets=0)) == ("secrets",)
-    assert vanished(before, before) == ()
-    assert vanished(summary(pods=1), before) == ()
+    assert vanished_resources(before, summary(pods=1, widgets=0)) == ("secrets",)
+    assert vanished_resources(before, before) == ()
+    assert vanished_resources(summary(pods=1), before) == ()
 
 
 def test_vanished_secrets_pause_retention_and_other_resources_only_warn() -> None:
@@ -243,4 +243,4 @@ def test_a_real_cluster_has_every_essential_resource(name: str) -> None:
     present = {resource for resource, counted in found.resources.items() if counted.count}
     assert set(ESSENTIAL) <= present
     assert resources_digest(present)[:2] == "ff"
-    assert vanished(found, found) == ()
+    assert vanished_resources(found, found) == ()

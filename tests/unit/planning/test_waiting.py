@@ -5,10 +5,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from holdfast.planning.waiting import (
-    LONGEST_S,
-    MANY_POLLS,
+    BACKOFF_AFTER_POLLS,
+    MAX_WAIT_S,
+    MIN_WAIT_S,
     PROGRESS_POLL_S,
-    SHORTEST_S,
     first_wait,
     next_wait,
     wait_in_restore,
@@ -27,8 +27,8 @@ def polls(duration: float, expected_bytes: int = 0) -> tuple[int, float]:
 @given(st.floats(min_value=0, max_value=6600))
 def test_end_is_noticed_within_an_eighth_of_the_duration(duration: float) -> None:
     _, late = polls(duration)
-    assert late <= duration / 8 + SHORTEST_S
-    assert late <= LONGEST_S
+    assert late <= duration / 8 + MIN_WAIT_S
+    assert late <= MAX_WAIT_S
 
 
 @pytest.mark.parametrize(("duration", "most"), [(10, 10), (100, 30), (1_000, 52), (6_600, 146)])
@@ -37,8 +37,8 @@ def test_number_of_polls_is_small(duration: int, most: int) -> None:
 
 
 def test_step_that_reports_progress_is_polled_more_often() -> None:
-    assert [next_wait(elapsed, speaks=True) for elapsed in (0, 40, 400, 6_000)] == [
-        SHORTEST_S,
+    assert [next_wait(elapsed, reports_progress=True) for elapsed in (0, 40, 400, 6_000)] == [
+        MIN_WAIT_S,
         5,
         PROGRESS_POLL_S,
         PROGRESS_POLL_S,
@@ -46,7 +46,10 @@ def test_step_that_reports_progress_is_polled_more_often() -> None:
 
 
 def test_waits_grow_after_many_polls() -> None:
-    assert [next_wait(80, looks=polls) for polls in (0, MANY_POLLS - 1, MANY_POLLS, 9 * MANY_POLLS)] == [10, 10, 40, 40]
+    assert [
+        next_wait(80, polls=polls)
+        for polls in (0, BACKOFF_AFTER_POLLS - 1, BACKOFF_AFTER_POLLS, 9 * BACKOFF_AFTER_POLLS)
+    ] == [10, 10, 40, 40]
 
 
 def test_restore_polls_often_and_stays_within_the_history_limit() -> None:
@@ -54,12 +57,12 @@ def test_restore_polls_often_and_stays_within_the_history_limit() -> None:
     elapsed, count, step_s = 0.0, 0, 540
     while elapsed < 6 * 3600:
         wait = wait_in_restore(elapsed % step_s, count)
-        assert SHORTEST_S <= wait <= 15
+        assert MIN_WAIT_S <= wait <= 15
         elapsed, count = elapsed + wait, count + 1
     assert count * 9 < 25_000 * 0.8
 
 
 def test_first_poll_depends_on_the_expected_size() -> None:
     assert first_wait(400_000_000) == 4
-    assert first_wait(0) == SHORTEST_S
-    assert first_wait(10**12) == LONGEST_S
+    assert first_wait(0) == MIN_WAIT_S
+    assert first_wait(10**12) == MAX_WAIT_S

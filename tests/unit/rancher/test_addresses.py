@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.errors import InvalidInputError
-from holdfast.rancher.addresses import behind_rancher, proxied, rancher_url
+from holdfast.rancher.addresses import proxy_url, rancher_url, split_proxy_url
 
 
 @pytest.mark.parametrize(
@@ -48,8 +48,8 @@ def test_invalid_url_is_rejected_without_being_quoted(text: str, reason: str) ->
 
 def test_proxied_server_url_splits_into_rancher_url_and_cluster_id() -> None:
     url = "https://rancher.example.com"
-    assert behind_rancher(proxied(url, "c-m-abc")) == (url, "c-m-abc")
-    assert behind_rancher("https://RANCHER.example.com:443/k8s/clusters/local/") == (url, "local")
-    assert behind_rancher("https://10.0.0.1:6443") is None
-    assert behind_rancher(f"{url}/k8s/clusters/a/b") is None
-    assert behind_rancher("") is None
+    assert split_proxy_url(proxy_url(url, "c-m-abc")) == (url, "c-m-abc")
+    assert split_proxy_url("https://RANCHER.example.com:443/k8s/clusters/local/") == (url, "local")
+    assert split_proxy_url("https://10.0.0.1:6443") is None
+    assert split_proxy_url(f"{url}/k8s/clusters/a/b") is None
+    assert split_proxy_url("") is None

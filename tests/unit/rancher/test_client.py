@@ -11,7 +11,7 @@ from doubles.rancher.rke1 import Provisioner, add_backup
 from doubles.rancher.state import TOKEN, RancherServer
 from holdfast.errors import HoldfastError
 from holdfast.local.pki import issue_ca
-from holdfast.rancher.client import PAGE, RancherClient
+from holdfast.rancher.client import PAGE_SIZE, RancherClient
 from holdfast.transports.kubernetes.client import KubernetesApi
 
 
@@ -32,12 +32,12 @@ def code_of(rancher: RancherServer, **changed: object) -> tuple[str, str]:
 
 
 def test_all_pages_are_read(rancher: RancherServer) -> None:
-    for number in range(2, 2 * PAGE + 6):
+    for number in range(2, 2 * PAGE_SIZE + 6):
         rancher.put(MANAGED, f"c-{number}", {"spec": {}})
 
     found = RancherClient(rancher.access).objects(MANAGED)
 
-    assert len({each["id"] for each in found}) == 2 * PAGE + 5
+    assert len({each["id"] for each in found}) == 2 * PAGE_SIZE + 5
     assert len([each for each in rancher.requests if MANAGED in each]) == 3
 
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from holdfast.rancher.models import ManagedCluster, Operation
-from holdfast.rancher.reading import clusters_of
+from holdfast.rancher.operation_requests import operation_progress, progress_of, requested_operation
+from holdfast.rancher.parsing import clusters_of
 from holdfast.rancher.snapshots import snapshots_of
-from holdfast.rancher.v3_operations import requested_restore, restore_progress, snapshots_by_action
-from holdfast.rancher.work import operation_progress, progress_of, requested
+from holdfast.rancher.v3_operations import requested_restore, restore_progress, v3_snapshots
 
 ODD: tuple[Any, ...] = (None, "", "x", 7, True, [], [None], ["x"], {}, {"x": None}, "\x1b[2J\n")
 
@@ -74,13 +74,13 @@ def test_malformed_status_does_not_break_progress(value: Any) -> None:
     for path in ("status", "status.etcdSnapshotRestore", "status.conditions", "status.phase", "status.step"):
         assert progress_of(nested(path, value), work).state == "waiting"
         assert operation_progress(nested(path, value)).state in ("waiting", "running")
-    assert requested(nested("spec.rkeConfig", value), "restore") is None
+    assert requested_operation(nested("spec.rkeConfig", value), "restore") is None
 
 
 @pytest.mark.parametrize("value", ODD)
 def test_malformed_rke1_object_breaks_neither_the_list_nor_progress(value: Any) -> None:
     for path in ("id", "created", "filename", "backupConfig.s3BackupConfig", "status", "status.conditions"):
-        assert len(snapshots_by_action([nested(path, value), {"id": "c-1:a"}])) == 2
+        assert len(v3_snapshots([nested(path, value), {"id": "c-1:a"}])) == 2
     work = Operation(kind="restore", snapshot="a", number=1)
     settings = "spec.rancherKubernetesEngineConfig"
     for path in (settings, f"{settings}.restore", "status", "status.conditions", "status.nodeVersion"):

@@ -7,13 +7,17 @@ from holdfast.errors import PermanentError, TransientError
 from holdfast.models.storage import StorageSpec
 from holdfast.storage.memory import MemoryBucket
 from holdfast.storage.memory_grants import MemoryGrants
-from holdfast.storage.routing import SPEC_TTL_S, Place, RoutedBucket, RoutedGrants, SpecCache
+from holdfast.storage.routing import SPEC_TTL_S, RoutedBucket, RoutedGrants, SpecCache, StorageLocation
 
 
 def two_stores() -> tuple[RoutedBucket, MemoryBucket, MemoryBucket]:
     """Return a bucket that routes "lab" to a folder in its own store, and other clusters to the installation's."""
     own, default = MemoryBucket("own"), MemoryBucket("installation")
-    return RoutedBucket(lambda id_: Place(own, "team/etcd") if id_ == "lab" else Place(default)), own, default
+    return (
+        RoutedBucket(lambda id_: StorageLocation(own, "team/etcd") if id_ == "lab" else StorageLocation(default)),
+        own,
+        default,
+    )
 
 
 def test_each_cluster_uses_its_own_store_and_the_folder_is_hidden() -> None:
@@ -49,7 +53,7 @@ def test_key_without_a_cluster_id_is_rejected(key: str) -> None:
 
 def test_urls_are_presigned_for_the_clusters_store_and_folder() -> None:
     own, default = MemoryGrants(MemoryBucket("own")), MemoryGrants(MemoryBucket("installation"))
-    grants = RoutedGrants(lambda id_: Place(own, "team") if id_ == "lab" else Place(default))
+    grants = RoutedGrants(lambda id_: StorageLocation(own, "team") if id_ == "lab" else StorageLocation(default))
     assert grants.put_url("lab/x", expires_s=9).get_secret_value().startswith("memory://own/team/lab/x?")
     assert grants.read_url("prod-1/x", expires_s=9).get_secret_value().startswith("memory://installation/prod-1/x?")
 

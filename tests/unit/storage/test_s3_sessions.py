@@ -14,7 +14,7 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.storage import RoleSpec, StorageSpec, StoreKeys
 from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_client import s3_client
-from holdfast.storage.s3_sessions import KEYS_TTL_S, MANDATORY_REFRESH_S, SESSION_S, assumed_session, keyed_session
+from holdfast.storage.s3_sessions import KEYS_TTL_S, MANDATORY_REFRESH_S, SESSION_S, access_key_session, assumed_session
 from holdfast.storage.s3_stores import S3Stores
 
 ROLE = RoleSpec(arn="arn:aws:iam::123456789012:role/store", external_id="lab-7", session_name="holdfast-lab")
@@ -172,7 +172,7 @@ class Secret:
 
     @property
     def session(self) -> boto3.Session:
-        return keyed_session(SESSION, self.keys, now=self.clock)
+        return access_key_session(SESSION, self.keys, now=self.clock)
 
 
 def test_keys_rotated_during_an_upload_are_picked_up(s3_url: str, bucket: str) -> None:

@@ -68,9 +68,9 @@ def test_unknown_status_is_reported_with_its_details(client: Any) -> None:
 
 def test_truncated_output_is_flagged_and_the_marker_removed(client: Any) -> None:
     truncated = poll(client, Status="Success", StandardOutputContent="{}\nabc--output truncated--")
-    assert (truncated.output, truncated.cut) == ("{}\nabc", True)
+    assert (truncated.output, truncated.truncated) == ("{}\nabc", True)
     complete = poll(client, Status="Success", StandardOutputContent="{}\nabc\n", ResponseCode=0)
-    assert (complete.output, complete.cut, complete.exit_code) == ("{}\nabc\n", False, 0)
+    assert (complete.output, complete.truncated, complete.exit_code) == ("{}\nabc\n", False, 0)
 
 
 @pytest.mark.parametrize("code", ["InvocationDoesNotExist", "InvalidCommandId"])

@@ -11,7 +11,7 @@ from pydantic import SecretStr
 
 from holdfast.errors import PermanentError
 from holdfast.transports.ssm.sealing import seal
-from holdfast.transports.steps import Sealed
+from holdfast.transports.steps import SealedSecrets
 
 SECRETS = {"plan_url": SecretStr("https://bucket/plan?X-Amz-Signature=it's$ecret\n"), "other": SecretStr("x" * 5000)}
 
@@ -26,7 +26,7 @@ def key() -> rsa.RSAPrivateKey:
     return rsa.generate_private_key(65537, 2048)
 
 
-def unseal(sealed: Sealed, key: rsa.RSAPrivateKey, folder: Path) -> str:
+def unseal(sealed: SealedSecrets, key: rsa.RSAPrivateKey, folder: Path) -> str:
     """Decrypt with the same two openssl commands that node/step.sh runs."""
     private = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()

@@ -12,9 +12,9 @@ import pytest
 
 from holdfast import distributions, node
 from holdfast.models.command import Command, CommandResult
-from holdfast.models.storage import LARGEST_CA
+from holdfast.models.storage import MAX_CA_LENGTH
 from holdfast.transports.ssm.commands import MAX_COMMAND_BYTES, RunCommand
-from holdfast.transports.steps import Sealed, read_step, start_script
+from holdfast.transports.steps import SealedSecrets, read_step, start_script
 
 PACKAGE = Path(str(resources.files("holdfast")))
 # Each shared script alone, and all backup and survey scripts of each distribution together.
@@ -45,8 +45,8 @@ def noise(length: int) -> str:
 
 
 def size_with_large_values(script: str) -> int:
-    command = Command(script, {"store_ca": noise(LARGEST_CA), "others": noise(4_000)})
-    return len(json.dumps(sent(start_script("key", command, sealed=Sealed(noise(344), noise(8_000))))))
+    command = Command(script, {"store_ca": noise(MAX_CA_LENGTH), "others": noise(4_000)})
+    return len(json.dumps(sent(start_script("key", command, sealed=SealedSecrets(noise(344), noise(8_000))))))
 
 
 @pytest.mark.parametrize("name", sorted(distributions.REPORTS))

@@ -15,7 +15,15 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
 from holdfast.transports.base import Running
 from holdfast.transports.ssm.sealing import seal
-from holdfast.transports.steps import Sealed, assignments, cancel_script, key_script, read_key, read_step, start_script
+from holdfast.transports.steps import (
+    SealedSecrets,
+    assignments,
+    cancel_script,
+    key_script,
+    read_key,
+    read_step,
+    start_script,
+)
 
 SHELLS = {"dash": ("dash",), "busybox": ("busybox", "sh"), "bash": ("bash", "--posix")}
 SECRET = "https://bucket/part?X-Amz-Signature=5ecre7"
@@ -165,14 +173,14 @@ def test_running_step_reports_its_last_message(node: Node, tmp_path: Path, writt
     command = endless_step(tmp_path, f"printf '{written}' >saying")
     node.run("s", command)
     wait_for_start(tmp_path)
-    assert node.run("s", command) == Running(said=expected)
+    assert node.run("s", command) == Running(last_line=expected)
 
 
 def test_long_message_is_truncated_to_200_characters(node: Node, tmp_path: Path) -> None:
     command = endless_step(tmp_path, "head -c 100000 /dev/zero | tr '\\0' x >words; ln -s words saying")
     node.run("s", command)
     wait_for_start(tmp_path)
-    assert node.run("s", command) == Running(said="x" * 200)
+    assert node.run("s", command) == Running(last_line="x" * 200)
 
 
 def test_finished_step_does_not_report_its_last_message(node: Node) -> None:
@@ -302,7 +310,7 @@ exit 0"""
     assert {file.stat().st_mode & 0o077 for file in node.steps.rglob("*")} == {0}
 
 
-def openssl_sealed(folder: Path, public_key: str, text: str) -> Sealed:
+def openssl_sealed(folder: Path, public_key: str, text: str) -> SealedSecrets:
     """Seal the text with openssl, the same way that transports/ssm/sealing.py does."""
     pem = folder / "public.pem"
     pem.write_text(f"-----BEGIN PUBLIC KEY-----\n{public_key}\n-----END PUBLIC KEY-----\n")
@@ -315,7 +323,7 @@ def openssl_sealed(folder: Path, public_key: str, text: str) -> Sealed:
         subprocess.run(["sh", "-c", command], input=text, text=True, capture_output=True, check=True).stdout
         for command in (encrypt_password, encrypt_data)
     ]
-    return Sealed(password=outputs[0], data=outputs[1])
+    return SealedSecrets(password=outputs[0], data=outputs[1])
 
 
 @pytest.mark.parametrize("sealed_by", ["us", "openssl"])
@@ -388,7 +396,7 @@ def test_largest_scripts_fit_into_a_systems_manager_document(name: str) -> None:
     from holdfast import node as scripts
 
     command = Command(scripts.program(name), {"paths": "/etc/kubernetes/pki\n" * 100})
-    text = start_script("k" * 150, command, sealed=Sealed(password="A" * 344, data="A" * 8000))
+    text = start_script("k" * 150, command, sealed=SealedSecrets(password="A" * 344, data="A" * 8000))
     assert len(text) < 48 * 1024
 
 
@@ -409,15 +417,15 @@ def test_a_program_in_a_process_group_of_its_own_ends_with_its_step(node: Node, 
 
 def test_long_poll_returns_the_result_when_the_step_ends(node: Node) -> None:
     assert isinstance(node.run("s", Command("sleep 1; echo ended")), Running)
-    result = node.run("s", Command("sleep 1; echo ended", stay_s=60))
+    result = node.run("s", Command("sleep 1; echo ended", poll_wait_s=60))
     assert isinstance(result, CommandResult)
     assert result.stdout == "ended\n"
 
 
 def test_long_poll_returns_at_its_limit_or_when_the_step_dies(node: Node, tmp_path: Path) -> None:
     command = endless_step(tmp_path)
-    assert isinstance(node.run("s", replace(command, stay_s=1)), Running)
+    assert isinstance(node.run("s", replace(command, poll_wait_s=1)), Running)
     os.killpg(node.session("s"), signal.SIGKILL)
     with pytest.raises(TransientError) as lost:
-        node.run("s", replace(command, stay_s=50))
+        node.run("s", replace(command, poll_wait_s=50))
     assert lost.value.code == "node_step_lost"

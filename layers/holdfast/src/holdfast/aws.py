@@ -110,9 +110,9 @@ def outputs_of(stack: Mapping[str, Any]) -> dict[str, str]:
     return {output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())}
 
 
-def clock_off_s(answer: Mapping[str, Any]) -> float | None:
+def clock_skew_s(response: Mapping[str, Any]) -> float | None:
     """Return this machine's time minus the response's Date header, in seconds, or None without a valid header."""
-    stamp = answer.get("ResponseMetadata", {}).get("HTTPHeaders", {}).get("date", "")
+    stamp = response.get("ResponseMetadata", {}).get("HTTPHeaders", {}).get("date", "")
     try:
         return (datetime.now(UTC) - parsedate_to_datetime(stamp)).total_seconds()
     except (TypeError, ValueError):
@@ -144,14 +144,14 @@ class AwsErrors:
     denied_hint: str
 
     @contextmanager
-    def translate(self, doing: str) -> Iterator[None]:
-        """Translate botocore exceptions. `doing` completes "could not …" in the message."""
+    def translate(self, action: str) -> Iterator[None]:
+        """Translate botocore exceptions. `action` completes "could not …" in the message."""
         try:
             yield
         except ClientError as error:
-            raise self._response_error(error, doing) from error
+            raise self._response_error(error, action) from error
         except BotoCoreError as error:
-            raise self._client_error(error, doing) from error
+            raise self._client_error(error, action) from error
 
     def _response_error(self, error: ClientError, action: str) -> HoldfastError:
         code, message = error_code(error), error_text(error)

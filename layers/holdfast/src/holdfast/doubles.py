@@ -5,7 +5,7 @@ from collections import deque
 from holdfast.errors import HoldfastError
 
 
-class FailsOnDemand:
+class FaultInjector:
     """After `fail("acquire", error, error)`, the next two calls of `acquire` raise those errors."""
 
     def __init__(self) -> None:

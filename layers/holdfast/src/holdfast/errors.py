@@ -67,16 +67,16 @@ def none_on[T](code: str, call: Callable[[], T]) -> T | None:
 
 
 def combine_errors(
-    code: str, told: Sequence[tuple[str, str]], errors: Sequence[HoldfastError], *, hint: str
+    code: str, failures: Sequence[tuple[str, str]], errors: Sequence[HoldfastError], *, hint: str
 ) -> HoldfastError:
     """Combine the failures of several targets into one error.
 
-    `told` lists the (code, message) of every failure. `errors` lists the exceptions, where available. If all failures
-    have the same code, the result keeps it. Otherwise the result takes the `code` argument, and is transient if any of
-    the exceptions is.
+    `failures` lists the (code, message) of every failure. `errors` lists the exceptions, where available. If all
+    failures have the same code, the result keeps it. Otherwise the result takes the `code` argument, and is transient
+    if any of the exceptions is.
     """
-    if len({each for each, _ in told}) == 1 and errors:
+    if len({each for each, _ in failures}) == 1 and errors:
         first = errors[0]
-        return type(first)(first.code, "; ".join(message for _, message in told), hint=first.hint)
+        return type(first)(first.code, "; ".join(message for _, message in failures), hint=first.hint)
     family = TransientError if any(isinstance(error, TransientError) for error in errors) else PermanentError
-    return family(code, "; ".join(f"{each}: {message}" for each, message in told), hint=hint)
+    return family(code, "; ".join(f"{each}: {message}" for each, message in failures), hint=hint)

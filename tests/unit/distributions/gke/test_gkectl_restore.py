@@ -10,14 +10,14 @@ from builders import restore_shapes as shapes
 from builders.changes import RUN
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.node_facts import assemble
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.node_facts import merge_etcd_reports
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import runbook
 
 ONE = Shape(1)
@@ -84,7 +84,7 @@ def test_restore_that_gkectl_would_reject_is_refused_up_front() -> None:
 def test_gkectl_too_old_for_advanced_clusters_is_refused(release: str, codes: set[str]) -> None:
     observed = seen(gkectl=f"gkectl {release} (git-0f2c7c16)")
     assert finding_codes("refuse", observed, backup()) == codes
-    checked = distribution_of("gke-onprem-advanced").findings(observed.surveys, assemble((), (), ()), NOW)
+    checked = distribution_of("gke-onprem-advanced").findings(observed.surveys, merge_etcd_reports((), (), ()), NOW)
     assert {each.code for each in checked if each.level == "refuse"} == codes
 
 
@@ -115,8 +115,8 @@ def test_admin_cluster_restore_needs_its_configuration_file() -> None:
 
 def test_restored_admin_cluster_needs_new_kubeconfig_on_the_workstation() -> None:
     driver = distribution_of("gke-onprem-advanced")
-    assert len(driver.left_to_do(planned())) == 1
-    stored, replaced = driver.left_to_do(planned(spec(config="/home/ubuntu/admin-cluster.yaml")))
+    assert len(driver.follow_up_actions(planned())) == 1
+    stored, replaced = driver.follow_up_actions(planned(spec(config="/home/ubuntu/admin-cluster.yaml")))
     assert f"/var/lib/holdfast-old/{RUN} on n1" in stored
     assert "holdfast credentials kubeconfig prod-1 --ssh n1" in stored
     assert "/home/ubuntu/kubeconfig on n1" in replaced
@@ -138,7 +138,7 @@ def test_unsupported_request_is_refused_with_the_quorum_restore_command(change: 
 def test_plan_matches_golden_file(capsys: pytest.CaptureFixture[str]) -> None:
     plan = planned()
     for part in plan_view(plan):
-        say(console(), part)
+        echo(console(), part)
     shown = "".join(f"{line.rstrip()}\n" for line in capsys.readouterr().out.splitlines())
     assert shown.replace(plan.digest, "<SHA-256 of the plan>") == (GOLDEN / "restore-plan-gkectl.txt").read_text()
 

@@ -16,7 +16,7 @@ from builders.frames import captured, printed
 from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.gke.kubeception import GkeKubeception
@@ -28,7 +28,7 @@ from holdfast.facts.sections import sections
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 ONE, THREE = Shape(1), Shape(3)
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden" / "restore-plan-kubeception.txt"
@@ -269,7 +269,7 @@ def test_unsupported_request_is_refused(change: dict[str, Any]) -> None:
 
 def test_plan_matches_golden_file(capsys: pytest.CaptureFixture[str]) -> None:
     for part in plan_view(PLAN):
-        say(console(), part)
+        echo(console(), part)
     shown = "".join(f"{line.rstrip()}\n" for line in capsys.readouterr().out.splitlines())
     assert shown.replace(PLAN.digest, "<SHA-256 of the plan>") == GOLDEN.read_text()
 

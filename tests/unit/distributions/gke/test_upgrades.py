@@ -14,7 +14,7 @@ from builders.shell import Shell
 from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.node_facts import assemble
+from holdfast.planning.node_facts import merge_etcd_reports
 
 ONE = Shape(1)
 CODE = "upgrade_unfinished"
@@ -69,7 +69,7 @@ def test_survey_reports_the_state_of_its_own_cluster(
     ],
 )
 def test_backup_during_an_upgrade_only_warns(state: str, expected: list[str]) -> None:
-    found = distribution_of("gke-onprem-admin").findings((in_state(state),), assemble((), (), ()), NOW)
+    found = distribution_of("gke-onprem-admin").findings((in_state(state),), merge_etcd_reports((), (), ()), NOW)
     assert [finding.level for finding in found if finding.code == CODE] == expected
 
 

@@ -68,7 +68,7 @@ def test_kubeception_clusters_are_registered_and_others_reported_as_incomplete()
     assert states == {"user-1": "created", "user-2": "incomplete", "user-3": "incomplete"}
     created = services.clusters.get("user-1")
     assert (created.driver, created.group) == ("gke-onprem-user", ADMIN)
-    assert created.transport.places == (f"holdfast/{ADMIN}/kubernetes, namespace user-1",)
+    assert created.transport.addresses == (f"holdfast/{ADMIN}/kubernetes, namespace user-1",)
     assert discover(services, "--yes").value["clusters"][0]["state"] == "registered"
 
 

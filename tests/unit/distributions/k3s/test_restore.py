@@ -15,7 +15,7 @@ from builders.restore_shapes import NOW, Shape
 from builders.services import services_with
 from builders.specs import cluster_spec
 from holdfast import node
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
@@ -26,7 +26,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
 from holdfast.planning.restores.members import member_report
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
 from holdfast.transports.memory import MemoryTransport
 
@@ -106,7 +106,7 @@ def test_plan_matches_golden_file(name: str, file: str, capsys: pytest.CaptureFi
     """The golden files are what `holdfast restore plan` prints for a cluster that is down."""
     screen = console()
     for part in plan_view(PLANS[name]):
-        say(screen, part)
+        echo(screen, part)
     shown = "".join(f"{line.rstrip()}\n" for line in capsys.readouterr().out.splitlines())
     shown = shown.replace(PLANS[name].digest, "<SHA-256 of the plan>")
     assert shown == (GOLDEN / f"restore-plan-{file}.txt").read_text()
@@ -118,7 +118,9 @@ def test_api_only_servers_stop_with_the_others_and_start_after_etcd() -> None:
         TaskNode(node=name, name=name, data_dir=f"{DATA}/server/db/etcd", unit="k3s") for name in ("n1", "n2", "api")
     )
     restored = RestoreTask(RUN, "etcd", nodes, "", "00", 4096, "zstd", 9000, 0)
-    task = ServerTask(restored, "k3s", DATA, "v1.31.3+k3s1", nodes[0], nodes[1:2], new=False, without_etcd=nodes[2:])
+    task = ServerTask(
+        restored, "k3s", DATA, "v1.31.3+k3s1", nodes[0], nodes[1:2], new_hosts=False, without_etcd=nodes[2:]
+    )
     nodes_by_step = {step.name: [command.node for command in step.commands] for step in restore_steps(task)}
     assert (
         nodes_by_step["stop-servers"] == nodes_by_step["etcd-gone"] == nodes_by_step["put-aside"] == ["n1", "n2", "api"]
@@ -161,7 +163,7 @@ def test_runbook_rolls_back_to_the_old_data_and_keys(tmp_path: Path) -> None:
 
 
 def test_outcome_lists_the_pods_to_restart() -> None:
-    (advice,) = distribution_of("k3s").left_to_do(PLANS["original servers"])
+    (advice,) = distribution_of("k3s").follow_up_actions(PLANS["original servers"])
     assert "kubectl delete pods -n kube-system -l k8s-app=kube-dns" in advice
 
 

@@ -65,7 +65,7 @@ def test_server_without_etcd_reports_its_datastore(store: str, advice: str) -> N
 )
 def test_cluster_check_shows_the_servers_own_snapshots(own: dict[str, str], shown: str) -> None:
     found = survey(datastore="etcd", **{"schedule": "0 */12 * * *", "token": "set"} | own)
-    rows = dict(DRIVER.rows((found,)))
+    rows = dict(DRIVER.extra_rows((found,)))
     assert shown in rows["own snapshots"]
     assert rows["server token"].startswith("set at installation")
 
@@ -73,7 +73,7 @@ def test_cluster_check_shows_the_servers_own_snapshots(own: dict[str, str], show
 def test_agent_has_nothing_to_back_up() -> None:
     found = survey(datastore="", server="")
     assert (found.topology, found.etcd_problem, found.bundle_paths, found.own) == ("none", "", (), {})
-    assert list(DRIVER.rows((found,))) == []
+    assert list(DRIVER.extra_rows((found,))) == []
 
 
 @pytest.mark.parametrize("text", ["", "[", "name: [a]", "advertise-client-urls: https://x"])
@@ -124,7 +124,9 @@ def test_rancher_server_reports_agent_state_and_rancher_url(tmp_path: Path, proc
     assert done.stdout.split() == ["runs" if process else "stopped", "https://rancher.example.com:8443"], done.stderr
 
     own = {"datastore": "etcd", "rancher": done.stdout.split()[0], "rancher-url": done.stdout.split()[1]}
-    assert dict(DRIVER.rows((survey(**own),)))["made by"].startswith("Rancher at https://rancher.example.com:8443;")
+    assert dict(DRIVER.extra_rows((survey(**own),)))["made by"].startswith(
+        "Rancher at https://rancher.example.com:8443;"
+    )
 
 
 def run_survey(root: Path, number: int, files: dict[str, str]) -> NodeSurvey:
@@ -153,8 +155,8 @@ def test_installer_arguments_show_joining_and_token_origin(tmp_path: Path) -> No
     assert [each.own["joins"] for each in (first, second)] == ["no", "yes"]
     assert [each.name for each in second.own_snapshots] == ["etcd-snapshot-s2-1766484000"]
     assert UNIT in second.bundle_paths
-    assert dict(DRIVER.rows((first, second)))["server token"].startswith("generated")
-    assert dict(DRIVER.rows((second,)))["server token"].startswith("set at installation, not in config.yaml;")
+    assert dict(DRIVER.extra_rows((first, second)))["server token"].startswith("generated")
+    assert dict(DRIVER.extra_rows((second,)))["server token"].startswith("set at installation, not in config.yaml;")
 
 
 def test_data_directory_of_a_stopped_server_comes_from_its_arguments(tmp_path: Path) -> None:

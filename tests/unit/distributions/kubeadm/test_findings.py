@@ -9,12 +9,12 @@ from builders.etcd_facts import member
 from builders.node_facts import GIB, layout, node_etcd, survey, without
 from holdfast.distributions.kubeadm.survey import node_findings
 from holdfast.models.node import ApiServerLayout, NodeSurvey
-from holdfast.planning.node_facts import assemble
+from holdfast.planning.node_facts import merge_etcd_reports
 
 
 def levels_of(*surveys: NodeSurvey, members: Sequence[int] = (1, 2)) -> dict[str, str]:
     """Return each finding's level, by code."""
-    etcd = assemble(surveys, (node_etcd(1, members=0), node_etcd(2, members=0)), ())
+    etcd = merge_etcd_reports(surveys, (node_etcd(1, members=0), node_etcd(2, members=0)), ())
     facts = etcd.model_copy(update={"members": tuple(member(each) for each in members)})
     return {finding.code: finding.level for finding in node_findings(surveys, facts)}
 
@@ -53,7 +53,7 @@ def test_clock_offset_under_30_seconds_is_tolerated(offset: float, expected: dic
 
 
 def test_clock_warning_reports_the_direction() -> None:
-    facts = assemble((), (node_etcd(1),), ())
+    facts = merge_etcd_reports((), (node_etcd(1),), ())
     (behind,) = node_findings((survey(1, clock_offset_s=-600.0), survey(2), survey(3)), facts)
     assert "n1 is 600 s behind" in behind.text
 

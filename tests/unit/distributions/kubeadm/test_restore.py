@@ -10,7 +10,7 @@ from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.facts.sections import pairs, sections
 from holdfast.local.pki import issue_ca
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.etcd_versions import can_bump
+from holdfast.planning.etcd_versions import can_bump_revision
 
 DRIVER = Kubeadm()
 SURVEY = "holdfast-survey-1"
@@ -158,4 +158,4 @@ def test_assumed_facts_follow_kubeadm_defaults() -> None:
     ],
 )
 def test_revision_bump_depends_on_the_tool_version(version: str, *, can: bool) -> None:
-    assert can_bump(version) is can
+    assert can_bump_revision(version) is can

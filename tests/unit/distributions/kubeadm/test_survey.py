@@ -221,7 +221,7 @@ def test_etcd_user_is_passed_to_scripts_that_check_its_data(context: str, user: 
 
 
 def test_existing_snapshot_file_is_uploaded() -> None:
-    command = DRIVER.ship(read(CAPTURED), "/var/lib/etcd/x.db", expected_bytes=1, part_bytes=8 << 20)
+    command = DRIVER.upload_file(read(CAPTURED), "/var/lib/etcd/x.db", expected_bytes=1, part_bytes=8 << 20)
     assert (command.values["how"], command.values["file"]) == ("file", "/var/lib/etcd/x.db")
     assert command.timeout_s == 600
 

@@ -9,9 +9,9 @@ from builders.openshift_shapes import NEWEST, backup, request, seen, spec
 from builders.restore_shapes import NOW
 from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.api import reported_cluster
-from holdfast.distributions.openshift.hosts import cluster_of, cluster_seen
+from holdfast.distributions.openshift.hosts import cluster_of, cluster_state
 from holdfast.models.openshift import Encryption, OpenShiftCluster
-from holdfast.planning.restores.restore_seen import ObservedCluster
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 
 # On one host only the version query failed. On the other, two less important queries failed.
 NO_VERSION: dict[str, Any] = {"version": "", "progressing": "", "created_at": None, "unanswered": ("version: timeout",)}
@@ -27,7 +27,7 @@ def test_backups_restores_and_replacements_see_the_same_cluster() -> None:
     found = reported_cluster(surveys)
     assert found
     assert (found.version, found.progressing, found.unanswered) == ("4.18.12", "False", ())
-    assert found == cluster_of(surveys) == cluster_seen(ObservedCluster(surveys=surveys, facts={}))
+    assert found == cluster_of(surveys) == cluster_state(ObservedCluster(surveys=surveys, facts={}))
 
 
 def test_backup_of_another_cluster_is_detected_from_partial_reports() -> None:

@@ -14,12 +14,12 @@ from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, Encryption
 from holdfast.models.plan import Finding
-from holdfast.planning.backups.backup_plan import refuse_on
-from holdfast.planning.node_facts import assemble
+from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.node_facts import merge_etcd_reports
 
 
 def findings(*surveys: NodeSurvey) -> tuple[Finding, ...]:
-    etcd = assemble(surveys, (node_etcd(1, members=0), node_etcd(2, members=0)), ())
+    etcd = merge_etcd_reports(surveys, (node_etcd(1, members=0), node_etcd(2, members=0)), ())
     return node_findings(surveys, etcd.model_copy(update={"members": (member(1), member(2))}), NOW)
 
 
@@ -38,7 +38,7 @@ def with_progressing(name: str) -> tuple[Any, ...]:
 
 def raised(*surveys: NodeSurvey) -> HoldfastError:
     with pytest.raises(HoldfastError) as caught:
-        refuse_on(findings(*surveys))
+        raise_if_refused(findings(*surveys))
     return caught.value
 
 

@@ -14,7 +14,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from builders.csrs import NODE_GROUPS, W1, W2, client, cluster_state, csr, packed, pem, renewal, serving, subject_of
 from builders.runs import NOON
 from holdfast.distributions.openshift import csr as csr_policy
-from holdfast.distributions.openshift.csr import BOOTSTRAPPER, judge, too_large
+from holdfast.distributions.openshift.csr import BOOTSTRAPPER, judge, refuse_oversized
 from holdfast.distributions.openshift.csr_request import read_requests
 from holdfast.models.csr import CLIENT_SIGNER, SERVING_SIGNER, CsrMachine, CsrNode, Verdict
 
@@ -61,14 +61,14 @@ def test_a_request_of_an_unknown_node_is_refused(node: str) -> None:
 
 
 def test_new_node_is_approved_if_the_user_names_it() -> None:
-    assert decision(client("worker-3"), named=frozenset({"worker-3"})) == ("approve", "named")
-    assert decision(client("worker-30"), named=frozenset({"worker-3"})) == ("refuse", "node_unknown")
+    assert decision(client("worker-3"), expected_nodes=frozenset({"worker-3"})) == ("approve", "named")
+    assert decision(client("worker-30"), expected_nodes=frozenset({"worker-3"})) == ("refuse", "node_unknown")
 
 
 def test_named_node_that_is_ready_is_refused() -> None:
     """Otherwise anyone with the bootstrapper's credentials could impersonate that node while the step runs."""
-    assert decision(client("worker-2"), named=frozenset({"worker-2"})) == ("refuse", "node_ready")
-    assert decision(client("worker-1"), named=frozenset({"worker-1"})) == ("approve", "named")
+    assert decision(client("worker-2"), expected_nodes=frozenset({"worker-2"})) == ("refuse", "node_ready")
+    assert decision(client("worker-1"), expected_nodes=frozenset({"worker-1"})) == ("approve", "named")
 
 
 def test_node_of_a_waiting_machine_is_approved() -> None:
@@ -80,7 +80,7 @@ def test_node_of_a_waiting_machine_is_approved() -> None:
 
 def test_naming_a_node_does_not_approve_its_serving_certificate() -> None:
     new = CsrNode(name="worker-3", addresses=("192.0.2.13",))
-    assert decision(serving(new), named=frozenset({"worker-3"})) == ("refuse", "node_unknown")
+    assert decision(serving(new), expected_nodes=frozenset({"worker-3"})) == ("refuse", "node_unknown")
 
 
 @pytest.mark.parametrize(
@@ -203,7 +203,10 @@ def test_reserved_address_is_refused_even_if_the_node_claims_it(address: str) ->
 
 def test_an_address_claimed_by_two_nodes_is_refused() -> None:
     liar = CsrNode(name="worker-1", addresses=("worker-1", "192.0.2.12"))
-    assert decision(serving(liar), nodes=(liar, W2), shared=frozenset({"192.0.2.12"})) == ("refuse", "address_shared")
+    assert decision(serving(liar), nodes=(liar, W2), shared_addresses=frozenset({"192.0.2.12"})) == (
+        "refuse",
+        "address_shared",
+    )
 
 
 def test_machine_addresses_take_precedence_over_node_addresses() -> None:
@@ -277,7 +280,7 @@ def test_verdict_has_no_control_characters() -> None:
 
 
 def test_oversized_request_is_refused() -> None:
-    assert (too_large("csr-x").action, too_large("csr-x").code) == ("refuse", "request_too_large")
+    assert (refuse_oversized("csr-x").action, refuse_oversized("csr-x").code) == ("refuse", "request_too_large")
 
 
 def test_documentation_lists_exactly_the_reason_codes() -> None:

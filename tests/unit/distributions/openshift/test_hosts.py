@@ -70,7 +70,7 @@ def test_node_without_a_machine_counts_as_machine_not_running() -> None:
 )
 def test_starting_machine_returns_soon(changes: dict[str, Any]) -> None:
     diagnosis = diagnose_m3(machine_off(machines=machines(**changes)), away=UNREACHABLE)
-    assert (diagnosis.word, diagnosis.cause) == ("returns-soon", "machine-not-running")
+    assert (diagnosis.status, diagnosis.cause) == ("returns-soon", "machine-not-running")
 
 
 @pytest.mark.parametrize("state", ["running", "RUNNING", "poweredOn", "ACTIVE", ""])
@@ -91,7 +91,7 @@ def test_recently_lost_node_returns_soon(minutes: int, *, soon: bool) -> None:
     diagnosis = diagnose_m3(
         machine_off(machines=(), **nodes(ready_since=NOW - timedelta(minutes=minutes))), away=UNREACHABLE
     )
-    assert (diagnosis.word == "returns-soon") is soon
+    assert (diagnosis.status == "returns-soon") is soon
     assert diagnosis.cause == "node-not-ready"
 
 
@@ -114,7 +114,7 @@ def test_crashing_pod_on_a_ready_node_is_crash_looping() -> None:
 )
 def test_pod_with_few_restarts_may_still_be_starting(changes: dict[str, Any]) -> None:
     diagnosis = diagnose_m3(cluster(etcd_pods=(pod(1), pod(2), pod(3, ready=False, **changes))))
-    assert (diagnosis.word, diagnosis.cause) == ("returns-soon", "crash-looping")
+    assert (diagnosis.status, diagnosis.cause) == ("returns-soon", "crash-looping")
 
 
 def test_ready_node_without_an_etcd_pod_counts_as_crash_looping() -> None:
@@ -140,7 +140,7 @@ def test_member_without_a_leader_returns_soon() -> None:
     leaderless = replace(observed, etcd=observed.etcd.model_copy(update={"statuses": statuses}))
     diagnosis = diagnose(spec(), leaderless, "m3", NOW)
     assert diagnosis is not None
-    assert diagnosis.word == "returns-soon"
+    assert diagnosis.status == "returns-soon"
 
 
 def test_responding_learner_returns_soon() -> None:
@@ -150,7 +150,7 @@ def test_responding_learner_returns_soon() -> None:
     joining = replace(observed, etcd=observed.etcd.model_copy(update={"statuses": statuses}))
     diagnosis = diagnose(spec(), joining, "m3", NOW)
     assert diagnosis is not None
-    assert diagnosis.word == "returns-soon"
+    assert diagnosis.status == "returns-soon"
 
 
 def test_responding_member_is_healthy_regardless_of_its_machine() -> None:
@@ -164,7 +164,7 @@ def test_unreachable_host_is_healthy_if_the_api_shows_it_ready() -> None:
 def test_pod_that_is_briefly_ready_between_crashes_is_not_healthy() -> None:
     diagnosis = diagnose_m3(cluster(etcd_pods=(pod(1), pod(2), pod(3, restarts=7))))
     assert (diagnosis.cause, diagnosis.may_return) == ("crash-looping", "")
-    assert diagnose_m3(cluster()).word == "returns-soon"
+    assert diagnose_m3(cluster()).status == "returns-soon"
 
 
 def test_lost_quorum_takes_precedence() -> None:

@@ -8,13 +8,13 @@ from builders import openshift_shapes as shapes
 from builders.openshift_shapes import ERAS, FIRST, MIDDLE, NEWEST, SINGLE, Era
 from builders.restore_shapes import BACKUP, NOW, RUN
 from holdfast import node
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import REPORTS, planner_of
 from holdfast.errors import RefusedError
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden"
 
@@ -210,7 +210,7 @@ def test_quorum_restore_is_refused_on_old_releases() -> None:
 def test_plan_with_commands_shows_every_function_that_a_script_calls(capsys: pytest.CaptureFixture[str]) -> None:
     screen = console()
     for part in plan_view(planned(NEWEST), commands=True):
-        say(screen, part)
+        echo(screen, part)
     shown = capsys.readouterr().out
     for function in ("need_one_pair()", "run_vendor()", "guard_is()", "ask_oc()", "stopped_by()", "download()"):
         assert function in shown
@@ -224,7 +224,7 @@ def test_plan_matches_golden_file(era: Era, name: str, capsys: pytest.CaptureFix
     """
     screen = console()
     for part in plan_view(planned(era)):
-        say(screen, part)
+        echo(screen, part)
     shown = "".join(f"{line.rstrip()}\n" for line in capsys.readouterr().out.splitlines())
     # The digest covers the plan's whole JSON, including fields that are not shown.
     shown = shown.replace(planned(era).digest, "<SHA-256 of the plan>")

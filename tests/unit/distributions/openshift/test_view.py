@@ -8,7 +8,7 @@ from rich.console import Console
 from builders.openshift_facts import QUIET, openshift_survey
 from holdfast.cli.clusters.check_view import check_view
 from holdfast.distributions.openshift.view import openshift_rows
-from holdfast.engine.nodes.check import Checked
+from holdfast.engine.nodes.check import ClusterCheck
 from holdfast.models.openshift import Machine
 
 
@@ -54,7 +54,7 @@ def test_other_distributions_get_no_extra_rows() -> None:
 def test_api_errors_are_not_interpreted_as_markup() -> None:
     surveys = (openshift_survey(1, cluster=None, silence="[/bold] [red]down"),)
     screen = Console(file=io.StringIO(), width=200)
-    for each in check_view(Checked(cluster_id="prod-1", findings=(), nodes=surveys), openshift_rows(surveys)):
+    for each in check_view(ClusterCheck(cluster_id="prod-1", findings=(), nodes=surveys), openshift_rows(surveys)):
         screen.print(each)
     assert isinstance(screen.file, io.StringIO)
     assert "n1 ([/bold] [red]down)" in screen.file.getvalue()

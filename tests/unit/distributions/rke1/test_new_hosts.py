@@ -12,7 +12,7 @@ from builders.specs import cluster_spec
 from doubles.rke1.state import rke_state
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.distributions.rke1.cluster_file import cluster_file
-from holdfast.distributions.rke1.new_hosts import SNAPSHOTS, rke_restore_commands
+from holdfast.distributions.rke1.new_hosts import SNAPSHOTS_DIR, rke_restore_commands
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.local.pki import issue_ca
 
@@ -102,14 +102,14 @@ def test_state_file_without_configuration_is_rejected(text: str) -> None:
 def test_commands_are_shown_without_contacting_a_host() -> None:
     spec = cluster_spec(driver="rke1", transport=shapes.spec(shapes.Shape(3)).transport)
     with pytest.raises(RefusedError) as refused:
-        planner_of("rke1").refuse_at_once(spec, shapes.request(mode="new-hosts"))
+        planner_of("rke1").precheck(spec, shapes.request(mode="new-hosts"))
     first, *commands = refused.value.hint.splitlines()
     assert "docs/distributions/rke1.md" in first
     assert commands == [
         f"holdfast backup download prod-1 {shapes.BACKUP} prod-1 --new-hosts",
-        *distribution_of("rke1").on_new_hosts(spec, "prod-1"),
+        *distribution_of("rke1").new_host_commands(spec, "prod-1"),
     ]
-    planner_of("rke1").refuse_at_once(spec, shapes.request())
+    planner_of("rke1").precheck(spec, shapes.request())
 
 
 @pytest.mark.parametrize("user", ["root", "core"])
@@ -124,7 +124,7 @@ def test_snapshot_is_uploaded_readable_only_by_root(tmp_path: Path, user: str) -
     (tmp_path / "sudo").write_text('#!/bin/sh\n[ "$WANTED" != root@n1.example ] || exit 9\nexec "$@"\n')
     for each in ("ssh", "sudo"):
         (tmp_path / each).chmod(0o755)
-    command = rke_restore_commands(spec, str(folder))[1].replace(SNAPSHOTS, f"{tmp_path}/snapshots")
+    command = rke_restore_commands(spec, str(folder))[1].replace(SNAPSHOTS_DIR, f"{tmp_path}/snapshots")
     environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "WANTED": f"{user}@n1.example"}
     subprocess.run(["sh", "-c", command], env=environment, check=True, timeout=30)
     uploaded = tmp_path / "snapshots/holdfast"

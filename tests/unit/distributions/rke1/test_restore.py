@@ -10,14 +10,14 @@ from builders.broken_steps import FaultInjector, planned, run_all_phases
 from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.errors import RefusedError
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.restore import ChangeRequest, RestoreFacts
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 THREE = Shape(3)
 SSL = "/etc/kubernetes/ssl"
@@ -104,7 +104,7 @@ def test_plan_matches_golden_file(capsys: pytest.CaptureFixture[str]) -> None:
     """The golden file is what `holdfast restore plan` prints for a cluster that is down."""
     screen = console()
     for part in plan_view(RESTORE.plan):
-        say(screen, part)
+        echo(screen, part)
     shown = "".join(f"{line.rstrip()}\n" for line in capsys.readouterr().out.splitlines())
     assert shown.replace(RESTORE.plan.digest, "<SHA-256 of the plan>") == GOLDEN.read_text()
 
@@ -189,5 +189,5 @@ def test_runbook_restores_with_docker() -> None:
 def test_plan_warns_that_rke1_is_end_of_life(capsys: pytest.CaptureFixture[str]) -> None:
     found = planner_of("rke1").findings(SPEC, seen(), backup(), shapes.request(), NOW)
     for part in plan_view(RESTORE.plan.model_copy(update={"findings": found})):
-        say(console(), part)
+        echo(console(), part)
     assert "end of life on 31 July 2025" in " ".join(capsys.readouterr().out.split())

@@ -9,7 +9,7 @@ from builders.frames import printed
 from holdfast.distributions import distribution_of
 from holdfast.distributions.rke1.survey import FORMAT
 from holdfast.models.node import NodeSurvey
-from holdfast.planning.node_facts import assemble
+from holdfast.planning.node_facts import merge_etcd_reports
 
 DRIVER = distribution_of("rke1")
 SSL = "/etc/kubernetes/ssl"
@@ -107,5 +107,5 @@ def test_worker_has_no_member() -> None:
 @pytest.mark.parametrize(("release", "codes"), [("v1.16.15", ["warn"]), ("v1.17.17", []), ("v1.30.14", []), ("", [])])
 def test_outdated_kubernetes_is_a_warning(driver: str, release: str, codes: list[str]) -> None:
     survey = shapes.survey(shapes.Shape(1), "n1").model_copy(update={"kubernetes_version": release})
-    found = distribution_of(driver).findings((survey,), assemble((), (), ()), shapes.NOW)
+    found = distribution_of(driver).findings((survey,), merge_etcd_reports((), (), ()), shapes.NOW)
     assert [each.level for each in found if each.code == "kubernetes_outdated"] == codes

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.local.plugin.code_cache import forget_unused, unpacked
+from holdfast.local.plugin.code_cache import ensure_unpacked, remove_unused
 
 
 def zipped(mode: int = 0o100644) -> bytes:
@@ -26,7 +26,7 @@ def test_an_archive_is_unpacked_once(tmp_path: Path) -> None:
         calls.append(1)
         return zipped()
 
-    first, second = unpacked(tmp_path, "abc", download), unpacked(tmp_path, "abc", download)
+    first, second = ensure_unpacked(tmp_path, "abc", download), ensure_unpacked(tmp_path, "abc", download)
 
     assert first == second == tmp_path / "abc"
     assert (first / "bin" / "tool").read_text() == "#!/bin/sh\n"
@@ -34,27 +34,27 @@ def test_an_archive_is_unpacked_once(tmp_path: Path) -> None:
 
 
 def test_unpacked_programs_stay_executable(tmp_path: Path) -> None:
-    folder = unpacked(tmp_path, "abc", lambda: zipped(0o100755))
+    folder = ensure_unpacked(tmp_path, "abc", lambda: zipped(0o100755))
 
     assert (folder / "bin" / "tool").stat().st_mode & 0o777 == 0o755
 
 
 def test_a_broken_archive_leaves_no_folder_behind(tmp_path: Path) -> None:
     with pytest.raises(zipfile.BadZipFile):
-        unpacked(tmp_path, "abc", lambda: b"no zip")
+        ensure_unpacked(tmp_path, "abc", lambda: b"no zip")
 
     assert list(tmp_path.iterdir()) == []
 
 
 def test_code_unused_for_a_week_is_removed(tmp_path: Path) -> None:
     for name in ("old", "new"):
-        unpacked(tmp_path, name, zipped)
+        ensure_unpacked(tmp_path, name, zipped)
     os.utime(tmp_path / "old", (0, 0))
-    unpacked(tmp_path, "used again", zipped)
+    ensure_unpacked(tmp_path, "used again", zipped)
     os.utime(tmp_path / "used again", (0, 0))
-    unpacked(tmp_path, "used again", zipped)
+    ensure_unpacked(tmp_path, "used again", zipped)
 
-    forget_unused(tmp_path)
-    forget_unused(tmp_path / "not there yet")
+    remove_unused(tmp_path)
+    remove_unused(tmp_path / "not there yet")
 
     assert {folder.name for folder in tmp_path.iterdir()} == {"new", "used again"}

@@ -12,7 +12,9 @@ TABLE = "arn:aws:dynamodb:eu-west-1:000000000000:table/holdfast"
 
 
 def needed(service: str, operation: str, **parameters: Any) -> list[tuple[str, str]]:
-    call = Call(service, operation, parameters, "eu-west-1", "000000000000", arns=lambda kind, name: f"{kind}/{name}")
+    call = Call(
+        service, operation, parameters, "eu-west-1", "000000000000", resolve_arn=lambda kind, name: f"{kind}/{name}"
+    )
     return [(check.action, check.resource) for check in checks(call)]
 
 
@@ -53,7 +55,7 @@ def test_a_listing_is_checked_on_its_bucket() -> None:
 
 def test_a_listing_carries_its_prefix_as_context() -> None:
     parameters = {"Bucket": "snapshots", "Prefix": "prod/"}
-    call = Call("s3", "ListObjectsV2", parameters, "eu-west-1", "000000000000", arns=lambda _, name: name)
+    call = Call("s3", "ListObjectsV2", parameters, "eu-west-1", "000000000000", resolve_arn=lambda _, name: name)
 
     assert checks(call)[0].context == {"s3:prefix": "prod/"}
 
@@ -133,7 +135,7 @@ def test_a_command_is_checked_on_its_document_and_on_its_node(instance: str, arn
 def test_a_command_carries_the_tags_of_its_node_as_context() -> None:
     parameters = {"DocumentName": "AWS-RunShellScript", "InstanceIds": ["i-1"]}
     call = Call(
-        "ssm", "SendCommand", parameters, "eu-west-1", "0", arns=lambda _, name: name, tags=lambda _: {"a": "b"}
+        "ssm", "SendCommand", parameters, "eu-west-1", "0", resolve_arn=lambda _, name: name, tags=lambda _: {"a": "b"}
     )
 
     assert [check.context for check in checks(call)] == [{}, {"ssm:resourceTag/a": "b"}]
@@ -176,7 +178,7 @@ def test_request_parameters_become_condition_keys(
     operation: str, parameters: dict[str, Any], expected: dict[str, str]
 ) -> None:
     parameters = {"Bucket": "snapshots", "Key": "k", **parameters}
-    call = Call("s3", operation, parameters, "eu-west-1", "0", arns=lambda _, name: name, now=NOW)
+    call = Call("s3", operation, parameters, "eu-west-1", "0", resolve_arn=lambda _, name: name, now=NOW)
 
     assert checks(call)[0].context == expected
 
@@ -222,6 +224,8 @@ def test_bucket_operations_map_to_their_iam_action_names(operation: str, action:
 )
 def test_partition_key_is_a_condition_key(operation: str, parameters: dict[str, Any]) -> None:
     request = {"TableName": "holdfast", **parameters}
-    call = Call("dynamodb", operation, request, "eu-west-1", "000000000000", arns=lambda kind, name: f"{kind}/{name}")
+    call = Call(
+        "dynamodb", operation, request, "eu-west-1", "000000000000", resolve_arn=lambda kind, name: f"{kind}/{name}"
+    )
     (check,) = checks(call)
     assert check.context == {"dynamodb:LeadingKeys": "FRESHNESS"}

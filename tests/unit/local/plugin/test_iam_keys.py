@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from holdfast.local.plugin.iam_actions import Call
-from holdfast.local.plugin.iam_keys import KeyUse, key_checks, key_of_put, key_of_stored
+from holdfast.local.plugin.iam_keys import KeyUse, key_checks, key_for_new_object, key_for_stored_object
 
 KEY = "arn:aws:kms:eu-west-1:000000000000:key/1"
 DEFAULT = {
@@ -15,7 +15,7 @@ DEFAULT = {
 
 
 def actions(service: str, operation: str, **parameters: Any) -> list[str]:
-    call = Call(service, operation, parameters, "eu-west-1", "000000000000", arns=lambda _, name: name)
+    call = Call(service, operation, parameters, "eu-west-1", "000000000000", resolve_arn=lambda _, name: name)
     return [check.action for check in key_checks(call, KeyUse(KEY, {}))]
 
 
@@ -48,8 +48,8 @@ def test_a_topic_and_a_secret_need_their_keys_as_well() -> None:
 
 
 def test_check_carries_the_service_and_the_encryption_context() -> None:
-    call = Call("s3", "GetObject", {}, "eu-west-1", "000000000000", arns=lambda _, name: name)
-    (check,) = key_checks(call, key_of_stored("b", "k", KEY, with_bucket_key=True))
+    call = Call("s3", "GetObject", {}, "eu-west-1", "000000000000", resolve_arn=lambda _, name: name)
+    (check,) = key_checks(call, key_for_stored_object("b", "k", KEY, with_bucket_key=True))
     assert check.resource == KEY
     assert check.context == {
         "kms:ViaService": "s3.eu-west-1.amazonaws.com",
@@ -59,11 +59,11 @@ def test_check_carries_the_service_and_the_encryption_context() -> None:
 
 
 def test_without_a_bucket_key_the_context_is_the_object() -> None:
-    assert key_of_stored("b", "k", KEY, with_bucket_key=False).context == {"aws:s3:arn": "arn:aws:s3:::b/k"}
+    assert key_for_stored_object("b", "k", KEY, with_bucket_key=False).context == {"aws:s3:arn": "arn:aws:s3:::b/k"}
 
 
 def test_unencrypted_resource_needs_no_key_checks() -> None:
-    call = Call("s3", "GetObject", {}, "eu-west-1", "000000000000", arns=lambda _, name: name)
+    call = Call("s3", "GetObject", {}, "eu-west-1", "000000000000", resolve_arn=lambda _, name: name)
     assert key_checks(call, None) == []
 
 
@@ -81,5 +81,5 @@ def test_unencrypted_resource_needs_no_key_checks() -> None:
 def test_put_uses_the_requested_key_or_the_bucket_default(
     default: dict[str, Any] | None, asked: dict[str, str], key: str | None
 ) -> None:
-    use = key_of_put("b", default, {"Key": "k", **asked})
+    use = key_for_new_object("b", default, {"Key": "k", **asked})
     assert (use.key if use else None) == key

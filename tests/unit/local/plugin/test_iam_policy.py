@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.local.plugin.iam_policy import Decision, Principal, addressed_to, decide, decide_both
+from holdfast.local.plugin.iam_policy import Decision, Principal, combine_decisions, decide, statements_for
 
 OBJECT = "arn:aws:s3:::snapshots/prod/a"
 
@@ -135,13 +135,13 @@ def test_resource_policy_statement_applies_to_its_principals(
     effect: str, principal: str | dict[str, Any], *, addressed: bool
 ) -> None:
     statement = {"Effect": effect, "Principal": principal, "Action": "s3:*", "Resource": "*"}
-    assert addressed_to([statement], ROLE) == ([statement] if addressed else [])
+    assert statements_for([statement], ROLE) == ([statement] if addressed else [])
 
 
 def test_unsupported_principal_matches_a_deny_but_never_an_allow() -> None:
     not_principal = {"NotPrincipal": {"AWS": ROLE.arn}, "Action": "s3:*", "Resource": "*"}
     deny, grant = ({"Effect": effect, **not_principal} for effect in ("Deny", "Allow"))
-    assert addressed_to([deny, grant], ROLE) == [deny]
+    assert statements_for([deny, grant], ROLE) == [deny]
 
 
 @pytest.mark.parametrize(
@@ -158,5 +158,5 @@ def test_unsupported_principal_matches_a_deny_but_never_an_allow() -> None:
 def test_one_allow_suffices_within_an_account_but_cross_account_needs_both(
     own: Decision, of_resource: Decision, within: Decision, between: Decision
 ) -> None:
-    assert decide_both(own, of_resource, same_account=True) == within
-    assert decide_both(own, of_resource, same_account=False) == between
+    assert combine_decisions(own, of_resource, same_account=True) == within
+    assert combine_decisions(own, of_resource, same_account=False) == between

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from holdfast.local.plugin.scheduler import Clock, Firing, filled_input
+from holdfast.local.plugin.scheduler import Clock, Firing, render_input
 
 NOW = datetime(2026, 3, 1, 10, 0, 0, 500_000, tzinfo=UTC)
 
@@ -100,4 +100,4 @@ def test_context_attributes_are_substituted_in_the_input() -> None:
     names = ("scheduled-time", "schedule-arn", "execution-id", "attempt-number")
     text = " ".join(f"<aws.scheduler.{name}>" for name in names)
 
-    assert filled_input(text, firing, "abc", 2) == "2022-03-22T18:59:43Z the-arn abc 2"
+    assert render_input(text, firing, "abc", 2) == "2022-03-22T18:59:43Z the-arn abc 2"

@@ -11,7 +11,7 @@ from builders.node import Node
 from builders.waiting import wait_for
 from holdfast.local import nodes
 from holdfast.local.home import Home
-from holdfast.local.plugin.ssm_commands import CallRefused, RunCommands
+from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
 
 INSTANCE = "mi-0123456789abcdef0"
 
@@ -54,7 +54,7 @@ def run(home: Home, text: str, *, speed: float = 1.0, **changes: Any) -> dict[st
 
 
 def refused(home: Home, **changes: Any) -> str:
-    with pytest.raises(CallRefused) as error:
+    with pytest.raises(SsmApiError) as error:
         RunCommands(home.nodes).send(request(**changes))
     return error.value.code
 
@@ -62,7 +62,7 @@ def refused(home: Home, **changes: Any) -> str:
 def test_unregistered_instance_is_invalid_and_nothing_runs(home: Home, tmp_path: Path) -> None:
     mark = tmp_path / "mark"
     service = RunCommands(home.nodes)
-    with pytest.raises(CallRefused) as error:
+    with pytest.raises(SsmApiError) as error:
         service.send(request(f"touch {mark}"))
     assert error.value.code == "InvalidInstanceId"
     assert service.invocations() == []
@@ -102,7 +102,7 @@ def test_output_is_truncated_at_the_service_limits(registered: Home) -> None:
 def test_a_new_invocation_does_not_exist_for_a_moment(registered: Home) -> None:
     service = RunCommands(registered.nodes, hidden_s=30)
     command_id = service.send(request())["CommandId"]
-    with pytest.raises(CallRefused) as error:
+    with pytest.raises(SsmApiError) as error:
         service.invocation(command_id, INSTANCE)
     assert error.value.code == "InvocationDoesNotExist"
 
@@ -129,7 +129,7 @@ def test_a_node_that_was_terminated_before_the_delivery_is_undeliverable(registe
     nodes.register(registered, INSTANCE, node.enter(), online=False)
     service = RunCommands(registered.nodes, hidden_s=0)
     command_id = service.send(request())["CommandId"]
-    nodes.forget(registered, INSTANCE)
+    nodes.deregister(registered, INSTANCE)
     assert wait_for_result(service, command_id)["StatusDetails"] == "Undeliverable"
 
 
@@ -172,6 +172,6 @@ def test_invalid_request_is_rejected(registered: Home, changes: dict[str, Any], 
 
 
 def test_a_command_that_was_never_sent_cannot_be_cancelled(home: Home) -> None:
-    with pytest.raises(CallRefused) as error:
+    with pytest.raises(SsmApiError) as error:
         RunCommands(home.nodes).cancel("11111111-2222-3333-4444-555555555555")
     assert error.value.code == "InvalidCommandId"

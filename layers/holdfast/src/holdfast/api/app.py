@@ -12,13 +12,19 @@ from aws_lambda_powertools.utilities.typing import LambdaContext
 from holdfast.api import access, backups, clusters, drills, live_routes, objects, report, restores, runs
 from holdfast.api.body import with_decoded_body
 from holdfast.api.path import require_canonical_path
-from holdfast.api.problems import answer, as_json, invalid, problem_of
-from holdfast.api.request_context import RequestContext, TimeBudget, begin, caller_in, out_of_time
+from holdfast.api.problems import as_json, invalid_input_error, problem_response, to_lambda_response
+from holdfast.api.request_context import (
+    RequestContext,
+    TimeBudget,
+    authenticated_caller,
+    out_of_time,
+    set_current_request,
+)
 from holdfast.api.time_limit import OutOfTimeError
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.handler import logger, metrics, services, tracer
-from holdfast.planning.access import text_of
+from holdfast.planning.access import format_caller
 
 app = APIGatewayRestResolver(enable_validation=True, serializer=as_json)
 for module in (access, clusters, report, backups, drills, runs, restores, live_routes, objects):
@@ -27,7 +33,7 @@ for module in (access, clusters, report, backups, drills, runs, restores, live_r
 
 def _known_error(error: HoldfastError) -> Response[str]:
     logger.info(error.message, extra={"code": error.code, "family": error.family})
-    return problem_of(error)
+    return problem_response(error)
 
 
 def _out_of_time(error: OutOfTimeError) -> Response[str]:
@@ -35,19 +41,19 @@ def _out_of_time(error: OutOfTimeError) -> Response[str]:
 
 
 def _invalid_request(error: RequestValidationError) -> Response[str]:
-    return problem_of(invalid(error.errors()))
+    return problem_response(invalid_input_error(error.errors()))
 
 
 def _unknown_route(_error: NotFoundError) -> Response[str]:
     hint = "See docs/reference/api.md for the list of routes."
-    return problem_of(InvalidInputError("route_unknown", "no route matches this path and method", hint=hint))
+    return problem_response(InvalidInputError("route_unknown", "no route matches this path and method", hint=hint))
 
 
 def _unexpected(_error: Exception) -> Response[str]:
     """Log an unexpected error and return a generic response, because the message may contain sensitive data."""
     logger.exception("unexpected")
     hint = "Search the function's log for the request id to find the cause."
-    return problem_of(PermanentError("unclassified", "internal error", hint=hint))
+    return problem_response(PermanentError("unclassified", "internal error", hint=hint))
 
 
 for error_type, error_handler in (
@@ -61,18 +67,21 @@ for error_type, error_handler in (
 
 
 def respond(
-    event: dict[str, Any], context: LambdaContext, given: Services, sleep: Callable[[float], None] | None = None
+    event: dict[str, Any],
+    context: LambdaContext,
+    request_services: Services,
+    sleep: Callable[[float], None] | None = None,
 ) -> dict[str, Any]:
     """Return the response to one request. `sleep` is for tests."""
     budget = sleep if isinstance(sleep, TimeBudget) else TimeBudget(sleep=sleep or time.sleep)
     try:
-        caller = caller_in(event)
-        logger.append_keys(caller=text_of(caller))
-        begin(RequestContext(given, caller, budget))
+        caller = authenticated_caller(event)
+        logger.append_keys(caller=format_caller(caller))
+        set_current_request(RequestContext(request_services, caller, budget))
         require_canonical_path(event)
         decoded = with_decoded_body(event)
     except HoldfastError as error:
-        return answer(_known_error(error))
+        return to_lambda_response(_known_error(error))
     response = app.resolve(decoded, context)
     # Log every change for auditing: API Gateway's logs are off, and CloudTrail records no data events by default.
     if event.get("httpMethod") != "GET":

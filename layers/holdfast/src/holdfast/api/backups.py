@@ -6,13 +6,14 @@ from typing import Annotated
 from aws_lambda_powertools.event_handler import Response
 from pydantic import Field
 
-from holdfast.api.fields import Backup, Cluster, JsonBody, Key, RequestBody, Started, accepted, new_router
-from holdfast.api.pages import Cursor, Limit, Page, page_of
+from holdfast.api.fields import Backup, Cluster, IdempotencyKey, JsonBody, RequestBody, Started, accepted, new_router
+from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
+from holdfast.engine.optional_services import retention_function
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import Sha256Hex
 from holdfast.models.retain import Applied, RetainEvent, RetentionRequest
-from holdfast.planning.access import text_of
+from holdfast.planning.access import format_caller
 
 router = new_router()
 _TAGS = ["backups"]
@@ -40,13 +41,13 @@ def list_backups(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Ba
 
     current_request().require("view")
     listing = backups_of(current_request().services, cluster)
-    page, next_cursor = page_of(listing.entries, lambda entry: entry.backup_id, cursor, limit, newest_first=True)
+    page, next_cursor = paginate(listing.entries, lambda entry: entry.backup_id, cursor, limit, newest_first=True)
     return Backups(backups=page, notes=tuple(listing.notes), next=next_cursor)
 
 
 @router.post("/clusters/<cluster>/backups", summary="Start a backup", tags=_TAGS, status_code=202)
 def start_backup(
-    cluster: Cluster, wish: Annotated[BackupWish, JsonBody] = DEFAULT_BACKUP_BODY, key: Key = ""
+    cluster: Cluster, body: Annotated[BackupWish, JsonBody] = DEFAULT_BACKUP_BODY, key: IdempotencyKey = ""
 ) -> Response[Started]:
     from holdfast.engine.backups.start_backup import start_manual
     from holdfast.engine.idempotency import scoped_key
@@ -54,7 +55,12 @@ def start_backup(
     current_request().require("backup")
     services, caller_key = current_request().services, scoped_key(current_request().caller, key)
     started = start_manual(
-        services, cluster, secrets.token_hex(8), force=wish.force, key=caller_key, by=text_of(current_request().caller)
+        services,
+        cluster,
+        secrets.token_hex(8),
+        force=body.force,
+        key=caller_key,
+        requester=format_caller(current_request().caller),
     )
     return accepted(started, f"runs/{started.run_id}")
 
@@ -65,7 +71,7 @@ def start_backup(
     tags=_TAGS,
     status_code=202,
 )
-def verify_backup(cluster: Cluster, backup: Backup, key: Key = "") -> Response[Started]:
+def verify_backup(cluster: Cluster, backup: Backup, key: IdempotencyKey = "") -> Response[Started]:
     from holdfast.engine.backups.start_backup import start_verification
     from holdfast.engine.idempotency import scoped_key
 
@@ -76,11 +82,11 @@ def verify_backup(cluster: Cluster, backup: Backup, key: Key = "") -> Response[S
 
 
 @router.post("/clusters/<cluster>/retention/removal", summary="Apply the cluster's retention rule", tags=_TAGS)
-def remove_backups(cluster: Cluster, wish: Annotated[RemovalWish, JsonBody]) -> Applied:
+def remove_backups(cluster: Cluster, body: Annotated[RemovalWish, JsonBody]) -> Applied:
     """Removes only the backups in the reviewed plan. If the request runs out of time, repeat it to remove the rest."""
     current_request().require("administer")
-    by = text_of(current_request().caller)
-    request = RetentionRequest(cluster=cluster, digest=wish.digest, seed=secrets.token_hex(8), by=by)
+    by = format_caller(current_request().caller)
+    request = RetentionRequest(cluster=cluster, digest=body.digest, seed=secrets.token_hex(8), by=by)
     return Applied.model_validate_json(
-        current_request().services.retaining.call(RetainEvent(request=request).model_dump_json())
+        retention_function(current_request().services).call(RetainEvent(request=request).model_dump_json())
     )

@@ -1,7 +1,7 @@
 """Routes for clusters, their freshness and their status."""
 
 from holdfast.api.fields import Cluster, new_router
-from holdfast.api.pages import Cursor, Limit, Page, page_of
+from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
 from holdfast.models.base import Utc
 from holdfast.models.cluster import ClusterSpec
@@ -31,7 +31,7 @@ class ClustersStatus(Page):
 def list_clusters(cursor: Cursor = "", limit: Limit = 50) -> Clusters:
     current_request().require("view")
     specs, unreadable = current_request().services.clusters.readable()
-    page, next_cursor = page_of(specs, lambda spec: spec.id, cursor, limit)
+    page, next_cursor = paginate(specs, lambda spec: spec.id, cursor, limit)
     return Clusters(clusters=page, unreadable=tuple(sorted(unreadable)), next=next_cursor)
 
 
@@ -46,7 +46,7 @@ def show_freshness(cursor: Cursor = "", limit: Limit = 50) -> FreshClusters:
     from holdfast.engine.overview.freshness import check_freshness
 
     current_request().require("view")
-    ids, next_cursor = ids_of_page(cursor, limit)
+    ids, next_cursor = page_cluster_ids(cursor, limit)
     report = check_freshness(current_request().services, ids)
     return FreshClusters(checked_at=report.checked_at, clusters=report.clusters, next=next_cursor)
 
@@ -56,12 +56,12 @@ def show_status(cursor: Cursor = "", limit: Limit = 50) -> ClustersStatus:
     from holdfast.engine.overview.status import fleet_status
 
     current_request().require("view")
-    ids, next_cursor = ids_of_page(cursor, limit)
+    ids, next_cursor = page_cluster_ids(cursor, limit)
     status = fleet_status(current_request().services, ids)
     return ClustersStatus(checked_at=status.checked_at, clusters=status.clusters, next=next_cursor)
 
 
-def ids_of_page(cursor: str, limit: int) -> tuple[tuple[str, ...], str]:
+def page_cluster_ids(cursor: str, limit: int) -> tuple[tuple[str, ...], str]:
     """Return the cluster ids of a page and the next cursor."""
     specs, _ = current_request().services.clusters.readable()
-    return page_of([spec.id for spec in specs], lambda name: name, cursor, limit)
+    return paginate([spec.id for spec in specs], lambda name: name, cursor, limit)

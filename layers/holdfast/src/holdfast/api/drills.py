@@ -7,7 +7,7 @@ from aws_lambda_powertools.event_handler.openapi.params import Path
 from pydantic import Field
 
 from holdfast.api.fields import Cluster, JsonBody, RequestBody, new_router
-from holdfast.api.pages import Cursor, Limit, Page, page_of
+from holdfast.api.pages import Cursor, Limit, Page, paginate
 from holdfast.api.request_context import current_request
 from holdfast.models.base import BackupId, Model
 from holdfast.models.drill import DrillEntry, DrillId, DrillRecord
@@ -47,7 +47,7 @@ def list_drills(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Dri
     entries = sorted(records.list_drills(services.reader, cluster), key=lambda each: each.drill_id, reverse=True)
     if not entries:
         services.clusters.get(cluster)  # raises `cluster_unknown`
-    page, next_cursor = page_of(entries, lambda each: each.drill_id, cursor, limit, newest_first=True)
+    page, next_cursor = paginate(entries, lambda each: each.drill_id, cursor, limit, newest_first=True)
     return Drills(drills=page, next=next_cursor)
 
 

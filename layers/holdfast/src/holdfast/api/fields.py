@@ -15,7 +15,7 @@ Cluster = Annotated[ClusterId, Path(description="The cluster's id.")]
 Backup = Annotated[BackupId, Path(description="The backup's id.")]
 Run = Annotated[RunId, Path(description="The run's id.")]
 Node = Annotated[NodeName, Path(description="The node's name.")]
-Key = Annotated[
+IdempotencyKey = Annotated[
     str,
     Header(
         alias="Idempotency-Key",

@@ -39,7 +39,7 @@ class HoldWish(RequestBody):
     reason: str = Field(default="", max_length=400, description="Reason for the hold.")
 
 
-NO_REASON = HoldWish()
+DEFAULT_HOLD_BODY = HoldWish()
 
 
 class Held(Model):
@@ -86,25 +86,25 @@ def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
     spec = current_request().services.clusters.get(cluster)
     check = TimeLimitedCheck(current_request(), f"holdfast csr list {cluster}")
     probe = f"csrs-{secrets.token_hex(6)}"
-    report = inspect_csrs(check.services, spec, probe, named=frozenset(node), wait=check.wait)
+    report = inspect_csrs(check.services, spec, probe, expected_nodes=frozenset(node), wait=check.wait)
     return CsrReport(**dict(report), unreachable=check.unreachable)
 
 
 @router.post("/clusters/<cluster>/restore-plans", summary="Preview a restore without changing anything", tags=_CLUSTERS)
-def plan_restore(cluster: Cluster, wish: Annotated[RestoreWish, JsonBody]) -> Preview:
+def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Preview:
     from holdfast.engine.restore.started import preview
     from holdfast.planning.naming import backup_id, run_id
 
     current_request().require("view")
-    if wish.objects:  # this function can read cluster credentials, so it must not also read snapshots
+    if body.objects:  # this function can read cluster credentials, so it must not also read snapshots
         hint = f"Start a run, which stores its plan and waits for approval: POST /clusters/{cluster}/restores"
         raise InvalidInputError("input_invalid", "this route cannot plan an object restore", hint=hint)
-    check = TimeLimitedCheck(current_request(), f"holdfast restore plan {cluster} {wish.backup or '--quorum'}")
+    check = TimeLimitedCheck(current_request(), f"holdfast restore plan {cluster} {body.backup or '--quorum'}")
     services = check.services
     spec = services.clusters.get(cluster)
     name = run_id(cluster, backup_id(services.clock(), "manual", secrets.token_hex(8)))
-    request = request_for(cluster, wish)
-    plan = preview(services, spec, request, name, wait=lambda probe: check.wait(probe.waits_for))
+    request = request_for(cluster, body)
+    plan = preview(services, spec, request, name, wait=lambda probe: check.wait(probe.pending))
     refused = any(finding.level == "refuse" for finding in plan.findings)
     return Preview(plan=plan, digest=plan.digest, refused=refused)
 
@@ -119,17 +119,17 @@ def plan_retention(cluster: Cluster) -> Retention:
 
 
 @router.post("/clusters/<cluster>/backups/<backup>/hold", summary="Protect a backup from removal", tags=_BACKUPS)
-def hold_backup(cluster: Cluster, backup: Backup, wish: Annotated[HoldWish, JsonBody] = NO_REASON) -> Held:
+def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, JsonBody] = DEFAULT_HOLD_BODY) -> Held:
     """An existing hold keeps its owner and reason. No Holdfast function can release a hold."""
     from holdfast.engine.catalogue.holds import hold
-    from holdfast.planning.access import text_of
+    from holdfast.planning.access import format_caller
 
     current_request().require("backup")
-    by = text_of(current_request().caller)
-    result = hold(current_request().services, cluster, backup, reason=wish.reason, held_by=by)
-    if result.already:
-        by, wish = result.already.held_by, HoldWish(reason=result.already.reason[:400])
-    return Held(backup_id=backup, held_by=by, reason=wish.reason, objects=len(result.objects))
+    by = format_caller(current_request().caller)
+    result = hold(current_request().services, cluster, backup, reason=body.reason, held_by=by)
+    if result.existing_hold:
+        by, body = result.existing_hold.held_by, HoldWish(reason=result.existing_hold.reason[:400])
+    return Held(backup_id=backup, held_by=by, reason=body.reason, objects=len(result.objects))
 
 
 @router.get("/clusters/<cluster>/backups/<backup>", summary="Show a backup and its verification", tags=_BACKUPS)

@@ -13,7 +13,7 @@ from aws_lambda_powertools.event_handler.openapi.params import Path, Query
 from pydantic import Field
 
 from holdfast.api.fields import Backup, Cluster, JsonBody, RequestBody, new_router
-from holdfast.api.pages import Cursor, Limit, Page, cursor_of, parts_of
+from holdfast.api.pages import Cursor, Limit, Page, decode_cursor, encode_cursor
 from holdfast.api.request_context import current_request
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import Manifest
@@ -21,7 +21,7 @@ from holdfast.models.base import BackupId, Model
 from holdfast.models.object_restore import ExtractedObject
 from holdfast.models.objects import ObjectSearch
 from holdfast.models.plan import Finding
-from holdfast.planning.access import text_of
+from holdfast.planning.access import format_caller
 
 if TYPE_CHECKING:
     from holdfast.engine.objects.snapshot import Snapshot
@@ -87,7 +87,7 @@ class ChangePage(Page):
     unreadable: tuple[UnreadableKey, ...]
 
 
-class ShownObject(Model):
+class ObjectResponse(Model):
     object: dict[str, Any]
     unknown_fields: tuple[str, ...]
 
@@ -139,7 +139,7 @@ def list_objects(
     wanted = Filter.parse(namespace or None, kind, selector)
     with _open(cluster, backup) as snapshot:
         entries, next_cursor = _page(snapshot.entries(wanted), cursor, limit)
-        result = listing.list_objects(snapshot, wanted, among=snapshot.read(entries))
+        result = listing.list_objects(snapshot, wanted, stored_objects=snapshot.read(entries))
     return ObjectPage.model_validate(result, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
@@ -163,18 +163,18 @@ def compare_objects(
     wanted = Filter.parse(namespace or None, kind, selector)
     with _open(cluster, backup) as old, _open(cluster, other) as new:
         keys, next_cursor = _page(changed_keys(old, new, wanted, everything=everything), cursor, limit)
-        diff = compare(old, new, wanted, everything=everything, among=keys)
+        diff = compare(old, new, wanted, everything=everything, only_keys=keys)
     return ChangePage.model_validate(diff, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
 @router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with Secrets masked", tags=_TAGS)
-def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ShownObject:
+def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ObjectResponse:
     from holdfast.objects.masking import masked
 
     current_request().require("restore", "approve")
     with _open(cluster, backup) as snapshot:
         content, unknown_fields = snapshot.get(kind, name, namespace or None).decoded()
-    return ShownObject(object=masked(content), unknown_fields=tuple(unknown_fields))
+    return ObjectResponse(object=masked(content), unknown_fields=tuple(unknown_fields))
 
 
 @router.get(f"{_BACKUP_PATH}/manifests", summary="Extract a namespace as manifests, without Secrets", tags=_TAGS)
@@ -194,7 +194,7 @@ def extract_objects(
     request = object_request(namespace=namespace, kind=kind, selector=selector)
     with _open(cluster, backup) as snapshot:
         selected = select(snapshot, request, max_bytes=_MAX_EXTRACT_BYTES)
-    exported = list(export(selected.candidates, request, secrets=False))
+    exported = list(export(selected.candidates, request, include_secrets=False))
     return Manifests(
         objects=tuple(each.entry for each in exported),
         files={each.file: each.manifest for each in exported if each.file},
@@ -203,7 +203,7 @@ def extract_objects(
 
 
 @router.post(f"{_BACKUP_PATH}/reveals", summary="Show the values of a Secret, and record the access", tags=_TAGS)
-def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealRequest, JsonBody]) -> ShownObject:
+def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealRequest, JsonBody]) -> ObjectResponse:
     """Only admins who are named in the access file may call this route."""
     from holdfast.engine.objects.reveal import permit_reveal, record_reveal
 
@@ -211,8 +211,10 @@ def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealReques
     with _open(cluster, backup) as snapshot:
         stored = snapshot.get("secret", body.name, body.namespace)
     content, unknown_fields = stored.decoded()
-    record_reveal(current_request().services, cluster, backup, stored.key, caller=text_of(current_request().caller))
-    return ShownObject(object=content, unknown_fields=tuple(unknown_fields))
+    record_reveal(
+        current_request().services, cluster, backup, stored.key, caller=format_caller(current_request().caller)
+    )
+    return ObjectResponse(object=content, unknown_fields=tuple(unknown_fields))
 
 
 def _open(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":
@@ -228,9 +230,9 @@ def _open(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":
 
 def _page[T](items: Iterable[T], cursor: str, limit: int) -> tuple[list[T], str]:
     """Return a page and the next cursor. The cursor is a plain offset, which is safe because backups never change."""
-    (position,) = parts_of(cursor, 1) if cursor else ("0",)
+    (position,) = decode_cursor(cursor, 1) if cursor else ("0",)
     if not position.isdecimal() or len(position) > 12:
         raise InvalidInputError("cursor_invalid", "invalid cursor", hint="Start again without a cursor.")
     end = int(position) + limit
     page = list(islice(items, int(position), end + 1))
-    return page[:limit], cursor_of(str(end)) if len(page) > limit else ""
+    return page[:limit], encode_cursor(str(end)) if len(page) > limit else ""

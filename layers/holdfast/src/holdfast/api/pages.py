@@ -19,11 +19,11 @@ class Page(Model):
     next: str = Field(default="", description="The cursor of the next page; empty on the last one.")
 
 
-def cursor_of(*parts: str) -> str:
+def encode_cursor(*parts: str) -> str:
     return base64.urlsafe_b64encode(json.dumps(parts).encode()).decode().rstrip("=")
 
 
-def parts_of(cursor: str, number: int) -> tuple[str, ...]:
+def decode_cursor(cursor: str, number: int) -> tuple[str, ...]:
     """Decode a cursor with `number` parts. Raises InvalidInputError `cursor_invalid`."""
     try:
         parts = json.loads(base64.b64decode(cursor + "=" * (-len(cursor) % 4), altchars=b"-_", validate=True))
@@ -34,12 +34,12 @@ def parts_of(cursor: str, number: int) -> tuple[str, ...]:
     return tuple(parts)
 
 
-def page_of[T](
+def paginate[T](
     entries: Sequence[T], key: Callable[[T], str], cursor: str, limit: int, *, newest_first: bool = False
 ) -> tuple[tuple[T, ...], str]:
     """Return a page of the sorted entries and the next cursor."""
     if cursor:
-        (after,) = parts_of(cursor, 1)
+        (after,) = decode_cursor(cursor, 1)
         entries = [each for each in entries if (key(each) < after if newest_first else key(each) > after)]
     page = tuple(entries[:limit])
-    return page, cursor_of(key(page[-1])) if len(entries) > limit else ""
+    return page, encode_cursor(key(page[-1])) if len(entries) > limit else ""

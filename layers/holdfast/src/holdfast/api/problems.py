@@ -48,12 +48,12 @@ class Problem(Model):
     hint: str = ""
 
 
-def status_of(error: HoldfastError) -> int:
+def http_status(error: HoldfastError) -> int:
     return _STATUS_BY_CODE.get(error.code, _STATUS_BY_FAMILY[error.family])
 
 
-def problem_of(error: HoldfastError) -> Response[str]:
-    status = status_of(error)
+def problem_response(error: HoldfastError) -> Response[str]:
+    status = http_status(error)
     headers: dict[str, str | list[str]] = {"Retry-After": str(_RETRY_AFTER_S)} if status in (503, 504) else {}
     problem = Problem(
         type=f"urn:holdfast:error:{error.code}",
@@ -67,7 +67,7 @@ def problem_of(error: HoldfastError) -> Response[str]:
     return Response(status_code=status, content_type=CONTENT_TYPE, body=problem.model_dump_json(), headers=headers)
 
 
-def invalid(errors: Iterable[Mapping[str, Any]]) -> InvalidInputError:
+def invalid_input_error(errors: Iterable[Mapping[str, Any]]) -> InvalidInputError:
     """Convert Powertools' validation errors, naming the fields but never their values."""
     fields = "; ".join(_field_error(each) for each in errors)
     hint = "See docs/reference/openapi.json for the fields of each route."
@@ -80,7 +80,7 @@ def _field_error(error: Mapping[str, Any]) -> str:
     return f"{name}: {str(error['msg']).removeprefix('Value error, ')}"
 
 
-def answer(problem: Response[str]) -> dict[str, Any]:
+def to_lambda_response(problem: Response[str]) -> dict[str, Any]:
     """Convert a problem to a Lambda response, for a request that was rejected before routing."""
     return {
         "statusCode": problem.status_code,

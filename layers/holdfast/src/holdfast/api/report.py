@@ -2,7 +2,7 @@
 
 from aws_lambda_powertools.event_handler import Response
 
-from holdfast.api.clusters import ids_of_page
+from holdfast.api.clusters import page_cluster_ids
 from holdfast.api.fields import new_router
 from holdfast.api.pages import Cursor, Limit
 from holdfast.api.request_context import current_request
@@ -31,7 +31,7 @@ def show_report(cursor: Cursor = "", limit: Limit = 200) -> Response[str]:
     from holdfast.pages.fleet import content_policy, fleet_page
 
     current_request().require("view")
-    ids, next_cursor = ids_of_page(cursor, limit)
+    ids, next_cursor = page_cluster_ids(cursor, limit)
     is_only_page = not cursor and not next_cursor
     page = fleet_page(fleet_report(current_request().services, None if is_only_page else ids))
     headers: dict[str, str | list[str]] = {

@@ -6,11 +6,11 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError, TransientError
 from holdfast.models.access import Action, Caller, Decision
-from holdfast.planning.access import caller_of
+from holdfast.planning.access import parse_caller
 
 # API Gateway gives up after 29 seconds.
 REQUEST_BUDGET_S = 22.0
@@ -29,13 +29,13 @@ class TimeBudget:
         self._started_at, self._slept = clock(), 0.0
 
     @property
-    def left(self) -> float:
+    def remaining_s(self) -> float:
         # In tests, sleeping does not advance the clock, so the time slept is a lower bound on the time used.
         return self._seconds - max(self._clock() - self._started_at, self._slept)
 
     def __call__(self, seconds: float) -> None:
         """Sleep. If too little time is left, raise TransientError `answer_takes_longer` without cancelling any work."""
-        if seconds > self.left:
+        if seconds > self.remaining_s:
             raise out_of_time("Repeat the request, or use the CLI, which has no time limit.")
         self._slept += seconds
         self._sleep(seconds)
@@ -53,11 +53,11 @@ class RequestContext:
 
     def require(self, *actions: Action) -> Decision:
         """Raise RefusedError `access_denied` unless the caller may perform one of the actions."""
-        return permit(self.services, self.caller, *actions)
+        return authorize(self.services, self.caller, *actions)
 
 
 _CURRENT: ContextVar[RequestContext] = ContextVar("request")
-begin = _CURRENT.set
+set_current_request = _CURRENT.set
 
 
 def current_request() -> RequestContext:
@@ -65,7 +65,7 @@ def current_request() -> RequestContext:
     return _CURRENT.get()
 
 
-def caller_in(event: Mapping[str, Any]) -> Caller:
+def authenticated_caller(event: Mapping[str, Any]) -> Caller:
     """Return the caller that API Gateway authenticated.
 
     Raises RefusedError `caller_unknown` if there is none, so a route without IAM authorization rejects every request.
@@ -76,4 +76,4 @@ def caller_in(event: Mapping[str, Any]) -> Caller:
         raise RefusedError(
             "caller_unknown", "the request is not authenticated", hint="Sign it with AWS credentials (SigV4)."
         )
-    return caller_of(arn)
+    return parse_caller(arn)

@@ -6,9 +6,10 @@ from typing import Annotated
 from aws_lambda_powertools.event_handler import Response
 from pydantic import Field
 
-from holdfast.api.fields import Cluster, JsonBody, Key, Node, RequestBody, Run, Started, accepted, new_router
+from holdfast.api.fields import Cluster, IdempotencyKey, JsonBody, Node, RequestBody, Run, Started, accepted, new_router
 from holdfast.api.request_context import current_request
-from holdfast.api.runs import PublicRun, public
+from holdfast.api.runs import PublicRun, public_run
+from holdfast.engine.optional_services import restore_executions
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex
 from holdfast.models.cluster import NodeName
@@ -18,7 +19,7 @@ from holdfast.models.restore import Allowance, ChangeRequest, RestoreMode, Resto
 router = new_router()
 _TAGS = ["restores"]
 
-Allowed = Annotated[tuple[Allowance, ...], Field(max_length=20, description="Codes of the checks to override.")]
+Overrides = Annotated[tuple[Allowance, ...], Field(max_length=20, description="Codes of the checks to override.")]
 
 
 class RestoreWish(RequestBody):
@@ -29,12 +30,12 @@ class RestoreWish(RequestBody):
     )
     mode: RestoreMode = "etcd"
     quorum: bool = False
-    allow: Allowed = ()
+    allow: Overrides = ()
     objects: ObjectRequest | None = Field(default=None, description="Restore only these objects of the backup.")
 
 
 class ReplacementWish(RequestBody):
-    allow: Allowed = ()
+    allow: Overrides = ()
 
 
 NO_OVERRIDES = ReplacementWish()
@@ -68,21 +69,21 @@ class Aborted(Model):
     execution: str = Field(description="The execution that rolls the run back, if any.")
 
 
-def request_for(cluster: str, wish: RestoreWish, key: str = "") -> ChangeRequest:
-    """Build the engine's request. Raises the same errors as `request_of` and `resolve_backup_id`."""
+def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest:
+    """Build the engine's request. Raises the same errors as `change_request` and `resolve_backup_id`."""
     from holdfast.engine.idempotency import earlier_input
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
     from holdfast.engine.short_ids import LATEST, resolve_backup_id
 
-    arguments = {"cluster": cluster, "allow": wish.allow, "quorum": wish.quorum, "objects": wish.objects}
-    if wish.backup is None:
-        return request_of(**arguments)
-    backup = wish.backup
+    arguments = {"cluster": cluster, "allow": body.allow, "quorum": body.quorum, "objects": body.objects}
+    if body.backup is None:
+        return change_request(**arguments)
+    backup = body.backup
     if backup == LATEST:
         # A repeated request must select the same backup, even if a newer one exists by then.
-        earlier = earlier_input(current_request().services.changes, cluster, key) if key else {}
+        earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}
         backup = earlier.get("backup") or resolve_backup_id(current_request().services, cluster, backup)
-    return request_of(**arguments, backup=backup, mode=wish.mode)
+    return change_request(**arguments, backup=backup, mode=body.mode)
 
 
 def _start(request: ChangeRequest, key: str, location: str) -> Response[Started]:
@@ -93,12 +94,14 @@ def _start(request: ChangeRequest, key: str, location: str) -> Response[Started]
 
 
 @router.post("/clusters/<cluster>/restores", summary="Request a restore", tags=_TAGS, status_code=202)
-def start_restore(cluster: Cluster, wish: Annotated[RestoreWish, JsonBody], key: Key = "") -> Response[Started]:
+def start_restore(
+    cluster: Cluster, body: Annotated[RestoreWish, JsonBody], key: IdempotencyKey = ""
+) -> Response[Started]:
     """The run inspects the cluster, makes a plan, and waits for approval before it changes anything."""
     from holdfast.engine.idempotency import scoped_key
 
     current_request().require("restore")
-    return _start(request_for(cluster, wish, scoped_key(current_request().caller, key)), key, "restores")
+    return _start(request_for(cluster, body, scoped_key(current_request().caller, key)), key, "restores")
 
 
 @router.get("/clusters/<cluster>/restores/<run>", summary="Show the plan, its approval and each step", tags=_TAGS)
@@ -108,7 +111,7 @@ def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
     current_request().require("view")
     status = change_status(current_request().services, cluster, run)
     return RestoreStatus(
-        record=public(status.record),
+        record=public_run(status.record),
         plan=status.plan,
         digest=status.plan.digest if status.plan else None,
         approval=status.approval,
@@ -118,7 +121,7 @@ def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
 
 
 @router.post("/clusters/<cluster>/restores/<run>/approval", summary="Approve a restore", tags=_TAGS)
-def approve_restore(cluster: Cluster, run: Run, wish: Annotated[ApprovalWish, JsonBody]) -> Approval:
+def approve_restore(cluster: Cluster, run: Run, body: Annotated[ApprovalWish, JsonBody]) -> Approval:
     from holdfast.engine.restore.authorized import approve_for
 
     return approve_for(
@@ -126,9 +129,9 @@ def approve_restore(cluster: Cluster, run: Run, wish: Annotated[ApprovalWish, Js
         current_request().caller,
         cluster,
         run,
-        typed=wish.cluster,
-        digest=wish.digest,
-        alone=wish.alone,
+        confirmation=body.cluster,
+        digest=body.digest,
+        self_approval_reason=body.alone,
     )
 
 
@@ -159,12 +162,12 @@ def resume_restore(cluster: Cluster, run: Run) -> Response[Started]:
     status_code=202,
 )
 def replace_member(
-    cluster: Cluster, node: Node, wish: Annotated[ReplacementWish, JsonBody] = NO_OVERRIDES, key: Key = ""
+    cluster: Cluster, node: Node, body: Annotated[ReplacementWish, JsonBody] = NO_OVERRIDES, key: IdempotencyKey = ""
 ) -> Response[Started]:
     """Like a restore, the run waits for approval before it changes anything."""
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
 
-    return _start(request_of(cluster=cluster, replace=node, allow=wish.allow), key, "../../restores")
+    return _start(change_request(cluster=cluster, replace=node, allow=body.allow), key, "../../restores")
 
 
 @router.post(
@@ -174,12 +177,12 @@ def replace_member(
     status_code=202,
 )
 def approve_requests(
-    cluster: Cluster, wish: Annotated[RequestsWish, JsonBody] = NO_NEW_NODES, key: Key = ""
+    cluster: Cluster, body: Annotated[RequestsWish, JsonBody] = NO_NEW_NODES, key: IdempotencyKey = ""
 ) -> Response[Started]:
     """Like a restore, the run waits for approval before it changes anything."""
     from holdfast.engine.nodes.csrs import require_csr_support
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
 
     current_request().require("restore")
     require_csr_support(current_request().services.clusters.get(cluster))
-    return _start(request_of(cluster=cluster, csrs=True, nodes=wish.nodes), key, "../restores")
+    return _start(change_request(cluster=cluster, csrs=True, nodes=body.nodes), key, "../restores")

@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from holdfast.api.fields import Cluster, Run, new_router
-from holdfast.api.pages import Cursor, Limit, Page, cursor_of, parts_of
+from holdfast.api.pages import Cursor, Limit, Page, decode_cursor, encode_cursor
 from holdfast.api.request_context import current_request
 from holdfast.errors import InvalidInputError
 from holdfast.models.base import Sha256Hex, StoredModel, Utc
@@ -31,7 +31,7 @@ class Runs(Page):
     runs: tuple[PublicRun, ...]
 
 
-def public(record: RunRecord) -> PublicRun:
+def public_run(record: RunRecord) -> PublicRun:
     from holdfast.engine.runs import public_record
 
     return PublicRun.model_validate(public_record(record))
@@ -46,14 +46,14 @@ def list_runs(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Runs:
     if not records and not cursor:
         services.clusters.get(cluster)  # raises `cluster_unknown`
     last = records[limit - 1] if len(records) > limit else None
-    next_cursor = cursor_of(last.started_at.isoformat(), last.run_id) if last else ""
-    return Runs(runs=tuple(map(public, records[:limit])), next=next_cursor)
+    next_cursor = encode_cursor(last.started_at.isoformat(), last.run_id) if last else ""
+    return Runs(runs=tuple(map(public_run, records[:limit])), next=next_cursor)
 
 
 def _parse_cursor(cursor: str) -> tuple[datetime, str] | None:
     if not cursor:
         return None
-    started_at, run = parts_of(cursor, 2)
+    started_at, run = decode_cursor(cursor, 2)
     try:
         return datetime.fromisoformat(started_at), run[:80]
     except ValueError:
@@ -63,4 +63,4 @@ def _parse_cursor(cursor: str) -> tuple[datetime, str] | None:
 @router.get("/clusters/<cluster>/runs/<run>", summary="Show a run's progress or outcome", tags=_TAGS)
 def show_run(cluster: Cluster, run: Run) -> PublicRun:
     current_request().require("view")
-    return public(current_request().services.runs.get(cluster, run))
+    return public_run(current_request().services.runs.get(cluster, run))

@@ -34,8 +34,8 @@ class TimeLimitedCheck:
     `command` is the equivalent CLI command, which is suggested to the caller if time runs out.
     """
 
-    def __init__(self, asked: RequestContext, command: str) -> None:
-        self._services, self._budget, self._command = asked.services, asked.sleep, command
+    def __init__(self, request: RequestContext, command: str) -> None:
+        self._services, self._budget, self._command = request.services, request.sleep, command
         self._failures: dict[str, TransientError] = {}
         self._remaining_at_start: dict[tuple[str, str], float] = {}
 
@@ -49,7 +49,7 @@ class TimeLimitedCheck:
 
     def wait(self, pending: Pending) -> None:
         """Sleep until the next poll. Raises OutOfTimeError if that would miss the deadline."""
-        if pending.wait_s > self._budget.left:
+        if pending.wait_s > self._budget.remaining_s:
             raise OutOfTimeError(self._command)
         self._budget(pending.wait_s)
 
@@ -57,12 +57,12 @@ class TimeLimitedCheck:
         """Run or poll a step. Raises OutOfTimeError, or TransientError `node_unreachable` if the step times out."""
         if failure := self._failures.get(node):
             raise TransientError(failure.code, failure.message, hint=failure.hint)
-        if self._budget.left <= 0:
+        if self._budget.remaining_s <= 0:
             raise OutOfTimeError(self._command)
-        remaining_at_start = self._remaining_at_start.setdefault((node, key), self._budget.left)
+        remaining_at_start = self._remaining_at_start.setdefault((node, key), self._budget.remaining_s)
         try:
             result = nodes.run(node, key, command, handle)
-            if isinstance(result, Running) and remaining_at_start - self._budget.left > STEP_TIMEOUT_S:
+            if isinstance(result, Running) and remaining_at_start - self._budget.remaining_s > STEP_TIMEOUT_S:
                 nodes.cancel(node, key)
                 text = f"{node} did not respond within {STEP_TIMEOUT_S:.0f} seconds"
                 raise TransientError("node_unreachable", text, hint=f"Use the CLI, which waits longer: {self._command}")

@@ -17,7 +17,7 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 _TIMEOUT_S = 1.0
 
 
-class AwsCalls:
+class AwsClient:
     """A minimal AWS client that takes its region and credentials from a Lambda function's environment."""
 
     def __init__(self, environment: Mapping[str, str], clock: Callable[[], float] = time.time) -> None:
@@ -37,7 +37,7 @@ class AwsCalls:
         text: str | None = fields.get("SecretString")
         return b64decode(fields["SecretBinary"]).decode(errors="replace") if text is None else text
 
-    def start(self, function: str, event: Mapping[str, object]) -> None:
+    def invoke_async(self, function: str, event: Mapping[str, object]) -> None:
         """Invoke a function asynchronously.
 
         Raises TransientError `functions_unavailable` or PermanentError `functions_refused`.

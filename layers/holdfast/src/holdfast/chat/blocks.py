@@ -1,7 +1,7 @@
 """Build Slack messages (docs.slack.dev, "Block Kit").
 
-`rich` escapes every value that comes from a cluster or a user. `message` stays within Slack's limits by omitting lines,
-and notes how many it omitted.
+`format_markup` escapes every value that comes from a cluster or a user. `message` stays within Slack's limits by
+omitting lines, and notes how many it omitted.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,23 +30,23 @@ def escaped(value: object) -> Markup:
     return Markup("".join(_ESCAPES.get(char, char) for char in characters))
 
 
-def rich(form: str, *values: object) -> Markup:
-    """Fill in the format string `form`, escaping every value that is not already Markup."""
-    return Markup(form.format(*(value if isinstance(value, Markup) else escaped(value) for value in values)))
+def format_markup(template: str, *values: object) -> Markup:
+    """Fill in the format string `template`, escaping every value that is not already Markup."""
+    return Markup(template.format(*(value if isinstance(value, Markup) else escaped(value) for value in values)))
 
 
 class Button(NamedTuple):
     """A button.
 
-    Slack sends back `value` (a run id and its plan digest) when the button is clicked. If `sure` is set, Slack first
-    shows that text as a confirmation prompt.
+    Slack sends back `value` (a run id and its plan digest) when the button is clicked. If `confirmation` is set, Slack
+    first shows that text as a confirmation prompt.
     """
 
     label: str
     action: str
     value: str
     style: str = ""
-    sure: str = ""
+    confirmation: str = ""
 
 
 class Message(NamedTuple):
@@ -66,15 +66,20 @@ def message(text: Markup, lines: Iterable[Markup], *, buttons: Sequence[Button] 
     if buttons:
         blocks.append({"type": "actions", "elements": [_button(each) for each in buttons]})
     if command:
-        blocks.append({"type": "context", "elements": [_mrkdwn(cut(rich("On the command line: `{}`", command), 1000))]})
-    return Message(cut(text, _MAX_TEXT_LENGTH), tuple(blocks))
+        blocks.append(
+            {
+                "type": "context",
+                "elements": [_mrkdwn(truncate(format_markup("On the command line: `{}`", command), 1000))],
+            }
+        )
+    return Message(truncate(text, _MAX_TEXT_LENGTH), tuple(blocks))
 
 
-def cut(text: Markup, most: int) -> Markup:
-    """Truncate to `most` characters without splitting an escape sequence."""
-    if len(text) <= most:
+def truncate(text: Markup, max_length: int) -> Markup:
+    """Truncate to `max_length` characters without splitting an escape sequence."""
+    if len(text) <= max_length:
         return text
-    kept = text[: most - 2]
+    kept = text[: max_length - 2]
     start = kept.rfind("&", len(kept) - 4)
     return Markup(f"{kept[:start] if start >= 0 and ';' not in kept[start:] else kept} …")
 
@@ -83,14 +88,14 @@ def _pack(lines: Sequence[Markup], command: str) -> list[Markup]:
     """Pack the lines into as few sections as possible, and note how many lines did not fit."""
     texts: list[str] = []
     for number, line in enumerate(lines):
-        short = cut(line, _MAX_SECTION_LENGTH // 2)
+        short = truncate(line, _MAX_SECTION_LENGTH // 2)
         if texts and len(texts[-1]) + len(short) + 1 <= _MAX_SECTION_LENGTH - 200:
             texts[-1] += f"\n{short}"
         elif len(texts) < _MAX_SECTIONS:
             texts.append(short)
         else:
-            more = rich("… and {} more lines", len(lines) - number)
-            texts[-1] += f"\n{more}" + (rich(": `{}`", command) if len(command) < 100 else "")
+            more = format_markup("… and {} more lines", len(lines) - number)
+            texts[-1] += f"\n{more}" + (format_markup(": `{}`", command) if len(command) < 100 else "")
             break
     return [Markup(text or " ") for text in texts]
 
@@ -104,9 +109,13 @@ def _mrkdwn(text: Markup) -> Block:
     return {"type": "mrkdwn", "text": text, "verbatim": True}
 
 
-def plain_text(text: str, most: int) -> Block:
-    """Return a text object without markup, truncated to `most` characters."""
-    return {"type": "plain_text", "text": text if len(text) <= most else f"{text[: most - 2]} …", "emoji": False}
+def plain_text(text: str, max_length: int) -> Block:
+    """Return a text object without markup, truncated to `max_length` characters."""
+    return {
+        "type": "plain_text",
+        "text": text if len(text) <= max_length else f"{text[: max_length - 2]} …",
+        "emoji": False,
+    }
 
 
 def _button(button: Button) -> Block:
@@ -118,10 +127,10 @@ def _button(button: Button) -> Block:
     }
     if button.style:
         element["style"] = button.style
-    if button.sure:
+    if button.confirmation:
         element["confirm"] = {
             "title": plain_text(button.label, 100),
-            "text": plain_text(button.sure, 300),
+            "text": plain_text(button.confirmation, 300),
             "confirm": plain_text(button.label, 30),
             "deny": plain_text("Back", 30),
         }

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from holdfast.chat.blocks import Block, Markup, message, plain_text
 
 APPROVE = "approve"
-INPUT, REASON, TYPED = "cluster", "reason", "typed"
+CLUSTER_BLOCK, REASON_BLOCK, INPUT_ACTION = "cluster", "reason", "typed"
 _PROMPT = Markup("Approving starts the restore. Type the cluster id to confirm.")
 _SELF_APPROVAL_NOTE = Markup(
     "You requested this restore. To approve it yourself, give a reason. Everyone will be notified, and you must "
@@ -21,7 +21,10 @@ _SELF_APPROVAL_NOTE = Markup(
 def approval(value: str, facts: Iterable[Markup] = (), *, reason: bool = False) -> Block:
     """Build the dialog for a button's `value`. With `reason`, also ask for the reason for a self-approval."""
     lines = (*facts, *((_SELF_APPROVAL_NOTE,) if reason else ()), _PROMPT)
-    fields = [_input(INPUT, "Cluster id"), *([_input(REASON, "Why can no one else approve?")] if reason else [])]
+    fields = [
+        _input(CLUSTER_BLOCK, "Cluster id"),
+        *([_input(REASON_BLOCK, "Why can no one else approve?")] if reason else []),
+    ]
     return {
         **_modal(lines),
         "callback_id": APPROVE,
@@ -32,7 +35,7 @@ def approval(value: str, facts: Iterable[Markup] = (), *, reason: bool = False) 
 
 
 def _input(name: str, label: str) -> Block:
-    element = {"type": "plain_text_input", "action_id": TYPED, "max_length": 300}
+    element = {"type": "plain_text_input", "action_id": INPUT_ACTION, "max_length": 300}
     return {"type": "input", "block_id": name, "label": plain_text(label, 2000), "element": element}
 
 
@@ -53,4 +56,4 @@ def _modal(lines: Iterable[Markup]) -> Block:
 def submitted_value(view: Block, name: str) -> str:
     """Return the value of a field of a submitted dialog."""
     values = view.get("state", {}).get("values", {})
-    return str(values.get(name, {}).get(TYPED, {}).get("value") or "")
+    return str(values.get(name, {}).get(INPUT_ACTION, {}).get("value") or "")

@@ -11,11 +11,11 @@ from typing import Any
 
 from holdfast.chat import dialogs
 from holdfast.chat.app_secret import bot_token, signing_secrets
-from holdfast.chat.aws_call import AwsCalls
-from holdfast.chat.blocks import cut, rich
-from holdfast.chat.request import is_certificate_check, read
+from holdfast.chat.aws_call import AwsClient
+from holdfast.chat.blocks import format_markup, truncate
+from holdfast.chat.request import is_certificate_check, parse_request
 from holdfast.chat.signature import rejection_reason, signature_for_worker
-from holdfast.chat.slack import API, SlackApi
+from holdfast.chat.slack import API_URL, SlackApi
 from holdfast.errors import HoldfastError, PermanentError
 
 # A button click includes the whole message: at most 50 blocks of 3,000 characters.
@@ -25,23 +25,23 @@ _CACHE_S, _RELOAD_S = 300.0, 15.0
 _DIALOG_TIMEOUT_S = 1.0
 _FAILURE_MESSAGE = "Holdfast could not accept the request and did nothing. Retry in a minute, or use the command line."
 
-type Answer = dict[str, Any]
+type Response = dict[str, Any]
 
 
 class Endpoint:
     """The request handler. `api` replaces Slack's URL in tests."""
 
     def __init__(
-        self, environment: Mapping[str, str], *, clock: Callable[[], float] = time.time, api: str = API
+        self, environment: Mapping[str, str], *, clock: Callable[[], float] = time.time, api: str = API_URL
     ) -> None:
         self._environment = environment
         self._clock = clock
         self._api = api
-        self._aws = AwsCalls(environment, clock)
+        self._aws = AwsClient(environment, clock)
         self._secret = ""
         self._read_at = float("-inf")
 
-    def answer(self, event: Mapping[str, Any]) -> Answer:
+    def handle(self, event: Mapping[str, Any]) -> Response:
         """Handle an API Gateway event. Returns 401 if the signature is bad or expired, 503 if it cannot be checked."""
         text = event.get("body") or ""
         try:
@@ -62,7 +62,7 @@ class Endpoint:
         if reason:
             _log(PermanentError("request_refused", reason))
             return _status(401)
-        request = read(body, headers["x-slack-signature"])
+        request = parse_request(body, headers["x-slack-signature"])
         return self._dispatch(request) if request else _status(200)
 
     def _rejection_reason(self, body: bytes, headers: Mapping[str, str]) -> str:
@@ -80,20 +80,20 @@ class Endpoint:
             raise PermanentError("secret_malformed", f"the secret {name} has no signing_secret of 32 hex digits")
         return secrets
 
-    def _dispatch(self, request: dict[str, str]) -> Answer:
+    def _dispatch(self, request: dict[str, str]) -> Response:
         trigger = request.pop("trigger")
         if (request["kind"], request["action"]) == ("button", dialogs.APPROVE):
             request["view"] = self._open_dialog(trigger, request["value"])
         try:
             signature = signature_for_worker(signing_secrets(self._secret)[0], request)
             payload = {"request": request, "signature": signature}
-            self._aws.start(self._environment["HOLDFAST_CHAT_WORKER"], payload)
+            self._aws.invoke_async(self._environment["HOLDFAST_CHAT_WORKER"], payload)
         except HoldfastError as error:
             _log(error)
             return _failure(request["kind"])
         if request["kind"] != "command":
             return _status(200)
-        return _ephemeral(cut(rich("`/holdfast {}`: one moment.", request["text"]), 300))
+        return _ephemeral(truncate(format_markup("`/holdfast {}`: one moment.", request["text"]), 300))
 
     def _open_dialog(self, trigger: str, value: str) -> str:
         """Open the dialog and return its id. On failure, return ""; the worker then replies with a message instead."""
@@ -105,24 +105,24 @@ class Endpoint:
             return ""
 
 
-def _failure(kind: str) -> Answer:
+def _failure(kind: str) -> Response:
     if kind == "command":
         return _ephemeral(_FAILURE_MESSAGE)
     if kind == "dialog":
-        return _json({"response_action": "errors", "errors": {dialogs.INPUT: _FAILURE_MESSAGE}})
+        return _json({"response_action": "errors", "errors": {dialogs.CLUSTER_BLOCK: _FAILURE_MESSAGE}})
     return _status(500)  # Slack shows a warning beside the button
 
 
-def _ephemeral(text: str) -> Answer:
+def _ephemeral(text: str) -> Response:
     return _json({"response_type": "ephemeral", "text": text})
 
 
-def _json(value: Answer) -> Answer:
+def _json(value: Response) -> Response:
     headers = {"Content-Type": "application/json; charset=utf-8"}
     return {"statusCode": 200, "headers": headers, "body": json.dumps(value)}
 
 
-def _status(code: int) -> Answer:
+def _status(code: int) -> Response:
     return {"statusCode": code, "headers": {"Content-Type": "text/plain"}, "body": ""}
 
 

@@ -14,7 +14,7 @@ _LOOKALIKES = str.maketrans({"<": "\u2039", ">": "\u203a", "`": "'"})
 _BOLD = re.compile(r"(?<![\w*])\*([^*\n]+)\*(?![\w*])")
 
 
-def inert(text: str) -> str:
+def neutralize(text: str) -> str:
     """Neutralize mentions such as `<!channel>` and Markdown links."""
     return text.translate(_LOOKALIKES).replace("](", "] (")
 
@@ -25,4 +25,4 @@ def as_text(message: Message) -> str:
     texts = [part["text"]["text"] if part["type"] == "section" else part.get("text") for part in parts]
     # Any backtick is template markup, because escaping removes backticks from values.
     plain = [_BOLD.sub(r"\1", text).replace("`", "") for text in texts if isinstance(text, str)]
-    return inert(unescape("\n".join(plain)))
+    return neutralize(unescape("\n".join(plain)))

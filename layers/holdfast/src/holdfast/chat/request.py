@@ -19,7 +19,7 @@ def is_certificate_check(body: bytes) -> bool:
     return b"ssl_check=" in body and parse_qs(body.decode(errors="replace")).get("ssl_check") == ["1"]
 
 
-def read(body: bytes, signature: str) -> dict[str, str] | None:
+def parse_request(body: bytes, signature: str) -> dict[str, str] | None:
     """Return the request's fields, or None if it needs no action. A repeated request has the same `id`."""
     form = {name: values[0] for name, values in parse_qs(body.decode(errors="replace")).items()}
     parsed = _interaction(form["payload"]) if "payload" in form else _command(form)
@@ -80,8 +80,8 @@ def _dialog_submission(view: dict[str, Any]) -> dict[str, str]:
         "kind": "dialog",
         "channel": "",
         "response_url": "",
-        "text": dialogs.submitted_value(view, dialogs.INPUT)[:_MAX_TEXT_LENGTH],
-        "reason": dialogs.submitted_value(view, dialogs.REASON)[:_MAX_TEXT_LENGTH],
+        "text": dialogs.submitted_value(view, dialogs.CLUSTER_BLOCK)[:_MAX_TEXT_LENGTH],
+        "reason": dialogs.submitted_value(view, dialogs.REASON_BLOCK)[:_MAX_TEXT_LENGTH],
         "action": str(view["callback_id"]),
         "value": str(view.get("private_metadata") or ""),
     }

@@ -9,9 +9,9 @@ from holdfast.chat.blocks import Block, Message
 from holdfast.chat.http_post import HttpResponse, NoResponseError, post
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 
-API = "https://slack.com/api/"
+API_URL = "https://slack.com/api/"
 # Response URLs must have this prefix; otherwise a request could make Holdfast post anywhere.
-HOOKS = "https://hooks.slack.com/"
+RESPONSE_URL_PREFIX = "https://hooks.slack.com/"
 _TRANSIENT_ERRORS = {"fatal_error", "internal_error", "ratelimited", "request_timeout", "service_unavailable"}
 _TOKEN_ERRORS = {"account_inactive", "invalid_auth", "missing_scope", "not_authed", "token_expired", "token_revoked"}
 _CHANNEL_ERRORS = {"channel_not_found", "is_archived", "not_in_channel", "restricted_action"}
@@ -29,7 +29,7 @@ class SlackApi:
     """
 
     def __init__(
-        self, token: Callable[[], str], *, api: str = API, hooks: str = HOOKS, timeout_s: float = 10.0
+        self, token: Callable[[], str], *, api: str = API_URL, hooks: str = RESPONSE_URL_PREFIX, timeout_s: float = 10.0
     ) -> None:
         self._token = token
         self._api = api

@@ -15,10 +15,10 @@ from typing import Any, NamedTuple
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from holdfast.cli.options import NOTE, move_globals_first
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP, move_globals_first
 
 # Set by the shell completion scripts.
-COMPLETE = "_HOLDFAST_COMPLETE"
+COMPLETION_VARIABLE = "_HOLDFAST_COMPLETE"
 # On a terminal narrower than this, the tables in Typer's rich help cut off option names.
 _MIN_RICH_WIDTH = 80
 
@@ -82,7 +82,7 @@ class Root(TyperGroup):
         if cmd_name not in _ENTRIES:
             return None
         command = load(cmd_name)
-        if COMPLETE in os.environ:
+        if COMPLETION_VARIABLE in os.environ:
             from holdfast.cli.usage.completion import complete_ids
 
             for each in (command, *(getattr(command, "commands", {}).values())):
@@ -140,7 +140,7 @@ def load(name: str) -> Any:
     return group.commands[name]
 
 
-def every_command() -> dict[str, Any]:
+def all_commands() -> dict[str, Any]:
     """Import all commands and return them by full name, excluding groups."""
     top_level = {name: load(name) for name in _ENTRIES}
     nested = {
@@ -167,7 +167,7 @@ def _prepare_help(path: str, command: Any) -> None:
     # Unwrap the docstring, so that it reflows to the terminal's width.
     command.help = re.sub(r"(?<=\S)\n(?=\S)", " ", command.help or "")
     if example := EXAMPLES.get(MAIN_COMMANDS.get(path, path)):
-        command.epilog = f"Example: {example}\n\n{NOTE}"
+        command.epilog = f"Example: {example}\n\n{GLOBAL_OPTIONS_HELP}"
     _hide_flag_types(command)
     if _is_narrow_terminal() and not hasattr(command, "commands"):
         command.rich_markup_mode = None

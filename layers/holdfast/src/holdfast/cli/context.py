@@ -36,33 +36,33 @@ def _is_interactive() -> bool:
 
 
 def _detach(work: Callable[[], None]) -> None:
-    from holdfast.cli.usage.completion_cache import detached
+    from holdfast.cli.usage.completion_cache import run_detached
 
-    detached(work)
+    run_detached(work)
 
 
 @dataclass
 class Session:
     """One invocation of the command line, with side effects that tests can replace.
 
-    `attended` returns whether a user can answer prompts, `ask` prompts on standard error, and `ask_hidden` does so for
-    secrets. `detach` runs a task in the background.
+    `is_interactive` returns whether a user can answer prompts, `ask` prompts on standard error, and `ask_hidden` does
+    so for secrets. `detach` runs a task in the background.
     """
 
     connect: "Callable[[GlobalOptions], Services]" = _connect_to_aws
     sleep: Callable[[float], None] = time.sleep
-    attended: Callable[[], bool] = _is_interactive
+    is_interactive: Callable[[], bool] = _is_interactive
     ask: Callable[[str], str] = _ask
     ask_hidden: Callable[[str], str] = _ask_hidden
     detach: Callable[[Callable[[], None]], None] = _detach
-    given: GlobalOptions = field(default_factory=GlobalOptions)
+    parsed_options: GlobalOptions = field(default_factory=GlobalOptions)
 
     @cached_property
     def options(self) -> GlobalOptions:
         """The global options, with the current context applied."""
         from holdfast.cli.admin.contexts import apply_context
 
-        return apply_context(self.given, os.environ)
+        return apply_context(self.parsed_options, os.environ)
 
     @cached_property
     def services(self) -> "Services":
@@ -71,11 +71,11 @@ class Session:
     @property
     def as_json(self) -> bool:
         """Whether the output format is JSON or YAML."""
-        return self.given.output.for_programs
+        return self.parsed_options.output.is_machine_readable
 
-    def refuse_unattended(self, code: str, hint: str) -> None:
+    def require_interactive(self, code: str, hint: str) -> None:
         """Raise InvalidInputError `code` if no user can be prompted."""
-        if self.as_json or not self.attended():
+        if self.as_json or not self.is_interactive():
             text = "cannot ask for confirmation: there is no terminal, or the output format is JSON or YAML"
             raise InvalidInputError(code, text, hint=hint)
 

@@ -21,7 +21,7 @@ def exit_code(error: HoldfastError) -> int:
     return REFUSED if isinstance(error, RefusedError) else FAILED
 
 
-def guarded(work: Callable[[], object], *, as_json: bool, debug: bool = False) -> int:
+def run_guarded(work: Callable[[], object], *, as_json: bool, debug: bool = False) -> int:
     """Run the parsed command line, report errors, and return the exit code."""
     try:
         returned = work()
@@ -54,10 +54,10 @@ def show_error(code: str, family: str, message: str, hint: str, *, as_json: bool
     typer.secho(f"error[{code}]: ", fg=typer.colors.RED, bold=True, err=True, nl=False)
     typer.echo(_indented(message), err=True)
     if hint:
-        from holdfast.cli.learn.explain import as_command
+        from holdfast.cli.learn.explain import replace_doc_paths
 
         typer.secho("hint: ", fg=typer.colors.CYAN, err=True, nl=False)
-        typer.echo(_indented(as_command(hint)), err=True)
+        typer.echo(_indented(replace_doc_paths(hint)), err=True)
 
 
 def _indented(text: str) -> str:

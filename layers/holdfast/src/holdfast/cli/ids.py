@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
@@ -19,34 +19,35 @@ def resolve_cluster(session: "Session", typed: str) -> str:
     return resolve_cluster_id(session.services, typed)
 
 
-def resolve_backup(session: "Session", cluster: str, typed: str, *, changes: bool = False) -> str:
-    """Resolve a backup id. A command that changes something sets `changes` to print the full id."""
+def resolve_backup(session: "Session", cluster: str, typed: str, *, mutating: bool = False) -> str:
+    """Resolve a backup id. A command that changes something sets `mutating` to print the full id."""
     from holdfast.engine.short_ids import resolve_backup_id
 
     def note_newer(newer: str) -> None:
-        say(
+        echo(
             console(stderr=True),
             f"note: {newer} is newer and may be intact; to check it: holdfast backup verify {cluster} {newer}",
         )
 
-    backup_id = resolve_backup_id(session.services, cluster, typed, doubtful=note_newer)
-    if changes and backup_id != typed:
-        say(console(stderr=True), f"{typed} of {cluster} is {backup_id}")
+    backup_id = resolve_backup_id(session.services, cluster, typed, on_doubtful=note_newer)
+    if mutating and backup_id != typed:
+        echo(console(stderr=True), f"{typed} of {cluster} is {backup_id}")
     return backup_id
 
 
 def resolve_run(
-    session: "Session", typed: str, cluster: str | None = None, *, restores: bool = False, changes: bool = False
+    session: "Session", typed: str, cluster: str | None = None, *, skip_backups: bool = False, mutating: bool = False
 ) -> tuple[str, str]:
     """Return the cluster and id of a run.
 
-    A command that changes something sets `changes` to print the full id. With `restores`, `latest` skips backup runs.
+    A command that changes something sets `mutating` to print the full id. With `skip_backups`, `latest` skips backup
+    runs.
     """
     from holdfast.engine.short_ids import resolve_run_id
 
-    resolved = resolve_run_id(session.services, typed, cluster, restores=restores, changes=changes)
-    if changes and resolved[1] != typed:
-        say(console(stderr=True), f"{typed} is the run {resolved[1]}")
+    resolved = resolve_run_id(session.services, typed, cluster, restores=skip_backups, mutating=mutating)
+    if mutating and resolved[1] != typed:
+        echo(console(stderr=True), f"{typed} is the run {resolved[1]}")
     return resolved
 
 
@@ -57,7 +58,7 @@ def selected_clusters(
     if cluster and group:
         context.fail("pass either a cluster id or --group")
     if group:
-        from holdfast.engine.overview.fleet import clusters_of
+        from holdfast.engine.overview.fleet import clusters_in_group
 
-        return list(clusters_of(session.services, group))
+        return list(clusters_in_group(session.services, group))
     return [resolve_cluster(session, cluster)] if cluster else None

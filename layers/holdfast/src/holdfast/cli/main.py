@@ -10,10 +10,10 @@ from typing import Annotated
 import typer
 
 from holdfast import __version__
-from holdfast.cli.commands import COMPLETE, Root
+from holdfast.cli.commands import COMPLETION_VARIABLE, Root
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.errors import guarded
-from holdfast.cli.options import OUTPUT, STACK, GlobalOptions, OutputFormat, wants_debug, wants_json
+from holdfast.cli.errors import run_guarded
+from holdfast.cli.options import DEFAULT_STACK, OUTPUT, GlobalOptions, OutputFormat, wants_debug, wants_json
 from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
 
@@ -53,7 +53,7 @@ def holdfast(
     ] = None,
     stack: Annotated[
         str, typer.Option(metavar="NAME", envvar="HOLDFAST_STACK", help="CloudFormation stack name.")
-    ] = STACK,
+    ] = DEFAULT_STACK,
     named: Annotated[
         str | None,
         typer.Option(
@@ -70,7 +70,7 @@ def holdfast(
     Exit codes: 0 success, 1 failure, 2 invalid usage or input, 3 refused by a check.
     """
     OUTPUT.set(output)
-    session_of(context).given = GlobalOptions(
+    session_of(context).parsed_options = GlobalOptions(
         endpoint_url=endpoint_url,
         profile=profile,
         region=region,
@@ -78,7 +78,7 @@ def holdfast(
         output=output,
         debug=debug,
         context=named,
-        typed=frozenset(name for name in context.params if _is_on_command_line(context, name)),
+        explicit=frozenset(name for name in context.params if _is_on_command_line(context, name)),
     )
 
 
@@ -90,7 +90,7 @@ def _is_on_command_line(context: typer.Context, name: str) -> bool:
 def main(arguments: Sequence[str], session: Session | None = None) -> int:
     """Run `holdfast ARGUMENTS` and return the exit code. Tests pass their own session."""
     command = typer.main.get_command(app)
-    if COMPLETE in os.environ:
+    if COMPLETION_VARIABLE in os.environ:
         from holdfast.cli.usage.completion import complete_ids
 
         complete_ids(command)
@@ -99,7 +99,7 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
 
         load_help_renderer()
     arguments = normalize_pasted(arguments)
-    return guarded(
+    return run_guarded(
         lambda: command.main(args=arguments, prog_name="holdfast", standalone_mode=False, obj=session or Session()),
         as_json=wants_json(arguments, os.environ),
         debug=wants_debug(arguments),
@@ -109,10 +109,10 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
 def run() -> None:
     """The console script's entry point."""
     _skip_unneeded_work()
-    if COMPLETE in os.environ:
-        from holdfast.cli.usage.completion import silence
+    if COMPLETION_VARIABLE in os.environ:
+        from holdfast.cli.usage.completion import detach_from_terminal
 
-        silence()
+        detach_from_terminal()
     escape_unencodable_output(sys.stdout)
     escape_unencodable_output(sys.stderr)
     sys.exit(main(sys.argv[1:]))

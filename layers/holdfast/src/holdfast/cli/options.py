@@ -5,8 +5,8 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from enum import StrEnum
 
-STACK = "holdfast"
-NOTE = "Global options: -o, --context, --stack, --profile, --region, --endpoint-url, --debug."
+DEFAULT_STACK = "holdfast"
+GLOBAL_OPTIONS_HELP = "Global options: -o, --context, --stack, --profile, --region, --endpoint-url, --debug."
 
 _VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context")
 _FLAGS = ("--debug",)
@@ -19,7 +19,7 @@ class OutputFormat(StrEnum):
     yaml = "yaml"
 
     @property
-    def for_programs(self) -> bool:
+    def is_machine_readable(self) -> bool:
         return self in (OutputFormat.json, OutputFormat.yaml)
 
 
@@ -34,11 +34,11 @@ class GlobalOptions:
     endpoint_url: str | None = None
     profile: str | None = None
     region: str | None = None
-    stack: str = STACK
+    stack: str = DEFAULT_STACK
     output: OutputFormat = OutputFormat.human
     debug: bool = False
     context: str | None = None  # from --context or HOLDFAST_CONTEXT
-    typed: frozenset[str] = frozenset()  # fields set on the command line, not by the environment
+    explicit: frozenset[str] = frozenset()  # fields set on the command line, not by the environment
 
 
 def move_globals_first(arguments: Sequence[str]) -> list[str]:

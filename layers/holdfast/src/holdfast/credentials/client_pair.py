@@ -13,11 +13,11 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.utils import CryptographyDeprecationWarning
 
-from holdfast.credentials.failures import Format, secret_malformed
+from holdfast.credentials.failures import SecretFormat, secret_malformed
 from holdfast.models.pem import is_encrypted, private_key
 
 
-def plain_key(text: str) -> str:
+def normalize_key(text: str) -> str:
     """Return the key in a format that TLS libraries accept.
 
     If the key must be converted first, raises ValueError with the command that does so.
@@ -30,7 +30,7 @@ def plain_key(text: str) -> str:
     return key
 
 
-def leaf_first(name: str, fields: Mapping[str, object], form: Format) -> dict[str, object]:
+def leaf_first(name: str, fields: Mapping[str, object], secret_format: SecretFormat) -> dict[str, object]:
     """Reorder `cert` so that the certificate matching `key` comes first, followed by its issuers.
 
     Raises `secret_malformed` if none matches. Unparsable values are left for the model to reject.
@@ -47,7 +47,7 @@ def leaf_first(name: str, fields: Mapping[str, object], form: Format) -> dict[st
     if leaf is None:
         ca = fields.get("ca")
         detail = "; it matches the certificate in ca" if isinstance(ca, str) and _matches_ca(public_key, ca) else ""
-        raise secret_malformed(name, f"key does not belong to the certificate in cert{detail}", form)
+        raise secret_malformed(name, f"key does not belong to the certificate in cert{detail}", secret_format)
     chain = [leaf]
     for link in chain:  # the list grows during the loop; an issuer that was renewed with a new key appears twice
         chain += [each for each in certificates if each.subject == link.issuer and each not in chain]

@@ -13,7 +13,7 @@ from base64 import b64decode
 
 import yaml
 
-from holdfast.credentials.failures import Format, secret_malformed
+from holdfast.credentials.failures import SecretFormat, secret_malformed
 
 # How many nested wrappers to remove (quoting, base64, a Secret or AWS CLI output). No real secret has more.
 _MAX_LAYERS = 6
@@ -21,11 +21,11 @@ _MAX_LAYERS = 6
 _BOMS = ("\ufeff", "\u00ef\u00bb\u00bf")
 
 
-def object_of(name: str, text: str, form: Format) -> dict[str, object]:
+def decode_secret(name: str, text: str, secret_format: SecretFormat) -> dict[str, object]:
     """Decode the secret. Raises `secret_malformed` if it is not an object."""
     fields = find_object(text)
     if fields is None:
-        raise secret_malformed(name, _diagnose(text), form)
+        raise secret_malformed(name, _diagnose(text), secret_format)
     return fields
 
 
@@ -53,7 +53,7 @@ def strip_boms(text: str) -> str:
     return text
 
 
-def text_of(data: bytes) -> str | None:
+def decode_text(data: bytes) -> str | None:
     """Decode bytes according to their byte-order mark, or as UTF-8.
 
     Returns None for any other encoding, because guessing a code page could corrupt a passphrase.
@@ -92,7 +92,7 @@ def _yaml(text: str) -> object:
 
 def _from_base64(text: str) -> str | None:
     try:
-        return text_of(b64decode("".join(text.split()), validate=True))
+        return decode_text(b64decode("".join(text.split()), validate=True))
     except (binascii.Error, ValueError):
         return None
 

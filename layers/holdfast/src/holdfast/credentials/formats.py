@@ -14,8 +14,8 @@ from datetime import UTC, datetime
 from pydantic import BaseModel, SecretStr, ValidationError
 
 from holdfast.chat.app_secret import bot_token, signing_secrets
-from holdfast.credentials.client_pair import leaf_first, not_after, plain_key
-from holdfast.credentials.decoding import find_object, object_of, strip_boms
+from holdfast.credentials.client_pair import leaf_first, normalize_key, not_after
+from holdfast.credentials.decoding import decode_secret, find_object, strip_boms
 from holdfast.credentials.failures import (
     ETCD_TLS,
     KUBERNETES,
@@ -24,7 +24,7 @@ from holdfast.credentials.failures import (
     SSH_KEY,
     STORE_KEYS,
     WEBHOOK,
-    Format,
+    SecretFormat,
     client_certificate_expired,
     secret_malformed,
 )
@@ -33,7 +33,7 @@ from holdfast.models.credentials import EtcdTls, KubernetesAccess, RancherKey, S
 from holdfast.models.pem import certificates, private_key
 from holdfast.models.storage import StoreKeys
 
-type Read = Callable[[str], str]
+type Normalizer = Callable[[str], str]
 
 MIN_KEY_LENGTH = 16
 # Keys of a kubernetes.io/tls Secret, and file names used by kubeadm and K3s.
@@ -54,7 +54,7 @@ _STORE_ALIASES = {
 }
 # Names used in Rancher's UI and in an HTTP header.
 _RANCHER_ALIASES = {"token": ("Bearer Token", "bearer_token", "Authorization"), "ca": ("ca.crt", "cacerts")}
-_PEM_NORMALIZERS = {"ca": certificates, "cert": certificates, "key": plain_key}
+_PEM_NORMALIZERS = {"ca": certificates, "cert": certificates, "key": normalize_key}
 # A JWT starts with eyJ, which is ZXlK in base64. A token that starts with ZXlK was copied from a Secret without being
 # decoded.
 _ENCODED_JWT = re.compile(r"ZXlK[A-Za-z0-9+/\s]+={0,2}\s*")
@@ -65,9 +65,11 @@ def parse_etcd_tls(name: str, text: str) -> EtcdTls:
 
     The PEM values are normalized.
     """
-    fields = read_with(name, renamed(object_of(name, text, ETCD_TLS), _ETCD_ALIASES), ETCD_TLS, _PEM_NORMALIZERS)
-    fields = trimmed(fields, "server_token")
-    return validated(name, EtcdTls, leaf_first(name, fields, ETCD_TLS), ETCD_TLS)
+    fields = normalize_fields(
+        name, resolve_aliases(decode_secret(name, text, ETCD_TLS), _ETCD_ALIASES), ETCD_TLS, _PEM_NORMALIZERS
+    )
+    fields = strip_fields(fields, "server_token")
+    return validate_fields(name, EtcdTls, leaf_first(name, fields, ETCD_TLS), ETCD_TLS)
 
 
 def parse_ssh_key(name: str, text: str) -> SshKey:
@@ -75,8 +77,8 @@ def parse_ssh_key(name: str, text: str) -> SshKey:
     fields = find_object(text)
     if fields is None or any(str(each).startswith("PuTTY") for each in fields):
         fields = {"private_key": text}
-    fields = strip_line_endings(renamed(fields, _SSH_ALIASES), "passphrase")
-    return validated(name, SshKey, read_with(name, fields, SSH_KEY, {"private_key": private_key}), SSH_KEY)
+    fields = strip_line_endings(resolve_aliases(fields, _SSH_ALIASES), "passphrase")
+    return validate_fields(name, SshKey, normalize_fields(name, fields, SSH_KEY, {"private_key": private_key}), SSH_KEY)
 
 
 def parse_kubernetes_access(name: str, text: str) -> KubernetesAccess:
@@ -84,16 +86,16 @@ def parse_kubernetes_access(name: str, text: str) -> KubernetesAccess:
 
     Also raises `secret_expired`, and the `kubeconfig_…` errors in kubeconfig.py.
     """
-    value = object_of(name, text, KUBERNETES)
+    value = decode_secret(name, text, KUBERNETES)
     only_value = next(iter(value.values())) if len(value) == 1 else None
     # Cluster API and `kubectl create secret --from-file` nest the kubeconfig under its file name.
     value = (find_object(only_value) if isinstance(only_value, str) else None) or value
     if "clusters" in value or value.get("kind") == "Config":
         fields = access_fields(name, value)
     else:
-        fields = read_with(name, renamed(value, _KUBERNETES_ALIASES), KUBERNETES, _PEM_NORMALIZERS)
-    fields = leaf_first(name, trimmed(fields, "server", "token"), KUBERNETES)
-    access = validated(name, KubernetesAccess, fields | {"token": _decode_jwt(fields.get("token"))}, KUBERNETES)
+        fields = normalize_fields(name, resolve_aliases(value, _KUBERNETES_ALIASES), KUBERNETES, _PEM_NORMALIZERS)
+    fields = leaf_first(name, strip_fields(fields, "server", "token"), KUBERNETES)
+    access = validate_fields(name, KubernetesAccess, fields | {"token": _decode_jwt(fields.get("token"))}, KUBERNETES)
     if access.cert is not None and (expires_at := not_after(access.cert.get_secret_value())) < datetime.now(UTC):
         raise client_certificate_expired(name, expires_at)
     return access
@@ -110,8 +112,8 @@ def _decode_jwt(token: object) -> object:
 
 def parse_store_keys(name: str, text: str) -> StoreKeys:
     """Parse S3 keys: JSON {"access_key", "secret_key", "session_token": optional}."""
-    fields = renamed(_unwrap(object_of(name, text, STORE_KEYS)), _STORE_ALIASES)
-    return validated(name, StoreKeys, trimmed(fields, *_STORE_ALIASES), STORE_KEYS)
+    fields = resolve_aliases(_unwrap(decode_secret(name, text, STORE_KEYS)), _STORE_ALIASES)
+    return validate_fields(name, StoreKeys, strip_fields(fields, *_STORE_ALIASES), STORE_KEYS)
 
 
 def _unwrap(fields: Mapping[str, object]) -> Mapping[str, object]:
@@ -126,9 +128,9 @@ def _unwrap(fields: Mapping[str, object]) -> Mapping[str, object]:
 def parse_webhook(name: str, text: str) -> Webhook:
     """Parse JSON {"url", "key": optional, "ca": optional PEM}."""
     # Do not trim the key: the receiver may read the same secret to verify signatures, so both must use identical bytes.
-    fields = trimmed(object_of(name, text, WEBHOOK), "url")
-    fields = read_with(name, fields, WEBHOOK, {"ca": certificates, "key": _check_key_length})
-    return validated(name, Webhook, fields, WEBHOOK)
+    fields = strip_fields(decode_secret(name, text, WEBHOOK), "url")
+    fields = normalize_fields(name, fields, WEBHOOK, {"ca": certificates, "key": _check_key_length})
+    return validate_fields(name, Webhook, fields, WEBHOOK)
 
 
 def parse_slack_token(name: str, text: str) -> SecretStr:
@@ -155,16 +157,16 @@ def _check_key_length(key: str) -> str:
 
 def parse_rancher_key(name: str, text: str) -> RancherKey:
     """Parse JSON {"token", "ca": optional PEM} or a bare token."""
-    fields = renamed(find_object(text) or {"token": text}, _RANCHER_ALIASES)
-    fields = read_with(name, fields, RANCHER, {"token": _strip_bearer_prefix, "ca": certificates})
-    return validated(name, RancherKey, fields, RANCHER)
+    fields = resolve_aliases(find_object(text) or {"token": text}, _RANCHER_ALIASES)
+    fields = normalize_fields(name, fields, RANCHER, {"token": _strip_bearer_prefix, "ca": certificates})
+    return validate_fields(name, RancherKey, fields, RANCHER)
 
 
 def _strip_bearer_prefix(token: str) -> str:
     return re.sub(r"(?:Authorization:\s*)?Bearer\s+", "", strip_boms(token).strip("\"'"), count=1, flags=re.IGNORECASE)
 
 
-def renamed(fields: Mapping[str, object], names: Mapping[str, tuple[str, ...]]) -> dict[str, object]:
+def resolve_aliases(fields: Mapping[str, object], names: Mapping[str, tuple[str, ...]]) -> dict[str, object]:
     """Map other tools' field names to ours. Our own names take precedence."""
     result = dict(fields)
     for canonical, aliases in names.items():
@@ -174,11 +176,13 @@ def renamed(fields: Mapping[str, object], names: Mapping[str, tuple[str, ...]]) 
     return result
 
 
-def read_with(name: str, fields: Mapping[str, object], form: Format, readers: Mapping[str, Read]) -> dict[str, object]:
+def normalize_fields(
+    name: str, fields: Mapping[str, object], secret_format: SecretFormat, normalizers: Mapping[str, Normalizer]
+) -> dict[str, object]:
     """Normalize each string field with its reader. Raises `secret_malformed` with the readers' errors."""
     normalized = dict(fields)
     problems: list[str] = []
-    for field, read in readers.items():
+    for field, read in normalizers.items():
         value = fields.get(field)
         if isinstance(value, str):
             try:
@@ -186,11 +190,11 @@ def read_with(name: str, fields: Mapping[str, object], form: Format, readers: Ma
             except ValueError as error:
                 problems.append(f'"{field}" {error}')
     if problems:
-        raise secret_malformed(name, "; ".join(problems), form)
+        raise secret_malformed(name, "; ".join(problems), secret_format)
     return normalized
 
 
-def trimmed(fields: Mapping[str, object], *names: str) -> dict[str, object]:
+def strip_fields(fields: Mapping[str, object], *names: str) -> dict[str, object]:
     """Strip surrounding whitespace and byte-order marks from the fields in `names`."""
     return dict(fields) | {name: strip_boms(value) for name in names if isinstance(value := fields.get(name), str)}
 
@@ -201,7 +205,9 @@ def strip_line_endings(fields: Mapping[str, object], name: str) -> dict[str, obj
     return dict(fields) | ({name: value.strip("\r\n\ufeff")} if isinstance(value, str) else {})
 
 
-def validated[M: BaseModel](name: str, model: type[M], fields: Mapping[str, object], form: Format) -> M:
+def validate_fields[M: BaseModel](
+    name: str, model: type[M], fields: Mapping[str, object], secret_format: SecretFormat
+) -> M:
     """Build `model` from the fields that it declares. Raises `secret_malformed` naming the invalid fields."""
     declared = {field: fields[field] for field in model.model_fields if field in fields}
     problems: list[str] = []
@@ -212,4 +218,4 @@ def validated[M: BaseModel](name: str, model: type[M], fields: Mapping[str, obje
             field = ".".join(map(str, each["loc"]))
             message = each["msg"].removeprefix("Value error, ")
             problems.append(f'"{field}": {message}' if field else message)
-    raise secret_malformed(name, "; ".join(problems), form)
+    raise secret_malformed(name, "; ".join(problems), secret_format)

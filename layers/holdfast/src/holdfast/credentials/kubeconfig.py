@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 
 from pydantic import SecretStr
 
-from holdfast.credentials.client_pair import plain_key
+from holdfast.credentials.client_pair import normalize_key
 from holdfast.credentials.failures import KUBERNETES, secret_malformed
 from holdfast.errors import RefusedError
 from holdfast.models.credentials import KubernetesAccess
@@ -48,11 +48,11 @@ def access_fields(name: str, config: Section) -> dict[str, object]:
         "ca": _pem(name, cluster, "certificate-authority-data", certificates),
         "token": user.get("token") or None,
         "cert": _pem(name, user, "client-certificate-data", certificates),
-        "key": _pem(name, user, "client-key-data", plain_key),
+        "key": _pem(name, user, "client-key-data", normalize_key),
     }
 
 
-def kubeconfig_of(name: str, access: KubernetesAccess) -> SecretStr:
+def build_kubeconfig(name: str, access: KubernetesAccess) -> SecretStr:
     """Build a kubeconfig in JSON, which kubectl accepts. `name` is used for the cluster, user and context."""
     cluster: dict[str, str] = {"server": access.server} | _base64_field("certificate-authority-data", access.ca)
     if access.server_name:

@@ -10,7 +10,7 @@ from holdfast.credentials.failures import (
     SSH_KEY,
     STORE_KEYS,
     WEBHOOK,
-    Format,
+    SecretFormat,
     secret_not_found,
 )
 from holdfast.credentials.formats import (
@@ -24,12 +24,12 @@ from holdfast.credentials.formats import (
     parse_webhook,
 )
 from holdfast.credentials.writer import secret_exists
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.models.credentials import EtcdTls, KubernetesAccess, RancherKey, SshKey, Webhook
 from holdfast.models.storage import StoreKeys
 
 
-class MemoryCredentials(FailsOnDemand):
+class MemoryCredentials(FaultInjector):
     def __init__(self, secrets: dict[str, str] | None = None) -> None:
         super().__init__()
         self._secrets = dict(secrets or {})
@@ -69,13 +69,13 @@ class MemoryCredentials(FailsOnDemand):
         self._raise_injected("rancher")
         return parse_rancher_key(name, self._text(name, RANCHER))
 
-    def _text(self, name: str, secret_format: Format) -> str:
+    def _text(self, name: str, secret_format: SecretFormat) -> str:
         if name not in self._secrets:
             raise secret_not_found(name, secret_format)
         return self._secrets[name]
 
 
-class MemorySecretWriter(FailsOnDemand):
+class MemorySecretWriter(FaultInjector):
     """An in-memory SecretWriter. Tests inspect `secrets`."""
 
     def __init__(self) -> None:

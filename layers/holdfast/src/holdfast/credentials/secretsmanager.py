@@ -5,7 +5,7 @@ from typing import Any
 from pydantic import SecretStr
 
 from holdfast.aws import AwsErrors
-from holdfast.credentials.decoding import text_of
+from holdfast.credentials.decoding import decode_text
 from holdfast.credentials.failures import (
     ETCD_TLS,
     KUBERNETES,
@@ -14,7 +14,7 @@ from holdfast.credentials.failures import (
     SSH_KEY,
     STORE_KEYS,
     WEBHOOK,
-    Format,
+    SecretFormat,
     secret_malformed,
     secret_not_found,
 )
@@ -71,7 +71,7 @@ class SecretsManagerCredentials:
     def rancher(self, name: str) -> RancherKey:
         return parse_rancher_key(name, self._text(name, RANCHER))
 
-    def _text(self, name: str, secret_format: Format) -> str:
+    def _text(self, name: str, secret_format: SecretFormat) -> str:
         exceptions = self._client.exceptions
         with _ERRORS.translate(f"read the secret {name}"):
             try:
@@ -90,7 +90,7 @@ class SecretsManagerCredentials:
         if "SecretString" in response:
             return str(response["SecretString"])
         # `--secret-binary fileb://FILE` stores the file's bytes, in whichever encoding the editor used.
-        text = text_of(response["SecretBinary"])
+        text = decode_text(response["SecretBinary"])
         if text is None:
             raise secret_malformed(name, "it is stored as binary and is not UTF-8 text", secret_format)
         return text

@@ -35,18 +35,18 @@ class Change:
 class ChangeSet:
     """A pending change to the stack.
 
-    `differs` is false if the stack already matches the template. If only the outputs differ, `differs` is true and
-    `changes` is empty.
+    `needs_update` is false if the stack already matches the template. If only the outputs differ, `needs_update` is
+    true and `changes` is empty.
     """
 
     target: Target
     kind: ChangeKind
     name: str
     stack_id: str
-    differs: bool = True
+    needs_update: bool = True
     changes: tuple[Change, ...] = ()
     sleep: Callable[[float], None] = field(default=time.sleep, repr=False)
-    carried_out: bool = False
+    executed: bool = False
 
     def execute(self, progress: Callable[[str], None]) -> dict[str, str]:
         """Execute the change set and return the stack's outputs.
@@ -58,7 +58,7 @@ class ChangeSet:
         last_event_id = _newest_event_id(client, self.stack_id)
         with ERRORS.translate(f"change the stack {self.target.stack}"):
             client.execute_change_set(ChangeSetName=self.name, StackName=self.stack_id)
-        self.carried_out = True
+        self.executed = True
         events = self._follow(client, last_event_id, progress)
         with ERRORS.translate(f"describe the stack {self.target.stack}"):
             stack = client.describe_stacks(StackName=self.stack_id)["Stacks"][0]
@@ -90,12 +90,12 @@ class ChangeSet:
                 return events
             self.sleep(POLL_S)
 
-    def discard(self, *, new: bool) -> None:
-        """Discard the change set. With `new`, also delete the empty stack that was created for it."""
+    def discard(self, *, is_new_stack: bool) -> None:
+        """Discard the change set. With `is_new_stack`, also delete the empty stack that was created for it."""
         client = self.target.client("cloudformation")
         with ERRORS.translate("delete the change set"):
             client.delete_change_set(ChangeSetName=self.name, StackName=self.stack_id)
-            if new:
+            if is_new_stack:
                 client.delete_stack(StackName=self.stack_id)
 
 
@@ -130,8 +130,8 @@ def change_set(
         _load_changes(client, pending)
         yield pending
     finally:
-        if not pending.carried_out:
-            pending.discard(new=new)
+        if not pending.executed:
+            pending.discard(is_new_stack=new)
 
 
 def _load_changes(client: Any, pending: ChangeSet) -> None:
@@ -146,7 +146,7 @@ def _load_changes(client: Any, pending: ChangeSet) -> None:
         if response["Status"] != "CREATE_COMPLETE":
             reason = str(response.get("StatusReason", response["Status"]))
             if any(marker in reason for marker in _NO_CHANGES):
-                pending.differs = False
+                pending.needs_update = False
                 return
             raise PermanentError("deploy_refused", f"CloudFormation rejected the change: {reason}")
         pages = [response]

@@ -12,7 +12,7 @@ type ChangeKind = Literal["CREATE", "UPDATE"]
 # Parameters that every release of the template has.
 HOLDFAST_PARAMETERS = frozenset({"SnapshotsBucketName", "SecretsBucketName"})
 # A stack in one of these states can only be deleted.
-FAILED = frozenset({"CREATE_FAILED", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "DELETE_FAILED"})
+FAILED_STATES = frozenset({"CREATE_FAILED", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "DELETE_FAILED"})
 
 # Lambda limits function names to 64 characters. The longest name that Holdfast uses adds 17 to the stack name.
 MAX_NAME_LENGTH = 47
@@ -28,9 +28,9 @@ def check_name(name: str) -> None:
         )
 
 
-def require_holdfast_stack(name: str, found: Mapping[str, Any]) -> None:
-    """Raise RefusedError `stack_of_others` unless `found`, a DescribeStacks entry, is a Holdfast stack."""
-    if not {each["ParameterKey"] for each in found.get("Parameters", ())} >= HOLDFAST_PARAMETERS:
+def require_holdfast_stack(name: str, stack: Mapping[str, Any]) -> None:
+    """Raise RefusedError `stack_of_others` unless `stack`, a DescribeStacks entry, is a Holdfast stack."""
+    if not {each["ParameterKey"] for each in stack.get("Parameters", ())} >= HOLDFAST_PARAMETERS:
         raise RefusedError(
             "stack_of_others",
             f"{name} is not a Holdfast stack: it lacks Holdfast's parameters",
@@ -38,22 +38,22 @@ def require_holdfast_stack(name: str, found: Mapping[str, Any]) -> None:
         )
 
 
-def kind_of_change(name: str, found: Mapping[str, Any] | None) -> ChangeKind:
-    """Decide between CREATE and UPDATE. `found` is None if the stack does not exist.
+def kind_of_change(name: str, stack: Mapping[str, Any] | None) -> ChangeKind:
+    """Decide between CREATE and UPDATE. `stack` is None if the stack does not exist.
 
     Raises RefusedError `stack_of_others`, `stack_in_progress`, `stack_must_be_deleted` or `stack_update_stuck`.
     """
-    if found is None or found["StackStatus"] == "REVIEW_IN_PROGRESS":  # a change set that was never executed
+    if stack is None or stack["StackStatus"] == "REVIEW_IN_PROGRESS":  # a change set that was never executed
         return "CREATE"
-    require_holdfast_stack(name, found)
-    status = str(found["StackStatus"])
+    require_holdfast_stack(name, stack)
+    status = str(stack["StackStatus"])
     if status.endswith("_IN_PROGRESS"):
         raise RefusedError(
             "stack_in_progress",
             f"the stack {name} is being changed: {status}",
             hint="wait for it to finish, then deploy again",
         )
-    if status in FAILED:
+    if status in FAILED_STATES:
         raise RefusedError(
             "stack_must_be_deleted",
             f"the stack {name} is {status} and can no longer be updated",
@@ -103,12 +103,12 @@ def _violation(value: str, rules: Mapping[str, Any]) -> str:
 
 
 def parameters_for(
-    given: Mapping[str, str], declared: Iterable[str], found: Mapping[str, Any] | None
+    overrides: Mapping[str, str], declared: Iterable[str], stack: Mapping[str, Any] | None
 ) -> list[dict[str, Any]]:
     """Build CloudFormation's parameter list. Omitted parameters keep their value; new ones get their default."""
-    existing = {each["ParameterKey"] for each in (found or {}).get("Parameters", ())}
-    kept = [name for name in declared if name in existing and name not in given]
+    existing = {each["ParameterKey"] for each in (stack or {}).get("Parameters", ())}
+    kept = [name for name in declared if name in existing and name not in overrides]
     return [
-        *({"ParameterKey": name, "ParameterValue": value} for name, value in given.items()),
+        *({"ParameterKey": name, "ParameterValue": value} for name, value in overrides.items()),
         *({"ParameterKey": name, "UsePreviousValue": True} for name in kept),
     ]

@@ -7,21 +7,21 @@ from dataclasses import dataclass
 
 from holdfast.deployment.change_set import ChangeSet, change_set, delete_stack
 from holdfast.deployment.decisions import (
-    FAILED,
+    FAILED_STATES,
     check_name,
     kind_of_change,
     parameters_for,
     read_parameters,
     require_holdfast_stack,
 )
-from holdfast.deployment.former_logs import former_log_groups
+from holdfast.deployment.legacy_log_groups import log_groups_to_retain
 from holdfast.deployment.target import Target
 from holdfast.deployment.uploads import Uploads
 from holdfast.local import deploy, project, template
 from holdfast.local.home import Home
 
 # The template parameter for CloudFormation's service role.
-ROLE = "DeploymentRole"
+ROLE_PARAMETER = "DeploymentRole"
 
 
 @dataclass(frozen=True)
@@ -39,18 +39,20 @@ class DeployRequest:
 
 
 @contextmanager
-def planned(target: Target, home: Home, wish: DeployRequest, progress: Callable[[str], None]) -> Iterator[ChangeSet]:
+def plan_deployment(
+    target: Target, home: Home, request: DeployRequest, progress: Callable[[str], None]
+) -> Iterator[ChangeSet]:
     """Yield the change set, which takes effect only if the caller executes it. Uploads are kept for reuse.
 
     Raises `template_missing`, `make_missing`, `build_failed` and the errors in decisions.py, uploads.py and
     change_set.py.
     """
     check_name(target.stack)
-    project.provide(home.root)
+    project.ensure_copied(home.root)
     declared = template.read(home.template)["Parameters"]
-    overrides = read_parameters(wish.parameters, declared)
+    overrides = read_parameters(request.parameters, declared)
     stack = target.find_stack()
-    if wish.delete_failed and stack and stack["StackStatus"] in FAILED:
+    if request.delete_failed and stack and stack["StackStatus"] in FAILED_STATES:
         require_holdfast_stack(target.stack, stack)
         # Reuse the failed stack's parameters, so the user need not repeat them.
         previous = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters", ())}
@@ -60,17 +62,17 @@ def planned(target: Target, home: Home, wish: DeployRequest, progress: Callable[
     kind = kind_of_change(target.stack, stack)
     content, files = deploy.build(home.template, home.builds, progress)
     if kind == "UPDATE":
-        content["Resources"] |= former_log_groups(target, content["Resources"])
-    uploads = Uploads(target, wish.bucket)
+        content["Resources"] |= log_groups_to_retain(target, content["Resources"])
+    uploads = Uploads(target, request.bucket)
     uploads.prepare()
-    locations = uploads.places(files) if wish.dry_run else uploads.send(files, progress)
+    locations = uploads.urls(files) if request.dry_run else uploads.send(files, progress)
     body = json.dumps(template.with_locations(content, locations)).encode()
     try:
         url = uploads.send_template(body)
         progress("creating the CloudFormation change set")
         parameters = parameters_for(overrides, declared, stack)
-        with change_set(target, kind, url, parameters, role=overrides.get(ROLE, "")) as changes:
+        with change_set(target, kind, url, parameters, role=overrides.get(ROLE_PARAMETER, "")) as changes:
             yield changes
     finally:
-        if wish.dry_run:
+        if request.dry_run:
             uploads.remove_template(body)

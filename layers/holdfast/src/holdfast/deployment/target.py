@@ -39,7 +39,7 @@ class Target:
             return find_stack(self.client("cloudformation"), self.stack)
 
 
-def target_of(session: boto3.Session, endpoint_url: str | None, stack: str) -> Target:
+def resolve_target(session: boto3.Session, endpoint_url: str | None, stack: str) -> Target:
     """Resolve the account and caller with STS."""
     with ERRORS.translate("identify the caller"):
         caller = _client(session, endpoint_url, "sts").get_caller_identity()

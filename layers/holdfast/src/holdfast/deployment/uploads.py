@@ -14,7 +14,7 @@ from holdfast.deployment.target import ERRORS, Target
 from holdfast.errors import PermanentError
 
 # Smaller uploads finish too quickly to be worth a progress line.
-SHOWN_BYTES = 1_000_000
+MIN_PROGRESS_BYTES = 1_000_000
 
 
 class Uploads:
@@ -51,7 +51,7 @@ class Uploads:
             hint=f"pass --bucket with a bucket in account {self._target.account} and region {self._target.region}",
         )
 
-    def places(self, files: Mapping[str, Path]) -> dict[str, str]:
+    def urls(self, files: Mapping[str, Path]) -> dict[str, str]:
         """Return the URLs that `send` would return, without uploading anything."""
         return {name: f"s3://{self.bucket}/{_key(name, path)}" for name, path in files.items()}
 
@@ -63,7 +63,7 @@ class Uploads:
     def _send(self, name: str, path: Path, progress: Callable[[str], None]) -> str:
         key = _key(name, path)
         if not self._exists(key):
-            if path.stat().st_size > SHOWN_BYTES:
+            if path.stat().st_size > MIN_PROGRESS_BYTES:
                 progress(f"uploading {name}, {path.stat().st_size / 1e6:.0f} MB")
             with path.open("rb") as content, ERRORS.translate(f"upload {name} to {self.bucket}"):
                 self._s3.upload_fileobj(content, self.bucket, key, ExtraArgs=self._owner)

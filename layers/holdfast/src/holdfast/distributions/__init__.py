@@ -13,13 +13,13 @@ from holdfast.errors import RefusedError
 if TYPE_CHECKING:
     from holdfast.distributions.base import Distribution
     from holdfast.models.base import StoredModel
-    from holdfast.planning.node_failures import Meaning
+    from holdfast.planning.node_failures import FailureInfo
     from holdfast.planning.restores.planner import Planner
 
     # Built on first access (`__getattr__`).
     ALL: tuple[Distribution, ...]
     # The error codes of all node scripts. A code means the same in every distribution.
-    FAILURES: dict[str, Meaning]
+    FAILURES: dict[str, FailureInfo]
     # For each step script, the model of the JSON report that it prints.
     REPORTS: dict[str, type[StoredModel]]
 
@@ -102,7 +102,7 @@ _BY_NAME: dict[str, Callable[[], "Distribution"]] = {
 
 # For each distribution, a path (a shell pattern) that only its control-plane hosts have. The first match wins.
 # GKE on-prem hosts are detected as kubeadm.
-MARKS = (
+MARKER_PATHS = (
     ("openshift", "/etc/kubernetes/static-pod-resources/etcd-certs"),
     ("rke2", "/etc/rancher/rke2/rke2.yaml"),
     ("k3s", "/etc/rancher/k3s/k3s.yaml"),
@@ -132,7 +132,7 @@ def _all() -> "tuple[Distribution, ...]":
     return tuple(make() for make in _BY_NAME.values())
 
 
-def _failures() -> "dict[str, Meaning]":
+def _failures() -> "dict[str, FailureInfo]":
     from holdfast.planning import node_failures
     from holdfast.planning.restores import restore_failures
 

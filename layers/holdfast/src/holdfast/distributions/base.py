@@ -34,14 +34,14 @@ from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep, Step
 from holdfast.planning import etcdctl
 from holdfast.planning.backups import node_requirements
 from holdfast.planning.backups.version_watch import Release
-from holdfast.planning.node_failures import Meaning
+from holdfast.planning.node_failures import FailureInfo
 from holdfast.planning.restores.planner import BackupOnlyPlanner, Planner
 from holdfast.planning.restores.rounds import Round
 from holdfast.planning.runbooks.runbook import RunbookText
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, snapshot_timeout_s
 
 
-class StepsDone(Protocol):
+class StepJournal(Protocol):
     """The state of each step on each node, according to the run's journal."""
 
     def was_started(self, step: RestoreStep, node: str) -> bool: ...
@@ -57,21 +57,21 @@ class CertificateRequests(Protocol):
     def page(self, after: str) -> Command:
         """Return the command that lists the requests whose names sort after `after`, as a CsrPage."""
 
-    def verdicts(self, page: CsrPage, named: frozenset[str]) -> tuple[Verdict, ...]:
-        """Return a verdict for each request. `named` are the nodes that the user specified; they may not exist yet."""
+    def verdicts(self, page: CsrPage, expected_nodes: frozenset[str]) -> tuple[Verdict, ...]:
+        """Return a verdict for each request. The user specifies `expected_nodes`, which may not exist yet."""
 
 
 @dataclass(frozen=True)
-class Managed:
+class DiscoveredCluster:
     """A cluster that is managed by an admin cluster.
 
-    If no spec can be derived, `spec` is None, `draft` has the known fields, and `lacks` explains what is missing.
+    If no spec can be derived, `spec` is None, `draft` has the known fields, and `missing` explains what is missing.
     """
 
     name: str
     spec: ClusterSpec | None = None
     draft: Mapping[str, object] = field(default_factory=dict)
-    lacks: str = ""
+    missing: str = ""
 
 
 class Distribution(ABC):
@@ -80,14 +80,14 @@ class Distribution(ABC):
     name: str
 
     # Whether a vendor tool backs up the whole cluster from a machine outside it. If so, no etcd member is queried.
-    from_outside: bool = False
+    backs_up_externally: bool = False
 
     def for_cluster(self, spec: ClusterSpec) -> "Distribution":
         """Return the distribution, configured with the driver-specific settings in the cluster file."""
         del spec
         return self
 
-    def managed_question(self, spec: ClusterSpec) -> Command:
+    def discovery_command(self, spec: ClusterSpec) -> Command:
         """Return the command that lists managed clusters. Raises RefusedError `manages_no_clusters`."""
         raise RefusedError(
             "manages_no_clusters",
@@ -98,15 +98,15 @@ class Distribution(ABC):
             ),
         )
 
-    def managed(
-        self, spec: ClusterSpec, host: str, told: CommandResult, id_of: Callable[[str], str]
-    ) -> tuple[Managed, ...]:
-        """Parse the output of `managed_question`. `id_of` derives a cluster id from a name.
+    def read_managed_clusters(
+        self, spec: ClusterSpec, host: str, result: CommandResult, id_of: Callable[[str], str]
+    ) -> tuple[DiscoveredCluster, ...]:
+        """Parse the output of `discovery_command`. `id_of` derives a cluster id from a name.
 
         Raises PermanentError `managed_clusters_unknown` if the host cannot list them.
         """
-        del host, told, id_of
-        self.managed_question(spec)
+        del host, result, id_of
+        self.discovery_command(spec)
         return ()
 
     # --- Nodes ---
@@ -126,7 +126,7 @@ class Distribution(ABC):
 
     def access(self, layout: EtcdLayout) -> dict[str, str]:
         """Return the script variables that tell etcdctl how to reach the member."""
-        return etcdctl.access(layout)
+        return etcdctl.connection_variables(layout)
 
     def etcdctl(self, layout: EtcdLayout, *arguments: str) -> tuple[str, ...]:
         """Return an etcdctl argv for a container without a shell. Requires etcd 3.4 or newer."""
@@ -134,7 +134,7 @@ class Distribution(ABC):
 
     def etcd_facts(self, layout: EtcdLayout) -> Command:
         """Return the command that reports the member's status, the member list and the alarms."""
-        owner = etcdctl.owner(layout)
+        owner = etcdctl.owner_variables(layout)
         return etcdctl.facts_command(
             self.access(layout) | owner | ({"data_dir": layout.host_data_dir} if owner else {})
         )
@@ -149,7 +149,7 @@ class Distribution(ABC):
     def read_etcd_exec(self, node: str, results: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:
         return etcdctl.read_query_results(node, results, layout)
 
-    def rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
+    def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         """Return extra (name, value) rows for `holdfast cluster check`."""
         del surveys
         return ()
@@ -161,7 +161,7 @@ class Distribution(ABC):
     #   `kept` (the snapshot step's key) and `snapshot_sha256`.
     # - The other nodes send no bundle.
     # - In a forced backup, `snapshot` also gets the variable `force` ("1").
-    pairs: bool = False
+    snapshot_includes_bundle: bool = False
     # Whether a backup is useless without the bundle of the node that took the snapshot. If not, a missing bundle is
     # only a warning.
     bundle_needed: bool = False
@@ -178,11 +178,11 @@ class Distribution(ABC):
         raise NotImplementedError(f"{self.name} has no server token")
 
     # The codes of the findings that a forced backup overrides.
-    forced: frozenset[str] = frozenset()
+    forceable_codes: frozenset[str] = frozenset()
     # The error codes that `snapshot` fails with during a rollout, each with the seconds to wait before retrying.
-    rollouts: Mapping[str, int] = {}
+    rollout_waits: Mapping[str, int] = {}
     # The refusals to report if the transport can run programs only in containers, not on the host.
-    against_exec: tuple[Finding, ...] = ()
+    exec_refusals: tuple[Finding, ...] = ()
 
     @abstractmethod
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
@@ -202,13 +202,13 @@ class Distribution(ABC):
         """Return the argv of `etcdctl snapshot save`, for a container without a shell."""
         return self.etcdctl(layout, "snapshot", "save", path)
 
-    def ship(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
+    def upload_file(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
         """Like `snapshot`, but upload a file that is already on the node. The file is always removed."""
         layout = layout_of(survey)
         values = self.access(layout) | {"how": "file", "member_id": "", "file": path}
         return _upload_command(layout, values, expected_bytes, part_bytes)
 
-    def send_own(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
+    def upload_own_snapshot(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
         """Like `snapshot`, but upload a snapshot that the cluster took itself. The file is left in place."""
         del survey
         values = {"file": path, "token_file": ""}
@@ -229,7 +229,7 @@ class Distribution(ABC):
     # --- Control plane changes ---
 
     # The API downtime that was measured in a test restore, as text for the operator.
-    api_away: str = ""
+    api_downtime: str = ""
     # None if kubelet certificates are approved automatically.
     csrs: CertificateRequests | None = None
 
@@ -241,7 +241,7 @@ class Distribution(ABC):
     def restore_facts(self, survey: NodeSurvey) -> Command:
         """Return the command for node/restore/facts.sh. The default suits a control plane without static pods.
 
-        For a freshly installed host, `survey` comes from the backup (planning/restores/restore_seen.py: expected).
+        For a freshly installed host, `survey` comes from the backup (see `survey_after_restore`).
         """
         values = {"manifests": "", "data_dir": survey.etcd.host_data_dir if survey.etcd else "", "etcd_image": ""}
         values |= {"how": "host", "etcd_name": "", "certificates": "", "encryption_config": ""}
@@ -265,17 +265,17 @@ class Distribution(ABC):
         del name, values, report
         return Round({}, None)
 
-    def left_by_rounds(self, records: Iterable[StepRecord]) -> tuple[str, ...]:
+    def unfinished_work(self, records: Iterable[StepRecord]) -> tuple[str, ...]:
         """Describe what a run's repeating steps left undone. `records` are in chronological order."""
         del records
         return ()
 
-    def left_to_do(self, plan: RestorePlan) -> tuple[str, ...]:
+    def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
         """Return what the operator still has to do after a successful run. The run's outcome lists these actions."""
         del plan
         return ()
 
-    def left_open(self, plan: RestorePlan, journal: StepsDone) -> tuple[str, ...]:
+    def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
         """Describe the changes that a failed run did not revert. The run's outcome lists them."""
         del plan, journal
         return ()
@@ -285,12 +285,12 @@ class Distribution(ABC):
     # The file in the bundles that the tool needs besides the snapshot, or "" if there is no such tool.
     state_file: str = ""
 
-    def for_new_hosts(self, state: bytes) -> Mapping[str, bytes]:
+    def new_host_files(self, state: bytes) -> Mapping[str, bytes]:
         """Derive the tool's input files from the contents of `state_file`. The result is keyed by file name."""
         del state
         return {}
 
-    def on_new_hosts(self, spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
+    def new_host_commands(self, spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
         """Return the commands that restore from `folder`. `spec` is None if the cluster is no longer registered."""
         del spec, folder
         return ()
@@ -298,7 +298,7 @@ class Distribution(ABC):
     # --- Scripts and runbook ---
 
     # The error codes of the distribution's own scripts.
-    failures: Mapping[str, Meaning] = {}
+    failures: Mapping[str, FailureInfo] = {}
     # The report models of those scripts, keyed by "<distribution>/<script>".
     reports: Mapping[str, type[StoredModel]] = {}
     # The distribution-specific parts of a runbook.

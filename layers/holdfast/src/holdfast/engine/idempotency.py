@@ -3,23 +3,23 @@
 import json
 from typing import Any
 
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.errors import RefusedError
 from holdfast.executions.base import Executions
 from holdfast.models.access import Caller
 from holdfast.models.run import StartedRun
-from holdfast.planning.access import text_of
-from holdfast.planning.naming import keyed_run_id
+from holdfast.planning.access import format_caller
+from holdfast.planning.naming import idempotent_run_id
 
 
 def scoped_key(caller: Caller, key: str) -> str:
     """Scope a key to its caller. An empty key stays empty."""
-    return f"{text_of(caller)} {key}" if key else ""
+    return f"{format_caller(caller)} {key}" if key else ""
 
 
 def earlier_input(executions: Executions, cluster_id: str, key: str) -> dict[str, Any]:
     """Return the input of the run that this key started, or {} if there is none."""
-    view = if_known(lambda: executions.view(keyed_run_id(cluster_id, key)))
+    view = none_if_run_unknown(lambda: executions.view(idempotent_run_id(cluster_id, key)))
     payload: dict[str, Any] = json.loads(view.input or "{}") if view else {}
     return payload
 

@@ -7,14 +7,14 @@ lease while it writes the spec. As a result, no run starts with a spec that is b
 from contextlib import suppress
 from datetime import timedelta
 
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.state.failures import LeaseHeldError
 
 # The prefix of the lease owner's name while a spec is being written (engine/registry/unfinished.py).
-REGISTRAR = "registration-"
+REGISTRATION_OWNER_PREFIX = "registration-"
 
 
 def take_lease(services: Services, cluster_id: str, run_id: str, span: timedelta) -> None:
@@ -23,7 +23,7 @@ def take_lease(services: Services, cluster_id: str, run_id: str, span: timedelta
     try:
         services.leases.acquire(cluster_id, run_id, now=now, expires_at=now + span)
     except LeaseHeldError as error:
-        if not error.owner.startswith(REGISTRAR):
+        if not error.owner.startswith(REGISTRATION_OWNER_PREFIX):
             raise _busy_error(services, cluster_id, error) from None
         text = f"the configuration of {cluster_id} is being changed"
         raise TransientError("cluster_being_changed", text, hint="Try again in a minute.") from None
@@ -34,7 +34,7 @@ def _busy_error(services: Services, cluster_id: str, error: LeaseHeldError) -> L
 
     The message omits the lease's expiry time, which says nothing about when the run will end.
     """
-    record = if_known(lambda: services.runs.get(cluster_id, error.owner))
+    record = none_if_run_unknown(lambda: services.runs.get(cluster_id, error.owner))
     job = record.job if record else "run"
     return LeaseHeldError(
         error.code,
@@ -45,7 +45,7 @@ def _busy_error(services: Services, cluster_id: str, error: LeaseHeldError) -> L
     )
 
 
-def begin_work(services: Services, cluster_id: str, run_id: str, span: timedelta) -> ClusterSpec:
+def lease_cluster(services: Services, cluster_id: str, run_id: str, span: timedelta) -> ClusterSpec:
     """Acquire the lease and return the cluster's spec. Release the lease if the spec cannot be read."""
     take_lease(services, cluster_id, run_id, span)
     try:

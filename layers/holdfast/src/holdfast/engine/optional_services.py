@@ -1,16 +1,40 @@
-"""Access to services that may be missing from a custom `Services` written for the first release."""
+"""Access to services that a custom `Services`, written for an earlier release, may lack or know by a former name."""
+
+from typing import Any
 
 from holdfast.engine.services import Services
+from holdfast.executions.base import Executions, Function
 from holdfast.models.access import AccessSpec
 from holdfast.models.cluster import ClusterSpec
+from holdfast.notify.base import WebhookSender
 
 
 def pin_storage(services: Services, spec: ClusterSpec) -> None:
     """Pin the cluster's store to the one in `spec`, if `services` supports that."""
-    if hasattr(services, "keep_to"):
-        services.keep_to(spec)
+    pin = getattr(services, "pin_storage", None) or getattr(services, "keep_to", None)
+    if pin is not None:
+        pin(spec)
 
 
 def access_of(services: Services) -> AccessSpec | None:
     """Return the access file, or None if there is none."""
     return services.access.get() if hasattr(services, "access") else None
+
+
+def restore_executions(services: Services) -> Executions:
+    executions: Executions = _get(services, "restore_executions", former_name="changes")
+    return executions
+
+
+def retention_function(services: Services) -> Function:
+    function: Function = _get(services, "retention_function", former_name="retaining")
+    return function
+
+
+def webhook_sender(services: Services) -> WebhookSender:
+    sender: WebhookSender = _get(services, "webhook_sender", former_name="postman")
+    return sender
+
+
+def _get(services: Services, name: str, *, former_name: str) -> Any:
+    return getattr(services, name if hasattr(services, name) else former_name)

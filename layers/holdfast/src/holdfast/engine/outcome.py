@@ -9,7 +9,7 @@ from holdfast.engine.backups.backup import run_of_request
 from holdfast.engine.backups.backup_runbook import store_runbook
 from holdfast.engine.backups.node_snapshot import URLS
 from holdfast.engine.backups.secrets import remove_secrets
-from holdfast.engine.backups.server_token import never_verified
+from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import find_backup, load_manifest
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
@@ -49,7 +49,7 @@ def finish(services: Services, run: BackupRun, warnings: tuple[str, ...] = ()) -
     pin_run_storage(services, run)
     manifest, _ = load_manifest(services.reader, run.cluster_id, run.backup_id)
     is_reverification = manifest.run_id != run.run_id
-    report = None if never_verified(manifest) else load_report(services.reader, run.cluster_id, run.backup_id)
+    report = None if unverifiable_error(manifest) else load_report(services.reader, run.cluster_id, run.backup_id)
     notes = () if is_reverification else store_runbook(services, run)
     return _conclude(
         services,

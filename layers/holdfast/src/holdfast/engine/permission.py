@@ -6,7 +6,7 @@ from holdfast.models.access import Action, Caller, Decision
 from holdfast.planning.access import decide
 
 
-def permit(services: Services, caller: Caller, *actions: Action) -> Decision:
+def authorize(services: Services, caller: Caller, *actions: Action) -> Decision:
     """Return the decision that allows one of the actions. Raises RefusedError `access_denied`."""
     access = services.access.get()
     decisions = [decide(access, caller, action) for action in actions]

@@ -7,23 +7,23 @@ from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.run import BackupRun, PhaseName, Progress
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 
 UPDATE_INTERVAL = timedelta(seconds=2)
 
 
-def enter(services: Services, run: BackupRun, phase: PhaseName) -> None:
+def enter_phase(services: Services, run: BackupRun, phase: PhaseName) -> None:
     """Begin a phase: renew the lease, select the run's store, and record the phase.
 
     Raises RefusedError `lease_lost` for a run that was aborted and then redriven. Another run may be in progress by
     then, and the Retain state would mistake that run's snapshot for a leftover.
     """
-    services.leases.renew(run.cluster_id, run.run_id, expires_at=services.clock() + LEASE)
+    services.leases.renew(run.cluster_id, run.run_id, expires_at=services.clock() + LEASE_DURATION)
     pin_run_storage(services, run)
     services.runs.progress(run.cluster_id, run.run_id, Progress(phase=phase))
 
 
-class ReportedProgress:
+class ProgressReporter:
     """Writes progress at most once per `UPDATE_INTERVAL`.
 
     Table errors are ignored, so that they cannot fail a backup.
@@ -33,11 +33,11 @@ class ReportedProgress:
         self._services, self._run, self._phase, self._total = services, run, phase, total
         self._written_at: datetime | None = None
 
-    def report(self, done: int, said: dict[str, str] | None = None) -> None:
-        """Record progress. `said` has each node's latest progress line."""
+    def report(self, done: int, node_lines: dict[str, str] | None = None) -> None:
+        """Record progress. `node_lines` has each node's latest progress line."""
         now = self._services.clock()
         if self._written_at is None or now - self._written_at >= UPDATE_INTERVAL:
             self._written_at = now
-            progress = Progress(phase=self._phase, done=done, total=max(self._total, done), said=said or {})
+            progress = Progress(phase=self._phase, done=done, total=max(self._total, done), said=node_lines or {})
             with suppress(HoldfastError):
                 self._services.runs.progress(self._run.cluster_id, self._run.run_id, progress)

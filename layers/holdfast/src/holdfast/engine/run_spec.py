@@ -7,7 +7,7 @@ and its manifest must end up in the same bucket.
 from pydantic import ValidationError
 
 from holdfast.engine.optional_services import pin_storage
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.cluster import ClusterSpec
@@ -55,7 +55,7 @@ def _saved_spec(
 ) -> ClusterSpec | None:
     if isinstance(run, RunRecord):
         record = run
-    record = record or if_known(lambda: services.runs.get(run.cluster_id, run.run_id))
+    record = record or none_if_run_unknown(lambda: services.runs.get(run.cluster_id, run.run_id))
     # A run started from the AWS console may reuse the name of an old run whose record still exists.
     if record is None or not record.spec or record.started_at != run.started_at:
         return None

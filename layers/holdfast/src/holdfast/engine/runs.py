@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, get_args
 
+from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, TransientError, none_on
 from holdfast.executions.base import ExecutionView
@@ -17,9 +18,9 @@ OPTIONAL_PHASES = ("Secrets", "Lock")
 _REVERIFY_PHASES = ("Started", "Verify", "Lock", "Finished")
 POLL_S = 0.5
 # A new execution is not visible immediately, and its first state writes the record.
-APPEARS_WITHIN_POLLS = 60
+MAX_POLLS_UNTIL_VISIBLE = 60
 # An aborted execution's outcome is stored asynchronously.
-CLOSES_WITHIN_POLLS = 120
+MAX_POLLS_UNTIL_OUTCOME = 120
 # How many consecutive transient errors to tolerate.
 MAX_FAILED_POLLS = 10
 
@@ -36,7 +37,7 @@ class Observation:
     execution: ExecutionView | None
 
     @property
-    def entered(self) -> tuple[str, ...]:
+    def entered_phases(self) -> tuple[str, ...]:
         """The phases entered so far, in order."""
         reached = [index for index, phase in enumerate(self.phases) if phase in self._known_phases]
         return self.phases[: reached[-1] + 1] if reached else ()
@@ -54,9 +55,9 @@ class Observation:
             known.add(self.record.outcome.phase if self.record.outcome else self.record.progress.phase)
         return known
 
-    def began(self, phase: str) -> datetime | None:
+    def phase_started_at(self, phase: str) -> datetime | None:
         """Return when a phase began. Without the execution's history, this is known only for the first and last."""
-        if self.execution is not None and (entered_at := self.execution.entered(phase)):
+        if self.execution is not None and (entered_at := self.execution.entered_at(phase)):
             return entered_at
         if self.record is not None and phase == "Started":
             return self.record.started_at
@@ -66,7 +67,7 @@ class Observation:
     @property
     def phase(self) -> str:
         """The current phase, or "" before the first."""
-        return self.entered[-1] if self.entered else ""
+        return self.entered_phases[-1] if self.entered_phases else ""
 
     @property
     def progress(self) -> Progress | None:
@@ -79,10 +80,10 @@ class Observation:
     def ended(self) -> bool:
         """Whether the outcome is stored and the execution has ended."""
         closed = self.record is not None and self.record.outcome is not None
-        return closed and not self.at_work
+        return closed and not self.is_running
 
     @property
-    def at_work(self) -> bool:
+    def is_running(self) -> bool:
         return self.execution is not None and self.execution.status == "RUNNING"
 
     @property
@@ -93,13 +94,13 @@ class Observation:
 def observe(services: Services, cluster_id: str, run_id: str) -> Observation:
     """Poll a run's record and execution; either may be missing."""
     return Observation(
-        record=if_known(lambda: services.runs.get(cluster_id, run_id)),
-        execution=if_known(lambda: services.executions.view(run_id)),
+        record=none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id)),
+        execution=none_if_run_unknown(lambda: services.executions.view(run_id)),
     )
 
 
-def if_known[T](question: Callable[[], T]) -> T | None:
-    return none_on("run_unknown", question)
+def none_if_run_unknown[T](lookup: Callable[[], T]) -> T | None:
+    return none_on("run_unknown", lookup)
 
 
 def is_change(services: Services, cluster_id: str, run_id: str) -> bool:
@@ -107,10 +108,10 @@ def is_change(services: Services, cluster_id: str, run_id: str) -> bool:
 
     If the run has no record, this checks whether the restore state machine has an execution with the run's id.
     """
-    record = if_known(lambda: services.runs.get(cluster_id, run_id))
+    record = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
     if record is not None:
         return record.job != "backup"
-    return if_known(lambda: services.changes.view(run_id)) is not None
+    return none_if_run_unknown(lambda: restore_executions(services).view(run_id)) is not None
 
 
 def public_record(record: RunRecord) -> dict[str, Any]:
@@ -125,7 +126,7 @@ def follow(
 
     Raises PermanentError `run_unknown` (after a grace period if `just_started`) or `run_outcome_missing`.
     """
-    return until_ended(
+    return poll_until_ended(
         lambda: observe(services, cluster_id, run_id), cluster_id, run_id, sleep=sleep, just_started=just_started
     )
 
@@ -138,14 +139,14 @@ class RunObservation(Protocol):
         """Whether the run has a record or an execution."""
 
     @property
-    def at_work(self) -> bool: ...
+    def is_running(self) -> bool: ...
 
     @property
     def ended(self) -> bool: ...
 
 
-def until_ended[S: RunObservation](
-    look: Callable[[], S],
+def poll_until_ended[S: RunObservation](
+    poll: Callable[[], S],
     cluster_id: str,
     run_id: str,
     *,
@@ -153,11 +154,11 @@ def until_ended[S: RunObservation](
     just_started: bool,
     poll_s: float = POLL_S,
 ) -> Iterator[S]:
-    """Yield the results of `look` until the run has ended. Raises the same errors as `follow`."""
+    """Yield the results of `poll` until the run has ended. Raises the same errors as `follow`."""
     unknown_polls = polls_since_end = failures = 0
     while True:
         try:
-            observed = look()
+            observed = poll()
         except TransientError:
             failures += 1
             if failures > MAX_FAILED_POLLS:
@@ -169,10 +170,10 @@ def until_ended[S: RunObservation](
         if observed.ended:
             return
         unknown_polls = 0 if observed.known else unknown_polls + 1
-        if unknown_polls > (APPEARS_WITHIN_POLLS if just_started else 0):
+        if unknown_polls > (MAX_POLLS_UNTIL_VISIBLE if just_started else 0):
             raise _unknown_run_error(cluster_id, run_id)
-        polls_since_end = 0 if observed.at_work else polls_since_end + 1
-        if polls_since_end > CLOSES_WITHIN_POLLS:
+        polls_since_end = 0 if observed.is_running else polls_since_end + 1
+        if polls_since_end > MAX_POLLS_UNTIL_OUTCOME:
             raise _outcome_missing_error(run_id)
         sleep(poll_s)
 

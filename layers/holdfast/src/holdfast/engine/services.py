@@ -80,7 +80,7 @@ class Services(Protocol):
         """Executions of the state machine that backs up many clusters."""
 
     @property
-    def changes(self) -> Executions:
+    def restore_executions(self) -> Executions:
         """Executions of the restore state machine, which also replaces members."""
 
     @property
@@ -96,7 +96,7 @@ class Services(Protocol):
         """Create a testbed below a directory, with a timeout in seconds. The caller closes it."""
 
     @property
-    def retaining(self) -> Function:
+    def retention_function(self) -> Function:
         """The function that removes backups."""
 
     @property
@@ -111,7 +111,7 @@ class Services(Protocol):
     def notifier(self) -> Notifier: ...
 
     @property
-    def postman(self) -> WebhookSender: ...
+    def webhook_sender(self) -> WebhookSender: ...
 
     @property
     def chat(self) -> Chat: ...
@@ -174,7 +174,7 @@ class Services(Protocol):
     def signing(self) -> Signing:
         """The signing key and the trusted keys."""
 
-    def keep_to(self, spec: ClusterSpec) -> None:
+    def pin_storage(self, spec: ClusterSpec) -> None:
         """Pin the cluster's store to the one in `spec`, ignoring later changes in the registry."""
 
     @property

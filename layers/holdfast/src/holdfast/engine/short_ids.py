@@ -10,7 +10,7 @@ from holdfast.engine.catalogue.catalog import newest_verified, stored_backup_ids
 from holdfast.errors import InvalidInputError, PermanentError
 from holdfast.models.run import UNKNOWN_CLUSTER, RunRecord
 from holdfast.planning.naming import cluster_of_run, parse_backup_id
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
 if TYPE_CHECKING:  # importing services.py loads cryptography, which listings do not need
     from holdfast.engine.services import Services
@@ -57,18 +57,18 @@ def _registered_ids(services: "Services") -> list[str]:
 
 
 def resolve_backup_id(
-    services: "Services", cluster: str, typed: str, *, doubtful: Callable[[str], None] = lambda _: None
+    services: "Services", cluster: str, typed: str, *, on_doubtful: Callable[[str], None] = lambda _: None
 ) -> str:
     """Resolve a backup id. `latest` is the newest verified backup.
 
-    `doubtful` is called for each newer backup that may be wrongly marked as damaged. Raises InvalidInputError
+    `on_doubtful` is called for each newer backup that may be wrongly marked as damaged. Raises InvalidInputError
     `backup_id_invalid` or `id_ambiguous`, and PermanentError `backup_unknown` or `no_verified_backup`.
     """
     typed = _normalize(typed, cluster)
     if _is_full_backup_id(typed):
         return typed
     if typed == LATEST:
-        return _newest_backup(services, cluster, doubtful)
+        return _newest_backup(services, cluster, on_doubtful)
     return _match_backup(services, cluster, typed)
 
 
@@ -132,17 +132,17 @@ def _single_match(matches: Sequence[str], typed: str, noun: str) -> str:
         return matches[0]
     raise InvalidInputError(
         "id_ambiguous",
-        f"{typed} matches {len(matches)} {noun}: {first_of(matches, _MAX_CANDIDATES)}",
+        f"{typed} matches {len(matches)} {noun}: {join_first(matches, _MAX_CANDIDATES)}",
         hint="Type more of the id.",
     )
 
 
 def resolve_run_id(
-    services: "Services", typed: str, cluster: str | None = None, *, restores: bool = False, changes: bool = False
+    services: "Services", typed: str, cluster: str | None = None, *, restores: bool = False, mutating: bool = False
 ) -> tuple[str, str]:
     """Return a run's cluster and full id. If the id does not name a cluster, search `cluster` (default: all).
 
-    With `restores`, `latest` skips backups. Commands that modify a run set `changes`: the cluster id must then be
+    With `restores`, `latest` skips backups. Commands that modify a run set `mutating`: the cluster id must then be
     complete, and a shortened run id must include the date or be the last six characters. Raises InvalidInputError
     `id_ambiguous` or `cluster_not_named`, and PermanentError `run_unknown`.
     """
@@ -151,12 +151,12 @@ def resolve_run_id(
         typed = LATEST
     if cluster_in_id := cluster_of_run(typed):
         return cluster or cluster_in_id, typed
-    if cluster and not changes:
+    if cluster and not mutating:
         cluster = resolve_cluster_id(services, cluster)
     if typed == LATEST:
         return _newest_run(services, cluster, restores=restores)
     cluster, run = _match_run(services, cluster, typed)
-    if changes and run != typed:
+    if mutating and run != typed:
         _reject_short_prefix(typed, run)
     return cluster, run
 

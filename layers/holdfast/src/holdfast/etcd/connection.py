@@ -33,7 +33,7 @@ def resolve_address(endpoint: str, dial: Dial | None) -> AbstractContextManager[
     return dial(endpoint) if dial else nullcontext(address(endpoint))
 
 
-def name_of(endpoint: str, server_name: str | None) -> str:
+def expected_server_name(endpoint: str, server_name: str | None) -> str:
     """Return the name expected in the member's certificate, regardless of any tunnel."""
     return server_name or address(endpoint)[0]
 
@@ -69,7 +69,7 @@ def open_channel(
         private_key=tls.key.get_secret_value().encode(),
         certificate_chain=tls.cert.get_secret_value().encode(),
     )
-    options = channel_options(name_of(endpoint, server_name) if dial else server_name)
+    options = channel_options(expected_server_name(endpoint, server_name) if dial else server_name)
     with resolve_address(endpoint, dial) as (host, port):
         target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
         channel = grpc.secure_channel(target, credentials, options=options)

@@ -121,7 +121,7 @@ def _translate(status: grpc.StatusCode, details: str, *, mid_stream: bool) -> _T
     return _STATUS_CODES.get(status, _UNKNOWN)
 
 
-def stalled(endpoint: str, limit_s: float, received: int) -> HoldfastError:
+def stalled_error(endpoint: str, limit_s: float, received: int) -> HoldfastError:
     return TransientError(
         "etcd_stream_stalled",
         f"{endpoint}: no data for {limit_s:g} s after {received} bytes of the snapshot",

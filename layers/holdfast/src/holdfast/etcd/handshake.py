@@ -8,7 +8,7 @@ import socket
 import ssl
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.etcd.connection import Dial, name_of, resolve_address
+from holdfast.etcd.connection import Dial, expected_server_name, resolve_address
 from holdfast.models.credentials import EtcdTls
 from holdfast.tls import load_key_pair
 
@@ -25,7 +25,7 @@ def connection_failure(
     endpoint: str, tls: EtcdTls, server_name: str | None, timeout_s: float, dial: Dial | None = None
 ) -> HoldfastError | None:
     """Return the reason why a TLS connection to `endpoint` fails, or None if it succeeds."""
-    name = name_of(endpoint, server_name)
+    name = expected_server_name(endpoint, server_name)
     try:
         with resolve_address(endpoint, dial) as address, socket.create_connection(address, timeout=timeout_s) as plain:
             context = _context(tls)

@@ -53,24 +53,24 @@ SnapshotFault = FailsBefore | FailsAfter | EndsAfter | CutBeforeHash | FlippedBi
 class FakeEtcdCluster:
     """An in-memory EtcdCluster. `snapshot_file` is the database plus hash, as `etcdctl snapshot save` writes it.
 
-    `facts` returns `known`, or raises it if it is an error. `keys` are the live keys. `fault` applies to every snapshot
-    until it is reset to None. `asked` records the calls.
+    `facts` returns `facts_result`, or raises it if it is an error. `keys` are the live keys. `fault` applies to every
+    snapshot until it is reset to None. `calls` records the calls.
     """
 
-    known: EtcdFacts | HoldfastError
+    facts_result: EtcdFacts | HoldfastError
     snapshot_file: bytes = b""
     keys: Sequence[str] = ()
     hash: HashKV = field(default_factory=lambda: HashKV(hash=0, revision=1, compact_revision=-1))
     fault: SnapshotFault | None = None
     blob_bytes: int = BLOB_BYTES
-    asked: list[str] = field(default_factory=list)
+    calls: list[str] = field(default_factory=list)
     open_streams: int = 0
 
     def facts(self) -> EtcdFacts:
-        self.asked.append("facts")
-        if isinstance(self.known, HoldfastError):
-            raise self.known
-        return self.known
+        self.calls.append("facts")
+        if isinstance(self.facts_result, HoldfastError):
+            raise self.facts_result
+        return self.facts_result
 
     @contextmanager
     def snapshot(self, endpoint: str) -> Iterator[Iterator[bytes]]:
@@ -112,8 +112,8 @@ class FakeEtcdCluster:
             yield trailer
 
     def _record_call(self, call: str, endpoint: str) -> None:
-        self.asked.append(f"{call} {endpoint}")
-        facts = self.known
+        self.calls.append(f"{call} {endpoint}")
+        facts = self.facts_result
         if isinstance(facts, EtcdFacts) and endpoint not in _endpoints(facts):
             raise InvalidInputError("etcd_endpoint_unknown", f"{endpoint} is not an endpoint of this cluster")
 

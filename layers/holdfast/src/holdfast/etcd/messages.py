@@ -14,25 +14,25 @@ _ALARM_TEXT = re.compile(r"memberID:(\d+)\s+alarm:(NOSPACE|CORRUPT)\b")
 _ALARM_KINDS: dict[int, Literal["NOSPACE", "CORRUPT"]] = {rpc.NOSPACE: "NOSPACE", rpc.CORRUPT: "CORRUPT"}
 
 
-def status_from(endpoint: str, answer: rpc.StatusResponse) -> MemberStatus:
+def status_from(endpoint: str, response: rpc.StatusResponse) -> MemberStatus:
     return MemberStatus(
         endpoint=endpoint,
-        member_id=f"{answer.header.member_id:x}",
-        version=answer.version,
-        db_size=answer.db_size,
-        db_size_in_use=answer.db_size_in_use or answer.db_size,
-        db_size_quota=answer.db_size_quota,
-        leader_id=f"{answer.leader:x}",
-        is_learner=answer.is_learner,
-        raft_term=answer.raft_term,
-        raft_index=answer.raft_index,
-        raft_applied_index=answer.raft_applied_index or answer.raft_index,
-        revision=answer.header.revision,
-        errors=tuple(error.strip() for error in answer.errors),
+        member_id=f"{response.header.member_id:x}",
+        version=response.version,
+        db_size=response.db_size,
+        db_size_in_use=response.db_size_in_use or response.db_size,
+        db_size_quota=response.db_size_quota,
+        leader_id=f"{response.leader:x}",
+        is_learner=response.is_learner,
+        raft_term=response.raft_term,
+        raft_index=response.raft_index,
+        raft_applied_index=response.raft_applied_index or response.raft_index,
+        revision=response.header.revision,
+        errors=tuple(error.strip() for error in response.errors),
     )
 
 
-def members_from(answer: rpc.MemberListResponse) -> tuple[Member, ...]:
+def members_from(response: rpc.MemberListResponse) -> tuple[Member, ...]:
     members = [
         Member(
             member_id=f"{member.id:x}",
@@ -41,15 +41,15 @@ def members_from(answer: rpc.MemberListResponse) -> tuple[Member, ...]:
             peer_urls=tuple(member.peer_urls),
             is_learner=member.is_learner,
         )
-        for member in answer.members
+        for member in response.members
     ]
     return tuple(sorted(members, key=lambda member: (member.name, member.member_id)))
 
 
-def alarms_from(answer: rpc.AlarmResponse) -> set[Alarm]:
+def alarms_from(response: rpc.AlarmResponse) -> set[Alarm]:
     return {
         Alarm(member_id=f"{row.member_id:x}", kind=_ALARM_KINDS[row.alarm])
-        for row in answer.alarms
+        for row in response.alarms
         if row.alarm in _ALARM_KINDS
     }
 

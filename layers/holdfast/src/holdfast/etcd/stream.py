@@ -9,7 +9,7 @@ import grpc
 
 from holdfast.errors import HoldfastError
 from holdfast.etcd import rpc_pb2 as rpc
-from holdfast.etcd.failures import failure_of, stalled
+from holdfast.etcd.failures import failure_of, stalled_error
 from holdfast.etcd.methods import SNAPSHOT_PATH
 
 
@@ -50,7 +50,7 @@ def _blobs(
             message = next(call, None)
         except grpc.RpcError as error:
             if guard.fired:
-                raise stalled(endpoint, guard.limit_s, received) from error
+                raise stalled_error(endpoint, guard.limit_s, received) from error
             failure = failure_of(endpoint, error, mid_stream=received > 0)
             raise (failure if received else explain(failure)) from error
         guard.received()

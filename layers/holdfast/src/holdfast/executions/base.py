@@ -20,7 +20,7 @@ class ExecutionView:
     input: str = field(default="", compare=False)
     output: str = field(default="", compare=False)  # "" until it has succeeded
 
-    def entered(self, phase: str) -> datetime | None:
+    def entered_at(self, phase: str) -> datetime | None:
         """Return when the phase was first entered."""
         return next((at for name, at in zip(self.phases, self.times, strict=False) if name == phase), None)
 

@@ -4,12 +4,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from threading import Lock
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.executions.base import ExecutionView, Status
 from holdfast.executions.failures import question_closed, run_unknown
 
 
-class MemoryExecutions(FailsOnDemand):
+class MemoryExecutions(FaultInjector):
     """Executions in memory. `payloads` has the inputs by name, in start order. `answers` has the responses by token."""
 
     def __init__(self) -> None:
@@ -70,7 +70,7 @@ class MemoryExecutions(FailsOnDemand):
         self._views[name] = replace(self._views[name], status=status, error=error, cause=cause, output=output)
 
 
-class MemoryFunction(FailsOnDemand):
+class MemoryFunction(FaultInjector):
     """A Function that calls `work` and records each event in `payloads`."""
 
     def __init__(self, work: Callable[[str], str]) -> None:

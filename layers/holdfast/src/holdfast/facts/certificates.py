@@ -12,7 +12,7 @@ from cryptography.x509.oid import NameOID
 
 from holdfast.models.node import Certificate
 
-LIMIT_BYTES = 1 << 20
+MAX_CERTIFICATES_BYTES = 1 << 20
 # The prefix of a kubelet's user name, and a valid node name (RFC 1123).
 _KUBELET = "system:node:"
 _NODE = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
@@ -26,15 +26,15 @@ def read_certificates(text: str) -> tuple[Certificate, ...]:
     certificates only for their expiry dates.
     """
     certificates: list[Certificate] = []
-    for section in re.split(r"^# ", text[:LIMIT_BYTES], flags=re.MULTILINE)[1:]:
+    for section in re.split(r"^# ", text[:MAX_CERTIFICATES_BYTES], flags=re.MULTILINE)[1:]:
         path, _, body = section.partition("\n")
         certificates += [each for block in _BLOCK.findall(body) if (each := _certificate(path.strip(), block))]
     return tuple(certificates)
 
 
-def node_of_kubelet(text: str) -> str:
+def kubelet_node_name(text: str) -> str:
     """Return the node name in the first certificate, or "" if it is not a kubelet client certificate."""
-    block = _BLOCK.search(text[:LIMIT_BYTES])
+    block = _BLOCK.search(text[:MAX_CERTIFICATES_BYTES])
     if not block:
         return ""
     try:

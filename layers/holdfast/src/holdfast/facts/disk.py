@@ -19,9 +19,9 @@ class FileSystem:
     free: int
 
 
-def read_df(what: str, line: str) -> FileSystem:
+def read_df(source: str, line: str) -> FileSystem:
     """Parse one line of df output. Raises PermanentError `node_output_unreadable`."""
     match = _LINE.fullmatch(line.strip())
     if not match:
-        raise unreadable(what, "unexpected df output")
+        raise unreadable(source, "unexpected df output")
     return FileSystem(device=match["device"], mount=match["mount"], free=max(0, int(match["free"])) * 1024)

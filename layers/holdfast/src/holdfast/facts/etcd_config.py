@@ -11,9 +11,9 @@ _SECURITY = {
 }
 
 
-def read_etcd_config(what: str, text: str) -> dict[str, str]:
+def read_etcd_config(source: str, text: str) -> dict[str, str]:
     """Return the member's name, data directory, URLs and TLS flags. Raises PermanentError `node_output_unreadable`."""
-    config = read_yaml(what, text)
+    config = read_yaml(source, text)
     client, peer = mapping(config.get("client-transport-security")), mapping(config.get("peer-transport-security"))
     settings = {name: text_of(config.get(name)) for name in _NAMES}
     settings |= {flag: text_of(client.get(name)) for name, flag in _SECURITY.items()}

@@ -5,11 +5,11 @@ import re
 from collections.abc import Iterable
 from typing import Any, Literal
 
-from holdfast.facts.unreadable import checked, unreadable
+from holdfast.facts.unreadable import build_model, unreadable
 from holdfast.facts.yaml_text import items, mapping, text_of
 from holdfast.models.etcd import Alarm, HashKV, Member, MemberStatus
 
-LARGEST_CHARACTERS = 1 << 20
+MAX_JSON_CHARS = 1 << 20
 _MAX_ID = (1 << 64) - 1
 _ALARM_LINE = re.compile(r"memberID:(\d{1,20})\s+alarm:(NOSPACE|CORRUPT)\b", re.ASCII)
 _ALARM_KINDS: dict[Any, Literal["NOSPACE", "CORRUPT"]] = {
@@ -21,65 +21,65 @@ _ALARM_KINDS: dict[Any, Literal["NOSPACE", "CORRUPT"]] = {
 _VERSION = re.compile(r"etcdctl version:?\s+v?(\d[0-9A-Za-z.+-]{0,40})", re.ASCII)
 
 
-def read_status(what: str, text: str, endpoint: str) -> tuple[str, MemberStatus]:
+def read_status(source: str, text: str, endpoint: str) -> tuple[str, MemberStatus]:
     """Parse the single row of `endpoint status -w json` into the cluster id and the member's status.
 
     The status is labelled with `endpoint`, even if another URL was queried. Raises PermanentError
     `node_output_unreadable`.
     """
-    rows = items(_json(what, text))
+    rows = items(_json(source, text))
     if len(rows) != 1:
-        raise unreadable(what, f"expected one row, got {len(rows)} rows")
+        raise unreadable(source, f"expected one row, got {len(rows)} rows")
     status = mapping(mapping(rows[0]).get("Status"))
     header = mapping(status.get("header"))
-    size, applied = _number(what, status, "dbSize"), _number(what, status, "raftAppliedIndex")
-    index = _number(what, status, "raftIndex")
-    cluster, member = _number(what, header, "cluster_id"), _number(what, header, "member_id")
+    size, applied = _number(source, status, "dbSize"), _number(source, status, "raftAppliedIndex")
+    index = _number(source, status, "raftIndex")
+    cluster, member = _number(source, header, "cluster_id"), _number(source, header, "member_id")
     if not cluster or not member:
-        raise unreadable(what, "the header has no cluster id or no member id")
-    return f"{cluster:x}", checked(
-        what,
+        raise unreadable(source, "the header has no cluster id or no member id")
+    return f"{cluster:x}", build_model(
+        source,
         MemberStatus,
         endpoint=endpoint,
         member_id=f"{member:x}",
         version=text_of(status.get("version")),
         db_size=size,
-        db_size_in_use=_number(what, status, "dbSizeInUse") or size,
-        db_size_quota=_number(what, status, "dbSizeQuota"),
-        leader_id=f"{_number(what, status, 'leader'):x}",
+        db_size_in_use=_number(source, status, "dbSizeInUse") or size,
+        db_size_quota=_number(source, status, "dbSizeQuota"),
+        leader_id=f"{_number(source, status, 'leader'):x}",
         is_learner=status.get("isLearner") is True,
-        raft_term=_number(what, status, "raftTerm"),
+        raft_term=_number(source, status, "raftTerm"),
         raft_index=index,
         raft_applied_index=applied or index,
-        revision=_number(what, header, "revision"),
+        revision=_number(source, header, "revision"),
         errors=tuple(text_of(each).strip() for each in items(status.get("errors"))),
     )
 
 
-def read_hash_kv(what: str, text: str, revision: int) -> HashKV:
+def read_hash_kv(source: str, text: str, revision: int) -> HashKV:
     """Parse the single row of `endpoint hashkv -w json`. Raises PermanentError `node_output_unreadable`."""
-    rows = items(_json(what, text))
+    rows = items(_json(source, text))
     row = mapping(mapping(rows[0]).get("HashKV")) if len(rows) == 1 else {}
     if "hash" not in row:
-        raise unreadable(what, "expected one row with a hash")
-    compacted = -1 if row.get("compact_revision") in (-1, "-1") else _number(what, row, "compact_revision")
-    return HashKV(hash=_number(what, row, "hash"), revision=revision, compact_revision=compacted)
+        raise unreadable(source, "expected one row with a hash")
+    compacted = -1 if row.get("compact_revision") in (-1, "-1") else _number(source, row, "compact_revision")
+    return HashKV(hash=_number(source, row, "hash"), revision=revision, compact_revision=compacted)
 
 
-def read_members(what: str, text: str) -> tuple[Member, ...]:
+def read_members(source: str, text: str) -> tuple[Member, ...]:
     """Parse `member list -w json`, sorted by name.
 
     Raises PermanentError `node_output_unreadable` if the output is invalid or the list is empty.
     """
-    rows = items(mapping(_json(what, text)).get("members"))
+    rows = items(mapping(_json(source, text)).get("members"))
     if not rows:
-        raise unreadable(what, "no members are listed")
-    members = [_member(what, mapping(row)) for row in rows]
+        raise unreadable(source, "no members are listed")
+    members = [_member(source, mapping(row)) for row in rows]
     return tuple(sorted(members, key=lambda member: (member.name, member.member_id)))
 
 
 def _member(source: str, row: dict[str, Any]) -> Member:
-    return checked(
+    return build_model(
         source,
         Member,
         member_id=f"{_number(source, row, 'ID'):x}",
@@ -90,7 +90,7 @@ def _member(source: str, row: dict[str, Any]) -> Member:
     )
 
 
-def read_alarms(what: str, text: str) -> tuple[Alarm, ...]:
+def read_alarms(source: str, text: str) -> tuple[Alarm, ...]:
     """Parse `alarm list`, with or without `-w json`.
 
     Unknown alarm types are skipped, since etcd may add new ones. Raises PermanentError `node_output_unreadable`.
@@ -98,11 +98,11 @@ def read_alarms(what: str, text: str) -> tuple[Alarm, ...]:
     if not text.strip().startswith("{"):
         lines = [line for line in text.splitlines() if line.strip()]
         if any(not line.startswith("memberID:") for line in lines):
-            raise unreadable(what, "unexpected line in the alarm list")
+            raise unreadable(source, "unexpected line in the alarm list")
         return alarms_in(lines)
-    rows = [mapping(row) for row in items(mapping(_json(what, text)).get("alarms"))]
+    rows = [mapping(row) for row in items(mapping(_json(source, text)).get("alarms"))]
     alarms = {
-        Alarm(member_id=f"{_number(what, row, 'memberID'):x}", kind=_ALARM_KINDS[kind])
+        Alarm(member_id=f"{_number(source, row, 'memberID'):x}", kind=_ALARM_KINDS[kind])
         for row in rows
         if isinstance(kind := row.get("alarm"), int | str) and kind in _ALARM_KINDS
     }
@@ -132,8 +132,8 @@ def _sorted(alarms: set[Alarm]) -> tuple[Alarm, ...]:
 
 
 def _json(source: str, text: str) -> Any:
-    if len(text) > LARGEST_CHARACTERS:
-        raise unreadable(source, f"it has more than {LARGEST_CHARACTERS} characters")
+    if len(text) > MAX_JSON_CHARS:
+        raise unreadable(source, f"it has more than {MAX_JSON_CHARS} characters")
     try:
         return json.loads(text)
     except (ValueError, RecursionError):

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from holdfast.errors import PermanentError
-from holdfast.facts.certificates import node_of_kubelet
+from holdfast.facts.certificates import kubelet_node_name
 from holdfast.facts.disk import FileSystem, read_df
 from holdfast.facts.process import flags
 from holdfast.facts.unreadable import unreadable
@@ -54,7 +54,7 @@ class Disks:
         return self.work
 
 
-def read_disks(what: str, text: str) -> Disks:
+def read_disks(source: str, text: str) -> Disks:
     """Parse "work DF_LINE" and "PATH DF_LINE" lines.
 
     Raises PermanentError `node_output_unreadable` if the "work" line is missing.
@@ -63,15 +63,15 @@ def read_disks(what: str, text: str) -> Disks:
     for line in text.splitlines():
         path, _, row = line.partition(" ")
         try:
-            file_systems[path] = read_df(what, row)
+            file_systems[path] = read_df(source, row)
         except PermanentError:
             continue
     if "work" not in file_systems:
-        raise unreadable(what, "df reported nothing for Holdfast's work directory")
+        raise unreadable(source, "df reported nothing for Holdfast's work directory")
     return Disks(work=file_systems.pop("work"), folders=file_systems)
 
 
-def reported_node_name(found: Mapping[str, str]) -> str:
+def reported_node_name(sections: Mapping[str, str]) -> str:
     """Return the node name from the kubelet's certificate, or else from --hostname-override; "" if neither has it."""
-    override = flags(found.get("kubelet", "").splitlines()).get("hostname-override", "")
-    return node_of_kubelet(found.get("kubelet-certificate", "")) or override.lower()
+    override = flags(sections.get("kubelet", "").splitlines()).get("hostname-override", "")
+    return kubelet_node_name(sections.get("kubelet-certificate", "")) or override.lower()

@@ -13,26 +13,26 @@ from holdfast.facts.tools import tool_versions
 
 
 def host_fields(
-    node: str, found: Mapping[str, str], disks: Disks, data: FileSystem, asked_at: datetime, read_at: datetime
+    node: str, sections: Mapping[str, str], disks: Disks, data: FileSystem, asked_at: datetime, read_at: datetime
 ) -> dict[str, Any]:
     """Return the common NodeSurvey fields.
 
     `data` is the file system of etcd's data. Raises PermanentError `node_output_unreadable`.
     """
     source = f"{node}: survey"
-    about = pairs(found.get("about", ""))
+    about = pairs(sections.get("about", ""))
     return {
         "hostname": about.get("hostname", ""),
         "boot_id": about.get("boot_id", ""),
         "machine": about.get("machine", ""),
         "clock_offset_s": clock_offset_s(source, about.get("now", ""), asked_at, read_at),
-        "tools": tool_versions(pairs(found.get("tools", ""))),
+        "tools": tool_versions(pairs(sections.get("tools", ""))),
         "work_free": disks.work.free,
         "data_free": data.free,
         "data_on_work_disk": (data.device, data.mount) == (disks.work.device, disks.work.mount),
         "root": about.get("uid") == "0",
-        "own_snapshots": read_own_snapshots(node, found.get("own-snapshots", "")),
-        "key_services": tuple(sorted({line for line in found.get("key-service", "").splitlines() if line})),
+        "own_snapshots": read_own_snapshots(node, sections.get("own-snapshots", "")),
+        "key_services": tuple(sorted({line for line in sections.get("key-service", "").splitlines() if line})),
     }
 
 

@@ -5,12 +5,12 @@ from collections.abc import Mapping
 from holdfast.facts.yaml_text import read_yaml, text_of
 
 
-def static_pod_path(flags: Mapping[str, str], what: str, configuration: str) -> str:
+def static_pod_path(flags: Mapping[str, str], source: str, configuration: str) -> str:
     """Return the static pod directory, or "" if unset. As in the kubelet, the flag overrides the file.
 
     An empty configuration is ignored. Raises PermanentError `node_output_unreadable` for invalid YAML.
     """
-    from_file = text_of(read_yaml(what, configuration).get("staticPodPath")) if configuration.strip() else ""
+    from_file = text_of(read_yaml(source, configuration).get("staticPodPath")) if configuration.strip() else ""
     return flags.get("pod-manifest-path", "") or from_file
 
 

@@ -10,29 +10,29 @@ from holdfast.facts.unreadable import unreadable
 from holdfast.models.command import CommandResult
 
 # Far larger than any real survey; guards against decompression bombs.
-LARGEST_BYTES = 1 << 20
+MAX_DECOMPRESSED_BYTES = 1 << 20
 _HEAD = re.compile(r"(?P<format>[a-z0-9-]{1,60}) (?P<packing>gzip|plain) (?P<length>[0-9]{1,7})\n")
 _SECTION = re.compile(r"== (?P<name>[ -~]{1,1100}) (?P<length>[0-9]{1,7})\n")
 _GZIP = 16 + zlib.MAX_WBITS
 
 
-def sections(what: str, expected: str, result: CommandResult) -> dict[str, str]:
+def sections(source: str, expected: str, result: CommandResult) -> dict[str, str]:
     """Split command output into named sections. `expected` is the format that its header must declare.
 
     Raises PermanentError `node_command_failed` for a non-zero exit code, `node_output_truncated` for truncated output,
     and `node_output_unreadable` for any other unexpected output.
     """
     if result.exit_code:
-        raise _command_failed_error(what, result)
+        raise _command_failed_error(source, result)
     head = _HEAD.match(result.stdout)
     if not head or head["format"] != expected:
-        raise unreadable(what, f"the first line is not a {expected} header")
+        raise unreadable(source, f"the first line is not a {expected} header")
     payload = result.stdout[head.end() :]
-    body = payload if head["packing"] == "plain" else _decompress(what, payload, result.truncated)
+    body = payload if head["packing"] == "plain" else _decompress(source, payload, result.truncated)
     length = int(head["length"])
     if result.truncated or len(body) < length:
-        raise _truncated_error(what)
-    return dict(_split(what, body[:length]))
+        raise _truncated_error(source)
+    return dict(_split(source, body[:length]))
 
 
 def _decompress(source: str, payload: str, truncated: bool) -> str:
@@ -41,11 +41,11 @@ def _decompress(source: str, payload: str, truncated: bool) -> str:
         raise _truncated_error(source)
     try:
         decompressor = zlib.decompressobj(_GZIP)
-        body = decompressor.decompress(base64.b64decode(line, validate=True), LARGEST_BYTES + 1)
+        body = decompressor.decompress(base64.b64decode(line, validate=True), MAX_DECOMPRESSED_BYTES + 1)
         text = body.decode("ascii")
     except (binascii.Error, ValueError, zlib.error):
         raise unreadable(source, "the second line is not base64-encoded, gzipped ASCII") from None
-    if len(body) > LARGEST_BYTES or not decompressor.eof:
+    if len(body) > MAX_DECOMPRESSED_BYTES or not decompressor.eof:
         raise unreadable(source, "the compressed output is too large or truncated")
     return text
 

@@ -6,7 +6,7 @@ import yaml
 
 from holdfast.facts.unreadable import unreadable
 
-LARGEST_CHARACTERS = 65_536
+MAX_YAML_CHARS = 65_536
 
 
 class _TextLoader(yaml.SafeLoader):
@@ -21,16 +21,16 @@ class _TextLoader(yaml.SafeLoader):
 _TextLoader.yaml_implicit_resolvers = {}
 
 
-def read_yaml(what: str, text: str) -> dict[str, Any]:
+def read_yaml(source: str, text: str) -> dict[str, Any]:
     """Parse a YAML or JSON mapping, with scalars as strings. Raises PermanentError `node_output_unreadable`."""
-    if len(text) > LARGEST_CHARACTERS:
-        raise unreadable(what, f"it has more than {LARGEST_CHARACTERS} characters")
+    if len(text) > MAX_YAML_CHARS:
+        raise unreadable(source, f"it has more than {MAX_YAML_CHARS} characters")
     try:
         document = _load(text)
     except (yaml.YAMLError, ValueError, TypeError, RecursionError, AttributeError, KeyError):
-        raise unreadable(what, "expected a single YAML document without aliases") from None
+        raise unreadable(source, "expected a single YAML document without aliases") from None
     if not isinstance(document, dict):
-        raise unreadable(what, "expected a mapping")
+        raise unreadable(source, "expected a mapping")
     return document
 
 

@@ -1,9 +1,9 @@
 """An in-memory Identity for tests."""
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 
 
-class MemoryIdentity(FailsOnDemand):
+class MemoryIdentity(FaultInjector):
     def __init__(self, name: str = "arn:aws:iam::123456789012:user/ops") -> None:
         super().__init__()
         self.name = name

@@ -9,9 +9,9 @@ from typing import Any, Literal
 
 from botocore.exceptions import ClientError
 
-from holdfast.aws import AwsErrors, clock_off_s, error_code, error_text, find_stack, outputs_of
+from holdfast.aws import AwsErrors, clock_skew_s, error_code, error_text, find_stack, outputs_of
 from holdfast.errors import HoldfastError
-from holdfast.installation.vpc import network
+from holdfast.installation.vpc import describe_network
 from holdfast.models.installation import (
     BucketState,
     FiringAlarm,
@@ -26,7 +26,7 @@ from holdfast.models.installation import (
 from holdfast.planning.installation.installation_findings import CLOCK_REFUSE_S
 
 # The start of the template's description, which identifies Holdfast stacks.
-DESCRIPTION = "Holdfast - "
+DESCRIPTION_PREFIX = "Holdfast - "
 _EXISTING_STATES = (
     *("CREATE_COMPLETE", "CREATE_FAILED", "CREATE_IN_PROGRESS", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED"),
     *("UPDATE_COMPLETE", "UPDATE_COMPLETE_CLEANUP_IN_PROGRESS", "UPDATE_FAILED", "UPDATE_IN_PROGRESS"),
@@ -95,11 +95,11 @@ class _Inspection:
             try:
                 response = sts.get_caller_identity()
             except ClientError as error:
-                offset = clock_off_s(error.response)
+                offset = clock_skew_s(error.response)
                 if offset is None or abs(offset) < CLOCK_REFUSE_S:
                     raise
                 return facts | {"clock_off_s": offset}
-        return facts | {"account": response["Account"], "clock_off_s": clock_off_s(response)}
+        return facts | {"account": response["Account"], "clock_off_s": clock_skew_s(response)}
 
     def _concurrency(self) -> int:
         limit = self._client("lambda").get_account_settings()["AccountLimit"]
@@ -143,7 +143,7 @@ class _Inspection:
             (summary["StackName"], _in_utc(summary.get("DeletionTime")))
             for page in pages
             for summary in page["StackSummaries"]
-            if summary.get("TemplateDescription", "").startswith(DESCRIPTION)
+            if summary.get("TemplateDescription", "").startswith(DESCRIPTION_PREFIX)
         ]
         # The list is newest first; if a name was reused, the newest stack wins.
         return dict(reversed(stacks))
@@ -172,7 +172,7 @@ class _Inspection:
             facts["subscriptions"] = subscriptions
         if subnets := tuple(filter(None, stack.parameters.get("SubnetIds", "").split(","))):
             permissions = "ec2:DescribeSubnets, ec2:DescribeRouteTables, ec2:DescribeVpcEndpoints"
-            facts["network"] = self._try("network", permissions, lambda: network(self._client("ec2"), subnets))
+            facts["network"] = self._try("network", permissions, lambda: describe_network(self._client("ec2"), subnets))
         return facts
 
     def _resources(self) -> dict[str, dict[str, str]]:

@@ -1,10 +1,10 @@
 """An in-memory InstallationProbe for tests."""
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.models.installation import InstallationFacts
 
 
-class MemoryInstallation(FailsOnDemand):
+class MemoryInstallation(FaultInjector):
     """Returns `facts` for any stack name."""
 
     def __init__(self, facts: InstallationFacts) -> None:

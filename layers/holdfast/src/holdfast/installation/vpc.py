@@ -12,7 +12,7 @@ _TARGETS = (
 )
 
 
-def network(ec2: Any, subnets: tuple[str, ...]) -> Network:
+def describe_network(ec2: Any, subnets: tuple[str, ...]) -> Network:
     """Describe the VPC that contains these subnets."""
     vpc = str(ec2.describe_subnets(SubnetIds=list(subnets))["Subnets"][0]["VpcId"])
     return Network(

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.local.commands import MIRROR, run, uv
+from holdfast.local.commands import MIRROR_HINT, run, uv
 
 EPOCH = (1980, 1, 1, 0, 0, 0)  # the oldest date that a zip entry can have
 COMPRESSION_LEVEL = 4
@@ -98,7 +98,7 @@ def _build(source: Source, output: Path, progress: Callable[[str], None]) -> Pat
     command = ["make", "--silent", "-C", str(source.folder), source.target, f"ARTIFACTS_DIR={output}", f"UV={uv()}"]
     if shutil.which("make") is None:
         raise PermanentError("make_missing", "layers are built with make, which is not on PATH", hint="install make")
-    run(command, code="build_failed", what=f"building {source.logical_id}", hint=MIRROR)
+    run(command, code="build_failed", action=f"building {source.logical_id}", hint=MIRROR_HINT)
     return output
 
 

@@ -11,14 +11,14 @@ from holdfast.errors import PermanentError
 
 SHOWN_LINES = 12
 # The hint for a failed package installation.
-MIRROR = "uv uses pypi.org, or the mirror in UV_DEFAULT_INDEX; it ignores pip's configuration"
+MIRROR_HINT = "uv uses pypi.org, or the mirror in UV_DEFAULT_INDEX; it ignores pip's configuration"
 
 
 def run(
     command: Sequence[str],
     *,
     code: str,
-    what: str,
+    action: str,
     hint: str = "",
     cwd: Path | None = None,
     env: Mapping[str, str] | None = None,
@@ -29,7 +29,7 @@ def run(
     )
     if result.returncode != 0:
         tail = "\n".join((result.stdout + result.stderr).strip().splitlines()[-SHOWN_LINES:])
-        raise PermanentError(code, f"{what} failed (exit {result.returncode}):\n{tail}", hint=hint)
+        raise PermanentError(code, f"{action} failed (exit {result.returncode}):\n{tail}", hint=hint)
 
 
 def uv() -> str:
@@ -52,5 +52,5 @@ def python_3_13() -> str:
         return path
     hint = "install it so that python3.13 is on PATH"
     install = [uv(), "python", "install", "--no-bin", "3.13"]
-    run(install, code="python_missing", what="downloading Python 3.13 for the functions", hint=hint)
+    run(install, code="python_missing", action="downloading Python 3.13 for the functions", hint=hint)
     return "3.13"

@@ -22,7 +22,7 @@ REGION = "eu-west-1"
 ARTIFACTS_BUCKET = "holdfast-artifacts"
 STACK = "holdfast"
 # Failure reasons are truncated, because LocalStack's parser errors list every token that it expected.
-REASON_CHARACTERS = 400
+MAX_REASON_CHARACTERS = 400
 POLL_S = 1.5
 DEADLINE_S = 180.0
 CAPABILITIES = ["CAPABILITY_IAM", "CAPABILITY_NAMED_IAM", "CAPABILITY_AUTO_EXPAND"]
@@ -50,7 +50,7 @@ def build(path: Path, builds: Path, progress: Callable[[str], None]) -> tuple[di
             continue
         target = f"build-{local.logical_id}" if local.build_method == "makefile" else None
         source = artifacts.Source(local.logical_id, local.path, target)
-        with locks.waiting(builds / "lock"):  # stacks that start at the same time share one build
+        with locks.acquire(builds / "lock"):  # stacks that start at the same time share one build
             files[local.logical_id] = artifacts.archive(source, builds, progress).path
     return content, files
 
@@ -119,7 +119,7 @@ def _outputs(cloudformation: Any, events: Sequence[Mapping[str, Any]]) -> dict[s
 def failure_reasons(stack: Mapping[str, Any], events: Sequence[Mapping[str, Any]]) -> str:
     """Return one line per failed resource that has a reason."""
     lines = [
-        f"  {event['LogicalResourceId']}: {textwrap.shorten(event['ResourceStatusReason'], REASON_CHARACTERS)}"
+        f"  {event['LogicalResourceId']}: {textwrap.shorten(event['ResourceStatusReason'], MAX_REASON_CHARACTERS)}"
         for event in events
         if event["ResourceStatus"].endswith("_FAILED") and event.get("ResourceStatusReason")
     ]

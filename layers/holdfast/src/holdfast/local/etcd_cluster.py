@@ -21,7 +21,7 @@ from holdfast.models.etcd import EtcdFacts
 
 START_ATTEMPTS = 4
 # etcd's suggested maximum; with its default of 2 GiB a larger snapshot would restore into a NOSPACE alarm.
-LARGEST_QUOTA_BYTES = 8 * 1024**3
+MAX_QUOTA_BYTES = 8 * 1024**3
 _POLL_S = 0.1
 _POLL_DEADLINES = EtcdDeadlines(call_s=3.0)
 
@@ -118,16 +118,16 @@ class LocalEtcd:
         return len(self.members) - 1
 
     def wait_until(
-        self, condition: Callable[[EtcdFacts], bool], timeout_s: float = 30.0, *, all_run: bool = False
+        self, condition: Callable[[EtcdFacts], bool], timeout_s: float = 30.0, *, fail_on_exit: bool = False
     ) -> EtcdFacts:
         """Poll until the facts meet `condition`, or raise TransientError `etcd_local_timeout`.
 
-        With `all_run`, a member that exits raises PermanentError `etcd_local_died` immediately.
+        With `fail_on_exit`, a member that exits raises PermanentError `etcd_local_died` immediately.
         """
         deadline = time.monotonic() + timeout_s
         client = self.client(deadlines=_POLL_DEADLINES)
         while True:
-            if all_run:
+            if fail_on_exit:
                 self._raise_if_members_exited()
             try:
                 facts = client.facts()
@@ -158,7 +158,7 @@ class LocalEtcd:
                     self._restore(member, snapshot)
             for member in self.members:
                 member.start(self._initial_cluster(), self.token)
-            self.wait_until(self._is_healthy, timeout_s, all_run=True)
+            self.wait_until(self._is_healthy, timeout_s, fail_on_exit=True)
         except HoldfastError:
             self.stop()
             if any(member.port_was_taken() for member in self.members):
@@ -215,4 +215,4 @@ class LocalEtcd:
 
 def restore_throwaway(snapshot: Path, folder: Path) -> LocalEtcd:
     """Restore a raw snapshot into a single member in `folder`, to prove that it restores."""
-    return LocalEtcd.start(folder, members=1, snapshot=snapshot, quota_bytes=LARGEST_QUOTA_BYTES)
+    return LocalEtcd.start(folder, members=1, snapshot=snapshot, quota_bytes=MAX_QUOTA_BYTES)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.pki import CertificateAuthority
-from holdfast.testbed.child import dies_with_parent
+from holdfast.testbed.child import kill_with_parent_argv
 
 # etcd's defaults are 100 and 1,000 ms. A shorter election timeout elects the first leader in under a second.
 _HEARTBEAT_MS = 100
@@ -70,7 +70,7 @@ class LocalMember:
 
     def start(self, initial_cluster: str, token: str, state: str = "new") -> None:
         """Start etcd without waiting. Check `running` and the log to see whether it stays up."""
-        command = dies_with_parent(str(etcd_binary("etcd")), *self._arguments())
+        command = kill_with_parent_argv(str(etcd_binary("etcd")), *self._arguments())
         command += ["--initial-cluster", initial_cluster, "--initial-cluster-token", token]
         command += ["--initial-cluster-state", state, *self.extra]
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}

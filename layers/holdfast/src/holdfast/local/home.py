@@ -11,7 +11,7 @@ from holdfast.local import project
 class Home:
     """The stack's paths.
 
-    `root` is the project (project.py), and the stack writes all of its files below `path`. `kept_builds` overrides
+    `root` is the project (project.py), and the stack writes all of its files below `path`. `builds_override` overrides
     the project's folder for built layers.
     """
 
@@ -19,12 +19,12 @@ class Home:
     path: Path
     template: Path
     environments: Path
-    kept_builds: Path | None = None
+    builds_override: Path | None = None
 
     @property
     def builds(self) -> Path:
         """Built layers, cached by source digest and shared by the project's stacks."""
-        return self.kept_builds or self.root / ".build"
+        return self.builds_override or self.root / ".build"
 
     @property
     def code_cache(self) -> Path:
@@ -72,7 +72,7 @@ def find(start: Path | None = None, home: Path | None = None, *, package: Path =
     """
     override = home or os.environ.get("HOLDFAST_LOCAL_HOME")
     shared = os.environ.get("HOLDFAST_LOCAL_ENVS")
-    clone = project.clone_around((start or Path.cwd()).resolve()) or project.own_clone(package)
+    clone = project.enclosing_clone((start or Path.cwd()).resolve()) or project.editable_clone(package)
     if clone:
         path = Path(override).resolve() if override else clone / ".local"
         root, builds, environments = clone, None, path / "env"

@@ -30,10 +30,10 @@ class Launch:
     iam: str
 
 
-def check_port(wanted: int | None) -> None:
+def check_port(port: int | None) -> None:
     """Raise `port_in_use` if an explicitly requested port is taken."""
-    if wanted is not None and not _is_free(wanted):
-        raise _port_in_use(wanted)
+    if port is not None and not _is_free(port):
+        raise _port_in_use(port)
 
 
 def start(
@@ -135,7 +135,7 @@ def _environment(home: Home, environments: Environments, launch: Launch) -> dict
         "HOLDFAST_LOCAL_NODES": str(home.nodes),
         "HOLDFAST_LOCAL_IAM": launch.iam,
         "HOLDFAST_LOCAL_IAM_LOG": str(home.iam_log),
-        processes.MARK: launch.stack_id,
+        processes.MARKER_VARIABLE: launch.stack_id,
     }
 
 
@@ -146,7 +146,7 @@ def _wait_ready(process: "subprocess.Popen[bytes]", home: Home, launch: Launch) 
     """
     deadline = time.monotonic() + READY_DEADLINE_S
     while time.monotonic() < deadline:
-        if answers(launch.port, launch.stack_id):
+        if is_responding(launch.port, launch.stack_id):
             return True
         log = home.log.read_text(errors="replace")
         if PORT_TAKEN in log:
@@ -161,7 +161,7 @@ def _wait_ready(process: "subprocess.Popen[bytes]", home: Home, launch: Launch) 
     raise PermanentError("stack_start_failed", "\n".join([reason, *lines]), hint=f"see the full log: {home.log}")
 
 
-def answers(port: int, stack_id: str) -> bool:
+def is_responding(port: int, stack_id: str) -> bool:
     """Return whether this stack responds on the port. A response also proves that the plugin is loaded."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
     try:

@@ -9,7 +9,7 @@ from holdfast.errors import RefusedError
 
 
 @contextlib.contextmanager
-def waiting(path: Path) -> Iterator[None]:
+def acquire(path: Path) -> Iterator[None]:
     """Acquire the lock, waiting if necessary."""
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w") as lock:
@@ -18,7 +18,7 @@ def waiting(path: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def refusing(path: Path, busy: RefusedError) -> Iterator[None]:
+def acquire_or_raise(path: Path, busy: RefusedError) -> Iterator[None]:
     """Acquire the lock, or raise `busy` if it is held."""
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w") as lock:

@@ -40,7 +40,7 @@ def register(
     return path
 
 
-def forget(home: Home, instance_id: str) -> None:
+def deregister(home: Home, instance_id: str) -> None:
     """Deregister a node, as if its instance had been terminated."""
     _path(home, instance_id).unlink(missing_ok=True)
 

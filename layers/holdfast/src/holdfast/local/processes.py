@@ -10,21 +10,21 @@ import signal
 import time
 from pathlib import Path
 
-MARK = "HOLDFAST_LOCAL_STACK"
+MARKER_VARIABLE = "HOLDFAST_LOCAL_STACK"
 PROC = Path("/proc")
 POLL_S = 0.02
 EMPTY_SCANS_REQUIRED = 2
 
 
-def marked(stack_id: str) -> list[int]:
+def pids_of(stack_id: str) -> list[int]:
     """Return the PIDs of the stack's live processes, excluding zombies."""
-    marker = f"{MARK}={stack_id}".encode()
+    marker = f"{MARKER_VARIABLE}={stack_id}".encode()
     entries = (entry for entry in PROC.iterdir() if entry.name.isdigit())
     return sorted(int(entry.name) for entry in entries if marker in _environment(entry).split(b"\0"))
 
 
 def is_running(pid: int, stack_id: str) -> bool:
-    return f"{MARK}={stack_id}".encode() in _environment(PROC / str(pid)).split(b"\0")
+    return f"{MARKER_VARIABLE}={stack_id}".encode() in _environment(PROC / str(pid)).split(b"\0")
 
 
 def kill(stack_id: str) -> int:
@@ -36,7 +36,7 @@ def kill(stack_id: str) -> int:
     empty_scans = 0
     # Scan repeatedly: a process may have forked since the last scan, and its environment is empty during exec.
     while empty_scans < EMPTY_SCANS_REQUIRED:
-        remaining = marked(stack_id)
+        remaining = pids_of(stack_id)
         for pid in remaining:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

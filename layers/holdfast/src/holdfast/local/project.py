@@ -17,15 +17,15 @@ from holdfast.errors import InvalidInputError
 TEMPLATE = "template.yaml"
 SOURCE = Path("layers", "holdfast", "src", "holdfast")
 PACKAGE = Path(holdfast.__file__).resolve().parent
-CARRIED = PACKAGE / "project"
+BUNDLED = PACKAGE / "project"
 
 
-def clone_around(folder: Path) -> Path | None:
+def enclosing_clone(folder: Path) -> Path | None:
     """Return the Holdfast clone that contains `folder`, ignoring other projects with a template.yaml."""
     return next((each for each in (folder, *folder.parents) if _is_clone(each)), None)
 
 
-def own_clone(package: Path) -> Path | None:
+def editable_clone(package: Path) -> Path | None:
     """Return the clone that an editable install points to, if any."""
     root = package.parents[len(SOURCE.parts) - 1]
     return root if root / SOURCE == package and _is_clone(root) else None
@@ -36,7 +36,7 @@ def _is_clone(folder: Path) -> bool:
 
 
 def bundled_project_folder(cache: Path) -> Path:
-    """Return the folder that `provide` copies the bundled project to. Each installation of the package has its own."""
+    """Return the target folder of `ensure_copied`. Each installation of the package has its own."""
     try:
         content = distribution("holdfast").read_text("RECORD") or ""
     except PackageNotFoundError:
@@ -44,11 +44,11 @@ def bundled_project_folder(cache: Path) -> Path:
     return cache / f"project-{holdfast.__version__}-{hashlib.sha256(content.encode()).hexdigest()[:12]}"
 
 
-def provide(root: Path, *, carried: Path = CARRIED, package: Path = PACKAGE) -> None:
+def ensure_copied(root: Path, *, bundled: Path = BUNDLED, package: Path = PACKAGE) -> None:
     """Copy the bundled project to `root`, unless it is already there. Raises InvalidInputError `template_missing`."""
     if (root / TEMPLATE).is_file():
         return
-    if not (carried / TEMPLATE).is_file():
+    if not (bundled / TEMPLATE).is_file():
         raise InvalidInputError(
             "template_missing",
             f"there is no {TEMPLATE} in {root}, and this installation of Holdfast does not include one",
@@ -57,8 +57,8 @@ def provide(root: Path, *, carried: Path = CARRIED, package: Path = PACKAGE) -> 
     root.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=root.parent, prefix=".project-") as scratch:
         staging = Path(scratch) / "made"
-        for source, target in ((carried, staging), (package, staging / SOURCE)):
-            shutil.copytree(source, target, ignore=lambda at, _: _ignored(Path(at), carried))
+        for source, target in ((bundled, staging), (package, staging / SOURCE)):
+            shutil.copytree(source, target, ignore=lambda at, _: _ignored(Path(at), bundled))
         try:
             staging.rename(root)
         except OSError:

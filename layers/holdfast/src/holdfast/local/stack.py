@@ -77,7 +77,7 @@ def up(
     Raises `stack_busy`, `port_in_use`, `template_missing`, `python_missing`, `uv_missing`, `environment_failed`,
     `build_failed`, `iam_mode_invalid`, `stack_start_failed` or `deploy_failed`.
     """
-    with locks.refusing(home.lock, _busy_error(home)):
+    with locks.acquire_or_raise(home.lock, _busy_error(home)):
         running = status(home)
         if running is not None:
             progress(f"already running since {running.started_at:%H:%M:%S} UTC")
@@ -85,7 +85,7 @@ def up(
         _stop(home)  # leftovers of a killed `up`
         mode = iam or _iam_mode(os.environ.get("HOLDFAST_LOCAL_IAM", "record"))
         localstack.check_port(port)
-        project.provide(home.root)
+        project.ensure_copied(home.root)
         installed = environments.ensure(home, progress)
         content, files = deploy.build(home.template, home.builds, progress)
         stack_id = uuid.uuid4().hex
@@ -122,7 +122,7 @@ def _iam_mode(text: str) -> IamMode:
 
 def down(home: Home) -> bool:
     """Stop the stack and return whether it was running. Raises `stack_busy`."""
-    with locks.refusing(home.lock, _busy_error(home)):
+    with locks.acquire_or_raise(home.lock, _busy_error(home)):
         return _stop(home) > 0
 
 
@@ -139,7 +139,9 @@ def status(home: Home) -> StackInfo | None:
         return None
     info = StackInfo.model_validate(state)
     return (
-        info if processes.is_running(info.pid, info.stack_id) and localstack.answers(info.port, info.stack_id) else None
+        info
+        if processes.is_running(info.pid, info.stack_id) and localstack.is_responding(info.port, info.stack_id)
+        else None
     )
 
 

@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 from pydantic import AfterValidator, Field, StringConstraints
 
 from holdfast.models.base import Model
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 Action = Literal["view", "backup", "restore", "approve", "administer"]
 Role = Literal["viewer", "operator", "restorer", "approver", "admin"]

@@ -13,7 +13,7 @@ _PLACEHOLDER = re.compile(r"[$<>{}]|%\w+%")
 _NAME = re.compile(r"[a-z0-9_](?:[a-z0-9_.-]*[a-z0-9_])?\.?")
 
 
-def checked_host(host: str) -> str:
+def validate_host(host: str) -> str:
     """Validate and lowercase a host name or IP address. IPv6 addresses have no brackets here."""
     host = host.lower()
     if _PLACEHOLDER.search(host):
@@ -59,7 +59,7 @@ def etcd_endpoint(url: str, info: ValidationInfo) -> str:
         raise ValueError("an etcd endpoint must be https://HOST:PORT: the port is missing (usually 2379)")
     if not re.fullmatch("[0-9]{1,5}", port) or not 1 <= int(port) <= 65_535:
         raise ValueError("must end with a port from 1 to 65535")
-    host = checked_host(host)
+    host = validate_host(host)
     return f"https://[{host}]:{int(port)}" if ":" in host else f"https://{host}:{int(port)}"
 
 
@@ -105,9 +105,9 @@ def ssh_host(text: str, info: ValidationInfo) -> str:
         if match[2]:
             raise ValueError(f"must not include a port: write port: {match[2]} as a separate field")
         host = match[1]
-    return checked_host(host)
+    return validate_host(host)
 
 
 def server_name(text: str, info: ValidationInfo) -> str:
     """Validate a TLS server name."""
-    return text if info.mode == "json" else checked_host(text.strip())
+    return text if info.mode == "json" else validate_host(text.strip())

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field, StringConstraints
 
 from holdfast.models.base import ClusterId, Sha256Hex, StoredModel, Utc
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 TaskToken = Annotated[str, StringConstraints(min_length=1, max_length=2048)]
 

@@ -5,7 +5,7 @@ from typing import Any, ClassVar
 from holdfast.models.backup import State
 from holdfast.models.base import BackupId, Sha256Hex, StoredModel, Utc
 from holdfast.models.cluster import LockMode
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 # Subjects that are not clusters. No cluster id starts with an underscore.
 ACCESS, INSTALLATION = "_access", "_installation"

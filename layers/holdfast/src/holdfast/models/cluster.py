@@ -81,7 +81,7 @@ class EtcdTransport(Model):
     server_name: ServerName | None = None
 
     @property
-    def places(self) -> tuple[str, ...]:
+    def addresses(self) -> tuple[str, ...]:
         """The human-readable addresses that distinguish this cluster from others."""
         return self.endpoints
 
@@ -140,7 +140,7 @@ class SshTransport(Model):
     jump: SshJump | None = None
 
     @property
-    def places(self) -> tuple[str, ...]:
+    def addresses(self) -> tuple[str, ...]:
         return tuple(f"{node.host}:{node.port}" for node in self.nodes)
 
 
@@ -151,7 +151,7 @@ class SsmTransport(Model):
     nodes: Annotated[tuple[SsmNode, ...], AfterValidator(_unique_nodes)] = Field(min_length=1, max_length=30)
 
     @property
-    def places(self) -> tuple[str, ...]:
+    def addresses(self) -> tuple[str, ...]:
         return tuple(node.instance for node in self.nodes)
 
 
@@ -176,7 +176,7 @@ class KubernetesTransport(Model):
     etcd_namespace: NodeName | None = None
 
     @property
-    def places(self) -> tuple[str, ...]:
+    def addresses(self) -> tuple[str, ...]:
         return (f"{self.credentials}, namespace {self.etcd_namespace}" if self.etcd_namespace else self.credentials,)
 
     @model_validator(mode="after")
@@ -302,7 +302,7 @@ class ClusterSpec(Model):
 
     @model_validator(mode="after")
     def _check_version_watch(self) -> Self:
-        if self.version_watch is not None and self.watched is None:
+        if self.version_watch is not None and self.effective_version_watch is None:
             raise ValueError(
                 "version_watch requires driver openshift. The version is read on the hosts, so the transport must "
                 "also be able to run commands there"
@@ -353,7 +353,7 @@ class ClusterSpec(Model):
         return self.own_snapshots is not None or (self.driver in ("k3s", "rke2", "rke1") and self._runs_on_hosts)
 
     @property
-    def watched(self) -> VersionWatchSpec | None:
+    def effective_version_watch(self) -> VersionWatchSpec | None:
         """The effective version watch, or None.
 
         An OpenShift backup can be restored only into the same version, so OpenShift clusters are watched hourly by

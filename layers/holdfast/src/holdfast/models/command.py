@@ -16,14 +16,14 @@ class Command:
 
     `script` is a constant without interpolated values. `values` are quoted when rendered, and `secrets` are passed as
     variables without being logged or stored. After `timeout_s`, the node kills the script (exit code 124). On
-    transports that contact the node directly, a poll waits up to `stay_s` seconds for the script to finish.
+    transports that contact the node directly, a poll waits up to `poll_wait_s` seconds for the script to finish.
     """
 
     script: str
     values: Mapping[str, str] = field(default_factory=dict)
     secrets: Mapping[str, SecretStr] = field(default_factory=dict)
     timeout_s: int = 60
-    stay_s: int = 0
+    poll_wait_s: int = 0
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from typing import Literal
 from holdfast.models.base import Model, StoredModel
 from holdfast.models.etcd import HashKV
 from holdfast.models.run import BackupState
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 
 class MemberHash(StoredModel):

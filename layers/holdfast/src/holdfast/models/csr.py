@@ -6,11 +6,11 @@ from typing import Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from holdfast.models.base import Model, StoredModel
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
 SERVING_SIGNER = "kubernetes.io/kubelet-serving"
-Use = Literal["client", "serving"]
+CertificateUse = Literal["client", "serving"]
 Action = Literal["approve", "refuse", "ignore"]
 
 
@@ -81,7 +81,7 @@ class Verdict(Model):
 
     name: SafeText
     uid: SafeText = ""
-    use: Use | None = None
+    use: CertificateUse | None = None
     node: SafeText = ""  # the node that would get the certificate; "" when there is none
     requestor: SafeText = ""
     action: Action

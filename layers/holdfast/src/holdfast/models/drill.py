@@ -6,7 +6,7 @@ from pydantic import StringConstraints
 
 from holdfast.models.base import BackupId, ClusterId, ExecutionInput, Model, Sha256Hex, StoredModel, Utc
 from holdfast.models.run import CaughtError, ErrorInfo, ExecutionName
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 DrillId = Annotated[str, StringConstraints(pattern=r"^[0-9]{8}T[0-9]{6}Z-d-[0-9a-f]{6}$")]
 # failed: the backup is at fault. inconclusive: the drill could not finish, which proves nothing about the backup.
@@ -121,7 +121,7 @@ class StoredTool(Model):
     size: int
 
 
-class ToolNeed(Model):
+class MissingTool(Model):
     """A minor version of a tool that some clusters need for drills, but that is not in the bucket."""
 
     name: ToolName

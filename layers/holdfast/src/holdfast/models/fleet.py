@@ -12,8 +12,8 @@ from holdfast.models.run import ErrorInfo, Outcome, RunStatus
 # A Step Functions state is limited to 262,144 bytes, and each cluster adds at most 250 bytes to the output.
 MAX_CLUSTERS = 1000
 # A new AWS account allows ten concurrent Lambda invocations, and each backup uses one.
-AT_ONCE = 5
-AtOnce = Annotated[WholeNumber, Field(ge=1, le=MAX_CLUSTERS)]
+DEFAULT_CONCURRENCY = 5
+Concurrency = Annotated[WholeNumber, Field(ge=1, le=MAX_CLUSTERS)]
 
 
 class FleetRequest(ExecutionInput):
@@ -24,7 +24,7 @@ class FleetRequest(ExecutionInput):
     """
 
     clusters: tuple[ClusterId, ...] = Field(min_length=1, max_length=MAX_CLUSTERS)
-    at_once: AtOnce = AT_ONCE  # the maximum number of concurrent backups
+    at_once: Concurrency = DEFAULT_CONCURRENCY  # the maximum number of concurrent backups
     kind: Kind = "manual"
     suffix: BackupId | None = None
 

@@ -134,5 +134,5 @@ class InstallationFacts(Model):
     queues: tuple[QueueState, ...] = ()
     unseen: tuple[SkippedCheck, ...] = ()
 
-    def saw(self, what: str) -> bool:
+    def was_checked(self, what: str) -> bool:
         return all(each.what != what for each in self.unseen)

@@ -7,7 +7,7 @@ from pydantic import AfterValidator, Field, StringConstraints
 from holdfast.models.base import Model, Sha256Hex, StoredModel, Utc
 from holdfast.models.etcd import Alarm, Member, MemberStatus
 from holdfast.models.openshift import OpenShiftView
-from holdfast.models.words import Lines, SafeText, plain
+from holdfast.models.text import Lines, SafeText, sanitize
 
 # The name of a step's directory on a node (`step_key` in planning/naming.py).
 StepKey = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,150}$")]
@@ -173,4 +173,4 @@ class StepFailure(StoredModel):
     """A node script's error: a code from docs/reference/errors.md, and a message."""
 
     code: Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9_]{2,60}$")]
-    message: Annotated[str, StringConstraints(max_length=2000), AfterValidator(lambda text: plain(text, 2000))]
+    message: Annotated[str, StringConstraints(max_length=2000), AfterValidator(lambda text: sanitize(text, 2000))]

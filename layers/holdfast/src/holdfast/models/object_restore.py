@@ -5,7 +5,7 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, StringConstraints, model_validator
 
 from holdfast.models.base import Model, Sha256Hex, StoredModel
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 # `newer`: the live object differs, and was recreated after the backup.
 # `present`: the object exists, but the backup's copy cannot be read.

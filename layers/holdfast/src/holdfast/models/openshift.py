@@ -8,7 +8,7 @@ from typing import Literal
 from pydantic import Field
 
 from holdfast.models.base import Model, Utc
-from holdfast.models.words import Lines, SafeText
+from holdfast.models.text import Lines, SafeText
 
 # The generation of OpenShift's backup and restore scripts on a host, named after the release that introduced it:
 #   4.4   checks no operator and has no --force

@@ -3,7 +3,7 @@
 from pydantic import Field
 
 from holdfast.models.base import StoredModel
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 
 class StillLostReport(StoredModel):
@@ -20,7 +20,7 @@ class SavedMachineReport(StoredModel):
     kept: SafeText
 
 
-class ForgottenReport(StoredModel):
+class ForgetMachineReport(StoredModel):
     """Report of forget_machine."""
 
     removed: bool
@@ -53,7 +53,7 @@ class RejoinReport(StoredModel):
     redeployed: bool
 
 
-class SettledReport(StoredModel):
+class MembersSettledReport(StoredModel):
     """Report of members_settled: the number of Ready pods, and the revision that all nodes run."""
 
     voters: int
@@ -65,12 +65,12 @@ class SettledReport(StoredModel):
 MEMBER_REPORTS: dict[str, type[StoredModel]] = {
     "openshift/still_lost": StillLostReport,
     "openshift/save_machine": SavedMachineReport,
-    "openshift/forget_machine": ForgottenReport,
+    "openshift/forget_machine": ForgetMachineReport,
     "openshift/delete_secrets": DeletedSecretsReport,
     "openshift/delete_machine": MachineReport,
     "openshift/create_machine": MachineReport,
     "openshift/await_machine": MachineReport,
     "openshift/await_host": HostReport,
     "openshift/rejoin": RejoinReport,
-    "openshift/members_settled": SettledReport,
+    "openshift/members_settled": MembersSettledReport,
 }

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field, StringConstraints
 
 from holdfast.models.base import StoredModel
-from holdfast.models.words import Lines, SafeText
+from holdfast.models.text import Lines, SafeText
 
 _HexId = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{1,16}$")]
 _Guard = Literal["on", "off"]
@@ -47,7 +47,7 @@ class StoppedReport(StoredModel):
     stopped: tuple[SafeText, ...]
 
 
-class StartedAgain(StoredModel):
+class RestartedReport(StoredModel):
     """Report of put_pod_back and enable_etcd.
 
     The components in `down` are not running. They may already have been down before the restore.
@@ -57,7 +57,7 @@ class StartedAgain(StoredModel):
     down: tuple[SafeText, ...] = ()
 
 
-class VendorReport(StoredModel):
+class VendorScriptReport(StoredModel):
     """Report of cluster_restore and quorum_restore: the vendor script's last output and the old data's path."""
 
     script: SafeText
@@ -65,7 +65,7 @@ class VendorReport(StoredModel):
     words: Lines  # the script's last lines of output
 
 
-class AloneReport(StoredModel):
+class SingleMemberReport(StoredModel):
     """Report of etcd_alone: a single-member cluster, with ids as etcdctl prints them."""
 
     member_id: _HexId
@@ -74,7 +74,7 @@ class AloneReport(StoredModel):
     revision: int
 
 
-class ApiBackReport(StoredModel):
+class ApiReadyReport(StoredModel):
     """Report of api_back."""
 
     ready: bool
@@ -126,14 +126,14 @@ OPENSHIFT_RESTORE_REPORTS: dict[str, type[StoredModel]] = {
     "openshift/save_old": MovedReport,
     "openshift/put_old_back": MovedReport,
     "openshift/stop_pod": StoppedReport,
-    "openshift/put_pod_back": StartedAgain,
+    "openshift/put_pod_back": RestartedReport,
     "openshift/put_data_aside": MovedReport,
     "openshift/put_data_back": MovedReport,
     "openshift/disable_etcd": StoppedReport,
-    "openshift/enable_etcd": StartedAgain,
-    "openshift/cluster_restore": VendorReport,
-    "openshift/etcd_alone": AloneReport,
-    "openshift/api_back": ApiBackReport,
+    "openshift/enable_etcd": RestartedReport,
+    "openshift/cluster_restore": VendorScriptReport,
+    "openshift/etcd_alone": SingleMemberReport,
+    "openshift/api_back": ApiReadyReport,
     "openshift/redeploy": RolloutReport,
     "openshift/guard_off": GuardReport,
     "openshift/guard_on": GuardReport,
@@ -143,5 +143,5 @@ OPENSHIFT_RESTORE_REPORTS: dict[str, type[StoredModel]] = {
     "openshift/pods_back": PodsReport,
     "openshift/copy_data": MovedReport,
     "openshift/forget_copy": RemovedReport,
-    "openshift/quorum_restore": VendorReport,
+    "openshift/quorum_restore": VendorScriptReport,
 }

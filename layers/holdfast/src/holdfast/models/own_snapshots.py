@@ -19,7 +19,7 @@ class OwnSnapshotsSpec(StoreAddress):
     def _check_access(self) -> Self:
         if (self.role is None) == (self.credentials is None):
             raise ValueError("own_snapshots needs either role or credentials to read the bucket")
-        self.refuse_idle_ca()
+        self.check_ca_has_endpoint()
         return self
 
     @property

@@ -17,9 +17,9 @@ class Finding(Model):
     passes: bool = False  # the cause is temporary, like a rollout, so a retry may succeed
 
 
-def refuse(code: str, text: str, hint: str = "", *, passes: bool = False) -> Finding:
+def refuse(code: str, text: str, hint: str = "", *, transient: bool = False) -> Finding:
     """Return a finding that stops the run before it changes anything."""
-    return Finding(level="refuse", code=code, text=text, hint=hint, passes=passes)
+    return Finding(level="refuse", code=code, text=text, hint=hint, passes=transient)
 
 
 def warn(code: str, text: str, hint: str = "") -> Finding:

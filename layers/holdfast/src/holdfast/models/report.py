@@ -13,12 +13,12 @@ from holdfast.models.base import BackupId, ClusterId, Model, Utc
 from holdfast.models.objects import Deletion
 from holdfast.models.run import ErrorInfo, ExecutionName, Job, RunStatus
 from holdfast.models.status import ClusterStatus
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 # A backup newer than this counts as today's, even just after midnight.
-TODAY = timedelta(hours=24)
+MAX_RECENT_BACKUP_AGE = timedelta(hours=24)
 # A nightly drill counts as recent for this long, so that the next drill has time to finish even across a DST change.
-LAST_NIGHT = timedelta(hours=26)
+MAX_RECENT_DRILL_AGE = timedelta(hours=26)
 
 # verified      the day has a verified backup
 # removed       it had one, which retention removed
@@ -103,29 +103,29 @@ class ClusterReport(Model):
     deletions_error: ErrorInfo | None = None
 
     @property
-    def recent(self) -> bool:
+    def has_recent_backup(self) -> bool:
         """Whether there is a verified, unsuspicious backup from the last 24 hours."""
         status = self.status
-        is_recent = status.age_s is not None and status.age_s < TODAY.total_seconds()
+        is_recent = status.age_s is not None and status.age_s < MAX_RECENT_BACKUP_AGE.total_seconds()
         return is_recent and status.state != "unknown" and not status.suspicious
 
     @property
     def restorable(self) -> bool:
-        return self.recent and self.refusal is None and self.status.drill_failure is None
+        return self.has_recent_backup and self.refusal is None and self.status.drill_failure is None
 
     @property
-    def drilled(self) -> bool:
+    def passed_recent_drill(self) -> bool:
         """Whether a drill restored a recent backup last night, and no later drill failed or was inconclusive."""
         restored = self.status.last_restored
         return (
             restored is not None
             and self.status.drill_result == "passed"
-            and restored.age_s < LAST_NIGHT.total_seconds()
-            and restored.at - restored.taken_at < LAST_NIGHT
+            and restored.age_s < MAX_RECENT_DRILL_AGE.total_seconds()
+            and restored.at - restored.taken_at < MAX_RECENT_DRILL_AGE
         )
 
     @property
-    def lacks_nodes(self) -> bool:
+    def needs_node_access(self) -> bool:
         return self.refusal is not None and self.refusal.code == "restore_needs_nodes"
 
 
@@ -143,9 +143,11 @@ class FleetReport(Model):
     @property
     def tested(self) -> tuple[ClusterId, ...]:
         """Restorable clusters that also passed last night's drill."""
-        return tuple(each.status.cluster_id for each in self.clusters if each.restorable and each.drilled)
+        return tuple(each.status.cluster_id for each in self.clusters if each.restorable and each.passed_recent_drill)
 
     @property
     def database_only(self) -> tuple[ClusterId, ...]:
         """Clusters with a recent backup that Holdfast cannot restore, because it has no access to their nodes."""
-        return tuple(each.status.cluster_id for each in self.clusters if each.recent and each.lacks_nodes)
+        return tuple(
+            each.status.cluster_id for each in self.clusters if each.has_recent_backup and each.needs_node_access
+        )

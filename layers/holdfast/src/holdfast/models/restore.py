@@ -21,7 +21,7 @@ from holdfast.models.restore_options import Allowance as Allowance
 from holdfast.models.restore_options import RestoreMode as RestoreMode
 from holdfast.models.run import BackupState, CaughtError, ErrorInfo, ExecutionName, Outcome, Pending
 from holdfast.models.signature import SignatureState
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 Change = Literal["restore", "replace-member", "restore-quorum", "approve-csrs", "restore-objects"]
 ChangePhase = Literal["Shutdown", "Restore", "RestartCluster", "Finished", "Rollback"]
@@ -244,7 +244,7 @@ class StartedPoll(Model):
     emergency: BackupState | None = None
 
     @property
-    def waits_for(self) -> Pending:
+    def pending(self) -> Pending:
         """The node steps that are still running, as a `Pending`, whichever stage the phase is in."""
         return self.nodes or Pending(stage="facts", wait_s=self.wait_s, since=self.since, steps=self.steps)
 
@@ -284,7 +284,7 @@ class FailedRollback(Model):
     error: ErrorInfo
 
 
-class PhaseWork(Model):
+class PhaseState(Model):
     """The input of statemachine/phase.asl.json, and the state passed between its polls."""
 
     run: ChangeRun
@@ -297,7 +297,7 @@ class PhaseWork(Model):
 
 
 class PhaseEvent(Model):
-    work: PhaseWork
+    work: PhaseState
 
 
 class ReportEvent(Model):
@@ -328,14 +328,14 @@ class NamedExecution(ExecutionContext):
     name: RunId = Field(alias="Name")
 
 
-class StartedChange(Model):
+class ChangeStartedEvent(Model):
     """The event of Started."""
 
     execution: NamedExecution  # with its input, which is not parsed yet
     look: StartedPoll | None = None  # the state from the previous poll
 
 
-class ChangeFailed(Model):
+class ChangeFailedEvent(Model):
     """The event of the state Failed."""
 
     execution: ExecutionContext
@@ -343,7 +343,7 @@ class ChangeFailed(Model):
     error: CaughtError
 
 
-class Decided(StoredModel):
+class FailureDecision(StoredModel):
     """The decision of the Failed state."""
 
     told: Failure  # why the run stopped, and whether it is rolled back
@@ -360,11 +360,11 @@ class EndedState(StoredModel):
     """The output of the states before Ended."""
 
     run: ChangeRun | None = None
-    decided: Decided
+    decided: FailureDecision
     rollback: CaughtError | None = None  # the rollback's error, if it failed
 
 
-class ChangeEnded(Model):
+class ChangeEndedEvent(Model):
     execution: ExecutionContext
     state: EndedState
 

@@ -15,7 +15,7 @@ from pydantic import Field, StringConstraints, model_validator
 
 from holdfast.models.base import StoredModel
 from holdfast.models.restore import RestoreFacts
-from holdfast.models.words import Lines, SafeText
+from holdfast.models.text import Lines, SafeText
 
 HexId = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{1,16}$")]
 # The transport's output limit bounds a report's transmitted size. This limit bounds its decompressed size.
@@ -34,7 +34,7 @@ class StartedPods(StoredModel):
     started: tuple[SafeText, ...]
 
 
-class BackReport(StoredModel):
+class PutBackReport(StoredModel):
     """Report of put_pods_back and put_unit_back: the containers or the unit that the rollback put back.
 
     Those in `down` are not running. They may already have been down before the restore.
@@ -73,7 +73,7 @@ class ForgetReport(StoredModel):
     removed: bool
 
 
-class KeptReport(StoredModel):
+class OldDataReport(StoredModel):
     """Report of swap and put_aside: the old data's path, or "" if there was none."""
 
     kept: SafeText
@@ -187,15 +187,15 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "facts": RestoreFacts,
     "stop_pods": StoppedPods,
     "start_pods": StartedPods,
-    "put_pods_back": BackReport,
+    "put_pods_back": PutBackReport,
     "stop_unit": UnitReport,
     "start_unit": UnitReport,
-    "put_unit_back": BackReport,
+    "put_unit_back": PutBackReport,
     "fetch": FetchReport,
     "rebuild": RebuildReport,
     "forget_new": ForgetReport,
-    "swap": KeptReport,
-    "put_aside": KeptReport,
+    "swap": OldDataReport,
+    "put_aside": OldDataReport,
     "fetch_bundle": BundleFilesReport,
     "swap_files": BundleFilesReport,
     "put_files_back": BundleFilesReport,

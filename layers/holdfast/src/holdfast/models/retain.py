@@ -6,7 +6,7 @@ from pydantic import model_validator
 
 from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex
 from holdfast.models.run import BackupRun
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 
 class RetentionRequest(Model):

@@ -12,7 +12,7 @@ from holdfast.models.numbers import WholeNumber
 from holdfast.models.plan import Finding
 
 # The default if the cluster file has no rule.
-KEEP_LAST = 30
+DEFAULT_KEEP_LAST = 30
 RuleName = Literal["last", "days", "hourly", "daily", "weekly", "monthly", "yearly"]
 _Number = Annotated[WholeNumber, Field(ge=0, le=10_000)]
 
@@ -34,7 +34,7 @@ class RetentionRule(Model):
     keep_yearly: _Number = 0
 
     @property
-    def numbers(self) -> dict[RuleName, int]:
+    def active_rules(self) -> dict[RuleName, int]:
         """The non-zero rules."""
         rules: dict[RuleName, int] = {
             "last": self.keep_last,
@@ -49,7 +49,7 @@ class RetentionRule(Model):
 
     @model_validator(mode="after")
     def _keeps_something(self) -> Self:
-        if not self.numbers:
+        if not self.active_rules:
             raise ValueError("at least one keep_ field must be greater than 0")
         return self
 
@@ -70,7 +70,7 @@ class RetentionSpec(RetentionRule):
     @classmethod
     def _default_keep_last(cls, value: Any) -> Any:
         if isinstance(value, dict) and not value.keys() & RetentionRule.model_fields.keys():
-            return {**value, "keep_last": KEEP_LAST}
+            return {**value, "keep_last": DEFAULT_KEEP_LAST}
         return value
 
     def rule_of(self, kind: Kind) -> RetentionRule:

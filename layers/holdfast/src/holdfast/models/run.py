@@ -12,7 +12,7 @@ from holdfast.models.base import BackupId, ClusterId, ExecutionInput, Model, Run
 from holdfast.models.cluster import LockSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeEtcd, NodeStep, NodeSurvey, SnapshotName, StepKey
-from holdfast.models.words import SafeText
+from holdfast.models.text import SafeText
 
 # The placeholder for an execution whose input names no cluster.
 UNKNOWN_CLUSTER = "unknown"
@@ -21,7 +21,7 @@ PhaseName = Literal["Started", "Snapshot", "Secrets", "Seal", "Verify", "Lock", 
 RunStatus = Literal["running", "succeeded", "failed", "refused"]
 Job = Literal["backup", "restore", "replace-member", "restore-quorum", "approve-csrs", "restore-objects"]
 # When to back up: always (""), or only if the cluster's version differs from its newest backup's ("version-changed").
-When = Literal["", "version-changed"]
+BackupCondition = Literal["", "version-changed"]
 
 
 class BackupRequest(ExecutionInput):
@@ -31,7 +31,7 @@ class BackupRequest(ExecutionInput):
     kind: Kind = "manual"
     # Back up even while the cluster is changing. The result is possibly dirty (models/backup.py: Manifest).
     force: bool = False
-    when: When = ""
+    when: BackupCondition = ""
     # Adopt one of the cluster's own snapshots: the newest, or the one named by `own_snapshot`.
     adopt: bool = False
     own_snapshot: SnapshotName | None = None
@@ -61,7 +61,7 @@ class ScheduleEvent(Model):
     cluster: ClusterId
     scheduled_time: Utc
     kind: Literal["recurring"] = "recurring"
-    when: When = ""
+    when: BackupCondition = ""
     adopt: bool = False  # as in BackupRequest
     group: bool = False  # back up all clusters in the cluster's group
 
@@ -227,7 +227,7 @@ class ErrorInfo(StoredModel):
         return cls(code=error.code, family=error.family, message=error.message, hint=error.hint)
 
     @property
-    def shown(self) -> str:
+    def display_code(self) -> str:
         """The code to display.
 
         A run that is aborted before approval is stored as `approval_declined`, and programs may depend on that code.

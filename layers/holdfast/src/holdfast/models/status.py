@@ -35,5 +35,5 @@ class FleetStatus(Model):
     clusters: tuple[ClusterStatus, ...]
 
     @property
-    def in_trouble(self) -> tuple[ClusterId, ...]:
+    def needing_attention(self) -> tuple[ClusterId, ...]:
         return tuple(each.cluster_id for each in self.clusters if each.needs_attention)

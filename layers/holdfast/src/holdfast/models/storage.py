@@ -21,7 +21,7 @@ Checksums = Literal["sha256", "none"]
 
 # The CA is sent with every node command, so its size is limited. In a stack parameter, the limit is lower: 4096
 # characters.
-LARGEST_CA = 16_384
+MAX_CA_LENGTH = 16_384
 _NO_CUSTOMER_KEYS = (
     "customer keys (SSE-C) are not supported: losing the key would lose every backup, and each node's presigned "
     "request would have to carry it; use kind: kms, which never exposes the key"
@@ -91,7 +91,7 @@ def _secret_under(folder: str) -> AfterValidator:
 
 Endpoint = Annotated[str, StringConstraints(max_length=255), AfterValidator(_endpoint)]
 Proxy = Annotated[str, StringConstraints(max_length=255), AfterValidator(_proxy)]
-Authorities = Annotated[str, StringConstraints(max_length=LARGEST_CA), AfterValidator(_ca_certificates)]
+CaCertificates = Annotated[str, StringConstraints(max_length=MAX_CA_LENGTH), AfterValidator(_ca_certificates)]
 StoreSecret = Annotated[str, _secret_under("holdfast-store")]
 Region = Annotated[str, StringConstraints(pattern=r"^[a-z0-9][a-z0-9-]{0,62}$")]
 # S3's naming rules: https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html
@@ -166,14 +166,14 @@ class StoreAddress(Model):
     endpoint: Endpoint | None = None
     region: Region | None = None
     addressing: Literal["auto", "path", "virtual"] = "auto"
-    ca: Authorities | None = None
+    ca: CaCertificates | None = None
     proxy: Proxy | None = None
     connect_timeout_s: WholeNumber = Field(default=10, ge=1, le=60)
     read_timeout_s: WholeNumber = Field(default=60, ge=5, le=300)
     attempts: WholeNumber = Field(default=6, ge=1, le=10)
     checksums: Checksums = "sha256"
 
-    def refuse_idle_ca(self) -> None:
+    def check_ca_has_endpoint(self) -> None:
         """Reject a custom CA for AWS S3, because it would let a proxy intercept every snapshot."""
         if self.ca is not None and self.endpoint is None:
             raise ValueError("ca requires a custom endpoint: AWS's certificates are already trusted")
@@ -218,8 +218,8 @@ class StorageSpec(StoreAddress):
             raise ValueError("role and secrets_role must differ: snapshots and secrets need separate roles")
         if self.role is not None and self.credentials is not None:
             raise ValueError("set either role or credentials, not both")
-        self.refuse_idle_ca()
-        if self.is_elsewhere and self.bucket is None:
+        self.check_ca_has_endpoint()
+        if self.is_external and self.bucket is None:
             raise ValueError("`endpoint`, `region`, `role` or `credentials` selects another store: set its bucket too")
         if self.bucket is not None and self.role is None and self.credentials is None:
             raise ValueError(
@@ -228,7 +228,7 @@ class StorageSpec(StoreAddress):
         return self
 
     @property
-    def is_elsewhere(self) -> bool:
+    def is_external(self) -> bool:
         """Whether objects are stored outside the stack's own buckets."""
         return any((self.endpoint, self.region, self.role, self.credentials))
 

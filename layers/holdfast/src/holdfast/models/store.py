@@ -6,7 +6,7 @@ from holdfast.models.base import Model
 from holdfast.models.run import ErrorInfo
 from holdfast.models.storage import Side
 
-Known = Literal["on", "off", "unknown"]
+FeatureState = Literal["on", "off", "unknown"]
 
 
 class StoreFacts(Model):
@@ -31,14 +31,14 @@ class StoreFacts(Model):
     reading: ErrorInfo | None = None
     same_bytes: bool = True  # the test object was read back unchanged
     left: tuple[str, ...] = ()
-    checksums: Known = "unknown"
+    checksums: FeatureState = "unknown"
     # How the store handles conditional puts.
     conditions: Literal["honoured", "ignored", "refused", "unknown"] = "unknown"
-    versioning: Known = "unknown"
-    object_lock: Known = "unknown"
+    versioning: FeatureState = "unknown"
+    object_lock: FeatureState = "unknown"
     default_lock: str = ""
     encryption: str | None = None
     key: str = ""
     key_state: str = ""
     public: bool = False
-    public_blocked: Known = "unknown"
+    public_blocked: FeatureState = "unknown"

@@ -1,6 +1,7 @@
 """Keep the imports and calls of earlier releases working, with a DeprecationWarning that names the replacement.
 
-The tables are in modules.py, names.py and calls.py. Import hooks apply them, so no other module needs an alias.
+The tables are in modules.py, names.py, renamed.py, parameters.py and calls.py. Import hooks apply them, so no other
+module needs an alias.
 """
 
 import importlib
@@ -12,11 +13,13 @@ from types import ModuleType
 from typing import Any
 
 from holdfast.moved.calls import CALLS, wrap_calls
+from holdfast.moved.keywords import wrap_keywords
 from holdfast.moved.modules import MODULES as MODULES
 from holdfast.moved.names import NAMES as NAMES
-from holdfast.moved.names import RENAMED as RENAMED
+from holdfast.moved.parameters import PARAMETERS
+from holdfast.moved.renamed import RENAMED as RENAMED
 
-_CHANGED = {*CALLS, *RENAMED, *(name.partition(":")[0] for name in NAMES)}
+_CHANGED = {*CALLS, *PARAMETERS, *RENAMED, *(name.partition(":")[0] for name in NAMES)}
 
 
 def names_of(module: str) -> Callable[[str], Any]:
@@ -46,7 +49,7 @@ def _candidates(module: str, name: str) -> list[tuple[str, str]]:
 
 
 class _Alias:
-    """The former name of a method or property."""
+    """The former name of a method, property or field."""
 
     def __init__(self, old: str, new: str) -> None:
         self._old, self._new = old, new
@@ -54,13 +57,21 @@ class _Alias:
     def __get__(self, instance: object, owner: type) -> Any:
         if instance is None:  # no warning: pydantic and abc inspect every attribute of a class
             return getattr(owner, self._new)
-        warnings.warn(f"{self._old} is {self._new} now", DeprecationWarning, stacklevel=2)
+        self._warn()
         return getattr(instance, self._new)
+
+    def __set__(self, instance: object, value: Any) -> None:
+        self._warn()
+        setattr(instance, self._new, value)
+
+    def _warn(self) -> None:
+        warnings.warn(f"{self._old} is {self._new} now", DeprecationWarning, stacklevel=3)
 
 
 def _add_former_names(module: ModuleType) -> None:
     vars(module).setdefault("__getattr__", names_of(module.__name__))
     wrap_calls(module)
+    wrap_keywords(module)  # outermost, so that calls.py deals only with current parameter names
     for old, new in RENAMED.get(module.__name__, {}).items():
         owner, _, method = old.rpartition(".")
         if owner:

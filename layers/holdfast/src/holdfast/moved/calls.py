@@ -28,9 +28,11 @@ def _distribution(driver: str) -> Any:
     return importlib.import_module("holdfast.distributions").distribution_of(driver)
 
 
-def distribution_on(seen: Any) -> Any:
+def distribution_on(survey_or_layout: Any) -> Any:
     """Return the distribution of a node survey or an etcd layout. The first release had only OpenShift and kubeadm."""
-    openshift = getattr(seen, "openshift", None) or getattr(seen, "namespace", "") == "openshift-etcd"
+    openshift = (
+        getattr(survey_or_layout, "openshift", None) or getattr(survey_or_layout, "namespace", "") == "openshift-etcd"
+    )
     return _distribution("openshift" if openshift else "kubeadm")
 
 
@@ -47,7 +49,7 @@ def _unusable(old: Arguments) -> Arguments:
 def _bundle_arguments(old: Arguments) -> Arguments:
     survey, files = old["survey"], old["files"]
     bundle = files.bundle_of(survey.node) if files else None
-    return {"bundle": bundle, "brought": old["driver"].assumed_facts(survey, "").pods if bundle else ()}
+    return {"bundle": bundle, "bundled_pods": old["driver"].assumed_facts(survey, "").pods if bundle else ()}
 
 
 def _script(old: Arguments) -> Arguments:
@@ -74,7 +76,7 @@ def _with_cluster_driver(parameters: str) -> Former:
 
 
 def _with_host_releases(parameters: str) -> Former:
-    return Former(parameters, lambda old: {"told": _distribution("openshift").releases(old["surveys"])})
+    return Former(parameters, lambda old: {"releases": _distribution("openshift").releases(old["surveys"])})
 
 
 # Keyed by module, then by function or method.
@@ -87,7 +89,7 @@ CALLS: Mapping[str, Mapping[str, Former]] = {
         "ClusterObservation.__init__": Former("self etcd findings surveys nodes", _unusable)
     },
     "holdfast.engine.restore.step_states": {
-        "past_no_return": Former("plan journal", lambda old: {"noted": old["journal"]})
+        "past_no_return": Former("plan journal", lambda old: {"entries": old["journal"]})
     },
     "holdfast.node": {
         "runbook_functions": _renamed("driver", "distribution"),
@@ -96,7 +98,7 @@ CALLS: Mapping[str, Mapping[str, Former]] = {
         "survey": Former("script", _with_functions),
     },
     "holdfast.planning.backups.backup_plan": {
-        "forced": Former("findings", lambda _: {"codes": _distribution("openshift").forced})
+        "apply_force": Former("findings", lambda _: {"codes": _distribution("openshift").forceable_codes})
     },
     "holdfast.planning.etcdctl": {
         "facts_command": Former("layout", lambda old: {"access": distribution_on(old["layout"]).access(old["layout"])}),
@@ -104,37 +106,37 @@ CALLS: Mapping[str, Mapping[str, Former]] = {
             "layout", lambda old: {"etcdctl": partial(distribution_on(old["layout"]).etcdctl, old["layout"])}
         ),
     },
-    "holdfast.planning.restores.four_eyes": {"person": _renamed("arn", "name")},
+    "holdfast.planning.restores.four_eyes": {"person_name": _renamed("arn", "name")},
     "holdfast.planning.restores.member_planner": {
         "MemberPlanner.__init__": Former("self", lambda _: {"driver": _distribution("kubeadm")})
     },
     "holdfast.planning.restores.members": {
         "member_report": Former(
-            "spec seen now files=", lambda old: {"planner": _distribution(old["spec"].driver).planner}
+            "spec observed now file_backups=", lambda old: {"planner": _distribution(old["spec"].driver).planner}
         )
     },
     "holdfast.planning.node_facts": {
         "unusable_nodes": Former("surveys expected_bytes", lambda _: {"why_unusable": _why_unusable})
     },
     "holdfast.planning.restores.replace_findings": {
-        "replacement_findings": _with_cluster_driver("spec seen node request now")
+        "replacement_findings": _with_cluster_driver("spec observed node request now")
     },
-    "holdfast.planning.restores.replace_plan": {"plan_replacement": _with_cluster_driver("spec seen node request")},
+    "holdfast.planning.restores.replace_plan": {"plan_replacement": _with_cluster_driver("spec observed node request")},
     "holdfast.planning.restores.restore_backup_checks": {
-        "bundles": _with_cluster_driver("spec seen backup request"),
-        "certificates": _with_cluster_driver("spec seen backup request now"),
-        "expiring": Former("ends now", lambda _: {"hint": _distribution("kubeadm").renewal}),
+        "check_bundles": _with_cluster_driver("spec observed backup request"),
+        "check_certificates": _with_cluster_driver("spec observed backup request now"),
+        "check_expiries": Former("expiries now", lambda _: {"hint": _distribution("kubeadm").renewal_hint}),
     },
     "holdfast.planning.restores.restore_findings": {
-        "restore_findings": _with_cluster_driver("spec seen backup request now")
+        "restore_findings": _with_cluster_driver("spec observed backup request now")
     },
     "holdfast.planning.restores.restore_nodes": {"task_node": Former("driver survey facts files", _bundle_arguments)},
-    "holdfast.planning.restores.restore_plan": {"plan_restore": _with_cluster_driver("spec seen backup request")},
-    "holdfast.planning.restores.restore_seen": {
-        "seen_in_backup": Former("driver backup", lambda old: {"assumed_facts": old["driver"].assumed_facts})
+    "holdfast.planning.restores.restore_plan": {"plan_restore": _with_cluster_driver("spec observed backup request")},
+    "holdfast.planning.restores.observed_cluster": {
+        "cluster_from_backup": Former("driver backup", lambda old: {"assumed_facts": old["driver"].assumed_facts})
     },
     "holdfast.planning.runbooks.runbook": {
-        "runbook": Former("plan buckets=", lambda old: {"words": _distribution(old["plan"].driver).runbook})
+        "runbook": Former("plan buckets=", lambda old: {"text": _distribution(old["plan"].driver).runbook})
     },
     "holdfast.planning.backups.version_watch": {
         "check_version": _with_host_releases("surveys last"),

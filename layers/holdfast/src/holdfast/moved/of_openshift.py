@@ -23,7 +23,9 @@ def argv(layout: Any, *arguments: str) -> tuple[str, ...]:
 
 def lacks_room(survey: Any, expected_bytes: int, **requirements: Any) -> str:
     """Check free space. On OpenShift, the vendor's script writes to Holdfast's work directory."""
-    return str(_NEEDS.lacks_room(survey, expected_bytes, **{"beside_data": survey.openshift is None} | requirements))
+    return str(
+        _NEEDS.disk_space_problem(survey, expected_bytes, **{"beside_data": survey.openshift is None} | requirements)
+    )
 
 
 def why_unusable(survey: Any, expected_bytes: int, **requirements: Any) -> str:

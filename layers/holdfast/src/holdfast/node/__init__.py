@@ -19,7 +19,7 @@ def script(name: str) -> str:
 
 
 @cache
-def functions_of(distribution: str) -> tuple[str, ...]:
+def function_files(distribution: str) -> tuple[str, ...]:
     """Return the names of the function files that a distribution's restore scripts share."""
     folder = _PACKAGE.joinpath(f"distributions/{distribution}/scripts/functions")
     if not distribution or not folder.is_dir():
@@ -77,7 +77,7 @@ def step_script(name: str) -> str:
 
 def _functions(distribution: str) -> str:
     """Return the functions that step scripts share."""
-    return "".join(script(each) for each in ("containers", "restore", *functions_of(distribution)))
+    return "".join(script(each) for each in ("containers", "restore", *function_files(distribution)))
 
 
 def _for_terminals(text: str) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from holdfast.models.freshness import Freshness, FreshnessChange
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.notify.message import subject_line
 
 # Keeps the message readable; the dashboard covers larger incidents.
@@ -39,7 +39,7 @@ def _cluster_lines(cluster: Freshness) -> Iterator[str]:
     last = f", last verified backup {cluster.backup_id}" if cluster.backup_id else ""
     yield f"{cluster.cluster_id}: {cluster.state}{last}"
     for finding in cluster.findings:
-        yield f"  {finding.code}: {plain(finding.text, 500)}"
+        yield f"  {finding.code}: {sanitize(finding.text, 500)}"
         if finding.hint:
-            yield f"  To do: {plain(finding.hint, 500)}"
+            yield f"  To do: {sanitize(finding.hint, 500)}"
     yield ""

@@ -1,17 +1,17 @@
 """Doubles that record notifications and webhook requests."""
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.models.credentials import Webhook
 from holdfast.models.freshness import FreshnessChange
 from holdfast.models.run import Outcome
 
 
-class MemoryNotifier(FailsOnDemand):
+class MemoryNotifier(FaultInjector):
     def __init__(self) -> None:
         super().__init__()
         self.outcomes: list[Outcome] = []
         self.freshness: list[FreshnessChange] = []
-        self.passed_on: list[str] = []
+        self.texts: list[str] = []
 
     def publish(self, outcome: Outcome) -> None:
         self._raise_injected("publish")
@@ -23,10 +23,10 @@ class MemoryNotifier(FailsOnDemand):
 
     def pass_on(self, text: str) -> None:
         self._raise_injected("pass_on")
-        self.passed_on.append(text)
+        self.texts.append(text)
 
 
-class MemoryWebhookSender(FailsOnDemand):
+class MemoryWebhookSender(FaultInjector):
     """Records each request in `sent` as (URL, body, headers)."""
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
 """The subject, body and event name of the notification about a run's outcome."""
 
 from holdfast.models.run import Figures, Job, Outcome
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.planning.text.figures import human_bytes
 
 # SNS limits a subject to 100 characters of printable ASCII (API reference of Publish, parameter Subject).
@@ -14,7 +14,7 @@ def subject(outcome: Outcome) -> str:
     """Return the subject: the cluster, the status and the error code, if any."""
     text = f"Holdfast: {_job(outcome)} of {outcome.cluster_id} {outcome.status}"
     if outcome.error is not None:
-        text += f" ({outcome.error.shown})"
+        text += f" ({outcome.error.display_code})"
     return subject_line(text)
 
 
@@ -47,7 +47,7 @@ def detail_type(outcome: Outcome) -> str:
     return f"Holdfast {_job(outcome).title()} {outcome.status.capitalize()}"
 
 
-JOBS: dict[Job, str] = {
+JOB_NAMES: dict[Job, str] = {
     "backup": "backup",
     "restore": "restore",
     "replace-member": "member replacement",
@@ -67,7 +67,7 @@ _ENDINGS = {"failed": "failed", "refused": "was refused by a guardrail", "runnin
 
 
 def _job(outcome: Outcome) -> str:
-    return "verification" if outcome.read_again else JOBS[outcome.job]
+    return "verification" if outcome.read_again else JOB_NAMES[outcome.job]
 
 
 def _title(outcome: Outcome) -> str:
@@ -83,7 +83,7 @@ def _error_lines(outcome: Outcome) -> list[str]:
     error = outcome.error
     if error is None:
         return []
-    lines = [f"Code:    {error.shown}", f"Reason:  {_one_line(error.message)}"]
+    lines = [f"Code:    {error.display_code}", f"Reason:  {_one_line(error.message)}"]
     if error.hint:
         lines.append(f"To do:   {_one_line(error.hint)}")
     return lines
@@ -105,5 +105,5 @@ def _figure_lines(figures: Figures | None) -> list[str]:
 
 def _one_line(text: str) -> str:
     """Collapse text to one line, so that it cannot forge other lines of the message."""
-    line = plain(text, _MAX_TEXT_LENGTH)
+    line = sanitize(text, _MAX_TEXT_LENGTH)
     return line if len(text) <= _MAX_TEXT_LENGTH else f"{line} …"

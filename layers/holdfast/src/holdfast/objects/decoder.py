@@ -49,10 +49,10 @@ class Decoder:
         return decoded if only else _with_null_defaults(decoded, message)
 
     def _set(self, decoded: dict[str, Any], field: Field, value: int | bytes, path: str, depth: int) -> None:
-        if field.many == "{}":
+        if field.collection == "{}":
             key, content = self._entry(field, _bytes(value, field), path, depth)
             decoded.setdefault(field.name, {})[key] = content
-        elif field.many:
+        elif field.collection:
             array = decoded.setdefault(field.name, [])
             if field.type in ("int", "bool") and isinstance(value, bytes):
                 array += _packed(field, value)

@@ -25,7 +25,7 @@ _RESOURCES = {
 }
 
 
-class Place(NamedTuple):
+class ParsedKey(NamedTuple):
     """A parsed key. `resource` ends with `.GROUP` if the key includes an API group."""
 
     resource: str
@@ -38,7 +38,7 @@ def is_volatile(key: bytes) -> bool:
     return key.startswith(_VOLATILE)
 
 
-def place_of(key: bytes) -> Place | None:
+def parse_etcd_key(key: bytes) -> ParsedKey | None:
     """Parse a key, or return None if it is not a Kubernetes key."""
     parts = key.decode(errors="backslashreplace").split("/")
     if len(parts) < 4 or parts[0] or parts[1] not in _PREFIXES:
@@ -49,4 +49,4 @@ def place_of(key: bytes) -> Place | None:
         rest = rest[1:]
     if len(rest) > 2:
         return None
-    return Place(_RESOURCES.get(resource, resource), rest[0] if len(rest) == 2 else "", rest[-1])
+    return ParsedKey(_RESOURCES.get(resource, resource), rest[0] if len(rest) == 2 else "", rest[-1])

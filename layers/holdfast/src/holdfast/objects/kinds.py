@@ -94,19 +94,19 @@ class KindName:
         self._name, _, self._group = text.lower().partition(".")
         self._kind = _KINDS.get(self._name, self._name).lower()
 
-    def may_be(self, resource: str) -> bool:
+    def may_match(self, resource: str) -> bool:
         """Return False if the key belongs to another built-in kind, in which case its value need not be read."""
         kind = _KINDS.get(resource)
         return kind is None or kind.lower() == self._kind
 
-    def fits_key(self, resource: str) -> bool:
+    def matches_key(self, resource: str) -> bool:
         """Match by the etcd key alone. The keys of built-in kinds have no API group."""
         if resource in _KINDS:
-            return self.may_be(resource)
+            return self.may_match(resource)
         plural, _, group = resource.partition(".")
         return plural in (self._name, _plural(self._kind)) and (not group or self._group in ("", group))
 
-    def fits(self, kind: str, resource: str, api_version: str) -> bool:
+    def matches(self, kind: str, resource: str, api_version: str) -> bool:
         """Return whether an object has this kind.
 
         `resource` comes from the key. It supplies the group for encrypted objects, which have no `api_version`.

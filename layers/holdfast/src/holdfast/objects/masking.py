@@ -12,15 +12,15 @@ MASK = "***"
 _COPY = re.compile(r"\s*[{\[]|H4sI")
 
 
-def masked(found: dict[str, Any]) -> dict[str, Any]:
+def masked(obj: dict[str, Any]) -> dict[str, Any]:
     """Replace a Secret's values with `MASK`.
 
     Annotations that contain a value or a copy of the object are masked too. Other kinds are returned unchanged.
     """
-    if (found["apiVersion"], found["kind"]) != ("v1", "Secret"):
-        return found
-    values = frozenset(_values(found.get("data")))
-    return {name: _masked(name, value, values) for name, value in found.items()}
+    if (obj["apiVersion"], obj["kind"]) != ("v1", "Secret"):
+        return obj
+    values = frozenset(_values(obj.get("data")))
+    return {name: _masked(name, value, values) for name, value in obj.items()}
 
 
 def _values(data: Any) -> Iterator[str]:

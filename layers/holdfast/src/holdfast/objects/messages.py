@@ -51,11 +51,11 @@ _SHARED = ("core", "pods", "volumes", "meta")
 
 
 class Field(NamedTuple):
-    """A message field. `many` is "[]", "{}" or "". `name` is empty for an inline message."""
+    """A message field. `collection` is "[]", "{}" or "". `name` is empty for an inline message."""
 
     name: str
     type: str = "string"
-    many: str = ""
+    collection: str = ""
     keeps_empty: bool = False
     null_when_absent: bool = False
 

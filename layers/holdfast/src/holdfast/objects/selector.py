@@ -28,7 +28,7 @@ class Selector:
     def __init__(self, text: str) -> None:
         self._requirements = tuple(_parse(text)) if text.strip() else ()
 
-    def fits(self, labels: Mapping[str, str]) -> bool:
+    def matches(self, labels: Mapping[str, str]) -> bool:
         return all(_matches(requirement, labels) for requirement in self._requirements)
 
 

@@ -11,15 +11,15 @@ kubernetes `pkg/apis/apps/v1/conversion.go`.)
 from typing import Any
 
 
-def as_served(found: dict[str, Any]) -> dict[str, Any]:
+def as_served(obj: dict[str, Any]) -> dict[str, Any]:
     """Return a stored object as the API server would serve it. Most objects are unchanged."""
-    match found:
+    match obj:
         case {"apiVersion": "apiextensions.k8s.io/v1beta1", "kind": "CustomResourceDefinition", "spec": dict(spec)}:
-            return found | {"apiVersion": "apiextensions.k8s.io/v1", "spec": _v1_crd_spec(spec)}
+            return obj | {"apiVersion": "apiextensions.k8s.io/v1", "spec": _v1_crd_spec(spec)}
         case {"kind": "StatefulSet", "spec": {"volumeClaimTemplates": list(claims)} as spec}:
             typed = [{"apiVersion": "v1", "kind": "PersistentVolumeClaim"} | claim for claim in claims]
-            return found | {"spec": spec | {"volumeClaimTemplates": typed}}
-    return found
+            return obj | {"spec": spec | {"volumeClaimTemplates": typed}}
+    return obj
 
 
 def _v1_crd_spec(stored: dict[str, Any]) -> dict[str, Any]:

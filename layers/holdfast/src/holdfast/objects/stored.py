@@ -18,7 +18,7 @@ from typing import Any
 from holdfast.errors import PermanentError
 from holdfast.objects.cbor import SELF_DESCRIBED, read_cbor
 from holdfast.objects.decoder import Decoder, read_json
-from holdfast.objects.etcd_key import place_of
+from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.kinds import kind_of
 from holdfast.objects.messages import messages_of
 from holdfast.objects.served import as_served
@@ -34,7 +34,7 @@ _LISTING_FIELDS = frozenset((1, 3, 5, 8, 9, 11))
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class ListingEntry:
     """An object's entry in a listing.
 
     `resource` comes from the etcd key, and `revision` is the etcd revision of the last change. For an encrypted object,
@@ -70,7 +70,7 @@ class StoredObject:
         self, key: bytes, revision: int, value: bytes, *, decryption_error: PermanentError | None = None
     ) -> None:
         self.key = key.decode(errors="backslashreplace")
-        self.place = place_of(key)
+        self.parsed_key = parse_etcd_key(key)
         self._revision, self._value = revision, value
         self.encryption = encryption_of(value)
         self._decryption_error = decryption_error
@@ -79,9 +79,9 @@ class StoredObject:
     def value(self) -> bytes:
         return self._value
 
-    def listed(self) -> Listed | None:
+    def listing_entry(self) -> ListingEntry | None:
         """Return the object's listing entry, or None if it is not an API object, such as a port allocation range."""
-        parsed_key = self.place
+        parsed_key = self.parsed_key
         if parsed_key is None:
             return None
         if self.encryption:
@@ -90,7 +90,7 @@ class StoredObject:
             api_version, kind, meta = self._identity()
             if not meta.get("name"):
                 return None
-        return Listed(
+        return ListingEntry(
             kind=intern(kind),
             api_version=intern(api_version),
             resource=intern(parsed_key.resource),

@@ -9,14 +9,14 @@ type Point = tuple[bytes, bytes]
 
 def spans(points: Sequence[Point], backups: Sequence[bytes]) -> Iterator[tuple[int, int, bytes]]:
     """Yield (start, end, version) for each slice of the sorted `backups` in which the key exists unchanged."""
-    current = Timelines(backups, ()).merge(points, {})
+    current = TimelineMerger(backups, ()).merge(points, {})
     bounds = [*(bisect_left(backups, backup) for backup, _ in current), len(backups)]
     for index, (_, version) in enumerate(current):
         if version:
             yield bounds[index], bounds[index + 1], version
 
 
-class Timelines:
+class TimelineMerger:
     """Updates timelines when the set of backups changes.
 
     `kept` are the backups that the timelines already cover, and `added` are the backups to add. An added backup may be

@@ -17,17 +17,17 @@ def damaged(reason: str) -> DamagedError:
     return DamagedError("object_damaged", reason, hint=hint)
 
 
-def read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """Return the varint at offset `at`, and the offset after it."""
+def read_varint(data: bytes, offset: int) -> tuple[int, int]:
+    """Return the varint at offset `offset`, and the offset after it."""
     number = 0
     for shift in range(0, 70, 7):
-        if at >= len(data):
+        if offset >= len(data):
             break
-        byte = data[at]
-        at += 1
+        byte = data[offset]
+        offset += 1
         number |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return number & 0xFFFF_FFFF_FFFF_FFFF, at
+            return number & 0xFFFF_FFFF_FFFF_FFFF, offset
     raise damaged("unterminated varint")
 
 

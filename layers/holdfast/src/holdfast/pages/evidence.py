@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 from holdfast.models.evidence import ClusterEvidence, EvidenceReport, ExpectedBackup, Facts
 from holdfast.pages.markup import Markup, Part, element, fragment
-from holdfast.planning.drills.results import caveat
+from holdfast.planning.drills.results import decryption_caveat
 from holdfast.planning.text.evidence import percent, summary
 from holdfast.planning.text.figures import age, human_bytes, human_seconds
 
@@ -227,7 +227,7 @@ def _access(facts: Facts) -> Iterator[Markup]:
                 restore.requested_by or _UNKNOWN,
                 f"{approval.approved_by}, {_time(approval.approved_at)}{break_glass}" if approval else "not approved",
                 approval.digest if approval else None,
-                f"{run.status}: {run.error.shown}" if run.error else run.status,
+                f"{run.status}: {run.error.display_code}" if run.error else run.status,
             )
 
     yield _note(
@@ -318,7 +318,7 @@ def _drill_rows(cluster: ClusterEvidence) -> Iterator[Row]:
         yield (
             *(drill.drill_id, drill.backup_id, drill.reason, age(drill.backup_age_seconds)),
             *(human_bytes(drill.raw_size) if drill.raw_size else None, drill.etcd_version, drill.result),
-            drill.level + caveat(drill),
+            drill.level + decryption_caveat(drill),
             *(_restore_time(drill.restore_seconds, cluster.restore_target_seconds), drill.started_by),
         )
 

@@ -28,19 +28,19 @@ from holdfast.models.report import (
 )
 from holdfast.models.run import ErrorInfo
 from holdfast.models.status import ClusterStatus
-from holdfast.pages.graphs import day_bars, day_squares, example
+from holdfast.pages.graphs import day_bars, day_squares, legend_square
 from holdfast.pages.markup import Markup, Part, element, fragment, user_text
-from holdfast.planning.drills.results import caveat
+from holdfast.planning.drills.results import decryption_caveat
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.text.figures import human_bytes, human_seconds, lasted, moment
+from holdfast.planning.text.figures import format_elapsed, human_bytes, human_seconds, moment
 from holdfast.planning.text.status_text import (
     StatusCells,
-    database_only,
+    database_only_summary,
     headline,
     obstacle,
-    restorable,
+    restorable_summary,
     status_cells,
-    tested,
+    tested_summary,
 )
 from holdfast.planning.text.step_labels import STATE_LABELS
 
@@ -91,7 +91,7 @@ def _head(report: FleetReport) -> Markup:
         element("meta", http_equiv="Content-Security-Policy", content=content_policy()),
         element("meta", name="viewport", content="width=device-width, initial-scale=1"),
         element("meta", name="referrer", content="no-referrer"),
-        element("title", f"{tested(report)} - Holdfast"),
+        element("title", f"{tested_summary(report)} - Holdfast"),
         element("style", _asset("fleet.css")),
         element("script", _asset("fleet.js"), type="module"),
     )
@@ -121,16 +121,16 @@ def _body(report: FleetReport) -> Iterator[Markup]:
 
 
 def _header(report: FleetReport) -> Iterator[Markup]:
-    yield element("h1", tested(report))
+    yield element("h1", tested_summary(report))
     generated_at = element("time", moment(report.checked_at), datetime=f"{report.checked_at:%Y-%m-%dT%H:%M:%SZ}")
     yield element("p", "Generated at ", generated_at, ". ", element("strong", id="old", hidden=True), class_="made")
     if report.clusters:
         unhealthy = sum(each.status.needs_attention for each in report.clusters)
         summary_line = f"{headline([each.status for each in report.clusters])}."
         definition = "A cluster is proven restorable if a drill also restored a recent backup in the last 26 hours."
-        yield element("p", f"{restorable(report)}. {definition}")
+        yield element("p", f"{restorable_summary(report)}. {definition}")
         yield element("p", element("strong", summary_line, class_="bad" if unhealthy else "good"))
-        if database_only_line := database_only(report):
+        if database_only_line := database_only_summary(report):
             yield element("p", user_text(database_only_line), ".")
 
 
@@ -148,7 +148,7 @@ def _overview(report: FleetReport) -> Iterator[Markup]:
         role="table",
         aria_labelledby="overview",
     )
-    terms = (element("li", example(state), text) for state, text in _LEGEND.items())
+    terms = (element("li", legend_square(state), text) for state, text in _LEGEND.items())
     yield element("ul", *terms, class_="legend", aria_label="What the squares of the last 30 days mean")
 
 
@@ -187,9 +187,9 @@ def _restore_cell(cluster: ClusterReport) -> Markup:
     if status.drill_failure:
         return element("span", "drill failed", class_="pill bad")
     if blocker:
-        return element("span", blocker.short)
-    if cluster.drilled and (restored := status.last_restored):
-        text = "restored" + (caveat(restored) or f" in {human_seconds(restored.restore_seconds)}")
+        return element("span", blocker.label)
+    if cluster.passed_recent_drill and (restored := status.last_restored):
+        text = "restored" + (decryption_caveat(restored) or f" in {human_seconds(restored.restore_seconds)}")
         return element("span", text, class_="pill good")
     return element("span", _UNPROVEN[status.drill_result], class_="pill plain")
 
@@ -314,7 +314,7 @@ def _last_restored(status: ClusterStatus) -> Iterator[Part]:
             yield from (" To run one: ", element("code", f"holdfast drill run {status.cluster_id} --wait"))
         return
     yield from ("Last restored backup: ", element("code", restored.backup_id))
-    level = restored.level + caveat(restored)
+    level = restored.level + decryption_caveat(restored)
     yield f", in {human_seconds(restored.restore_seconds)} (level: {level}), by the drill at "
     yield from (element("time", moment(restored.at)), ".")
 
@@ -367,7 +367,7 @@ def _figure(name: str, graph: Markup, caption: str) -> Markup:
 
 
 def _run(run: RunReport) -> Markup:
-    duration = f", took {lasted(run.started_at, run.finished_at)}" if run.finished_at else f", in {run.phase}"
+    duration = f", took {format_elapsed(run.started_at, run.finished_at)}" if run.finished_at else f", in {run.phase}"
     kind = f"{run.kind} backup" if run.job == "backup" else run.job
     status = element("span", run.status, class_=f"pill {_run_class(run)}")
     parts = [status, f" {kind}, ", element("time", moment(run.started_at)), f"{duration} ", element("code", run.run_id)]
@@ -384,7 +384,7 @@ def _run(run: RunReport) -> Markup:
 
 def _error(prefix: str, error: ErrorInfo) -> Markup:
     hint = element("span", user_text(error.hint), class_="hint") if error.hint else ""
-    return element("p", user_text(f"{prefix}{error.message} ({error.shown})"), " ", hint)
+    return element("p", user_text(f"{prefix}{error.message} ({error.display_code})"), " ", hint)
 
 
 def _run_class(run: RunReport) -> str:

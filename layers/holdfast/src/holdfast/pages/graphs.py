@@ -27,7 +27,7 @@ def day_squares(days: Sequence[Day], title: str) -> Markup:
     return _svg(len(days), _ROW, title, *(_path(state, path) for state, path in paths.items()))
 
 
-def example(state: DayState) -> Markup:
+def legend_square(state: DayState) -> Markup:
     """Draw one square for the legend."""
     path = _path(state, _SHAPES[state].format(1))
     return element("svg", path, viewBox=f"0 0 {_SLOT} {_ROW}", class_="example", aria_hidden="true")

@@ -29,7 +29,7 @@ def decide(access: AccessSpec | None, caller: Caller, action: Action) -> Decisio
     if granting:
         return Decision(allowed=True, person=person, reason=f"{person} is {granting[0]}")
     if not roles:
-        subject = "the channel (the file has no channel field)" if caller.kind == "channel" else text_of(caller)
+        subject = "the channel (the file has no channel field)" if caller.kind == "channel" else format_caller(caller)
         return Decision(allowed=False, person=person, reason=f"the access file does not name {subject}")
     held_roles = " and ".join(role for role in ACTIONS if role in roles)
     required_roles = " or ".join(role for role, actions in ACTIONS.items() if action in actions)
@@ -53,12 +53,12 @@ def _person(access: AccessSpec | None, caller: Caller) -> Person | None:
     people = access.people if access else ()
     if caller.kind != "iam":
         return next((each for each in people if caller.id in each.slack), None)
-    matches = [(caller_of(arn).name == "", each) for each in people for arn in each.iam if _matches(caller, arn)]
+    matches = [(parse_caller(arn).name == "", each) for each in people for arn in each.iam if _matches(caller, arn)]
     return min(matches, key=lambda pair: pair[0])[1] if matches else None
 
 
 def _matches(caller: Caller, arn: str) -> bool:
-    entry = caller_of(arn)
+    entry = parse_caller(arn)
     return entry.id == caller.id and entry.name.lower() in ("", caller.name.lower())
 
 
@@ -84,7 +84,7 @@ def lost_actions(before: AccessSpec | None, after: AccessSpec, caller: Caller) -
     )
 
 
-def is_named(access: AccessSpec | None, caller: Caller) -> bool:
+def is_listed_person(access: AccessSpec | None, caller: Caller) -> bool:
     """Return whether the identity is listed under `people`.
 
     Entries under `groups` do not count, because they identify a role rather than the person who assumes it.
@@ -92,7 +92,7 @@ def is_named(access: AccessSpec | None, caller: Caller) -> bool:
     return _person(access, caller) is not None
 
 
-def caller_of(text: str) -> Caller:
+def parse_caller(text: str) -> Caller:
     """Parse an identity from a plan, approval or access file: an ARN, "slack:TEAM/USER" or "channel"."""
     if text == _CHANNEL:
         return Caller(kind="channel", id=_CHANNEL)
@@ -105,7 +105,7 @@ def caller_of(text: str) -> Caller:
     return Caller(kind="iam", id=f"{head.replace(':sts:', ':iam:')}:role/{role}", name=session)
 
 
-def text_of(caller: Caller) -> str:
+def format_caller(caller: Caller) -> str:
     """Format a caller for plans and approvals. For IAM, this is the ARN that STS reports."""
     if caller.kind == "slack":
         return f"{_SLACK}{caller.id}"
@@ -117,8 +117,8 @@ def text_of(caller: Caller) -> str:
     return f"{head.replace(':iam:', ':sts:')}:assumed-role/{role.rpartition('/')[2]}/{caller.name}"
 
 
-def via(name: str) -> Literal["api", "slack"]:
-    """Return the interface that a caller used. `name` is the caller as formatted by `text_of`."""
+def interface_of(name: str) -> Literal["api", "slack"]:
+    """Return the interface that a caller used. `name` is the caller as formatted by `format_caller`."""
     return "slack" if name.startswith(_SLACK) else "api"
 
 

@@ -17,41 +17,41 @@ _READABLE_BY: dict[Minor, tuple[Minor, ...]] = {
 _UPGRADABLE_FROM: dict[Minor, int] = {(3, 5): 26, (3, 6): 11}
 
 
-class Flaw(NamedTuple):
+class KnownBug(NamedTuple):
     """A known bug.
 
-    `fixed` maps each affected minor version to the first patch release with the fix. `grave` means that the bug can
+    `fixed` maps each affected minor version to the first patch release with the fix. `serious` means that the bug can
     occur in normal operation.
     """
 
     fixed: dict[Minor, int]
-    grave: bool
+    serious: bool
     text: str
 
 
-FLAWS = (
-    Flaw({(3, 5): 3}, True, "after a crash, a member can silently miss writes"),
-    Flaw({(3, 5): 6}, True, "a crash during defragmentation can leave a member's revisions inconsistent"),
-    Flaw(
+KNOWN_BUGS = (
+    KnownBug({(3, 5): 3}, True, "after a crash, a member can silently miss writes"),
+    KnownBug({(3, 5): 6}, True, "a crash during defragmentation can leave a member's revisions inconsistent"),
+    KnownBug(
         {(3, 4): 38, (3, 5): 23, (3, 6): 5},
         False,
         "a member that is defragmented while it receives a snapshot from the leader can be damaged",
     ),
-    Flaw({(3, 6): 17}, False, "starting with --force-new-cluster can permanently break a member"),
+    KnownBug({(3, 6): 17}, False, "starting with --force-new-cluster can permanently break a member"),
 )
 
 
-def flaws_of(version: str) -> tuple[Flaw, ...]:
+def known_bugs(version: str) -> tuple[KnownBug, ...]:
     parsed = _parse_version(version)
-    return tuple(flaw for flaw in FLAWS if parsed and parsed[2] < flaw.fixed.get(parsed[:2], 0))
+    return tuple(flaw for flaw in KNOWN_BUGS if parsed and parsed[2] < flaw.fixed.get(parsed[:2], 0))
 
 
-def fixed_in(version: str, flaw: Flaw) -> str:
+def fixed_in(version: str, flaw: KnownBug) -> str:
     parsed = _parse_version(version)
     return f"{parsed[0]}.{parsed[1]}.{flaw.fixed[parsed[:2]]}" if parsed else ""
 
 
-def before_upgrade(version: str) -> str:
+def upgrade_prerequisite(version: str) -> str:
     """Describe the patch release that is required before the next minor upgrade, or return ""."""
     parsed = _parse_version(version)
     if not parsed or parsed[2] >= _UPGRADABLE_FROM.get(parsed[:2], 0):
@@ -64,11 +64,11 @@ def same_minor(one: str, other: str) -> bool:
     return _minor(one) == _minor(other)
 
 
-def can_read_data(version: str, data: str) -> bool:
-    """Return whether etcd `version` can start on data written by version `data`."""
-    reader, writer = _parse_version(version), _parse_version(data)
+def can_read_data(version: str, data_version: str) -> bool:
+    """Return whether etcd `version` can start on data written by version `data_version`."""
+    reader, writer = _parse_version(version), _parse_version(data_version)
     if not reader or not writer:
-        return version == data
+        return version == data_version
     return reader[:2] == writer[:2] or reader[:2] in _READABLE_BY.get(writer[:2], ())
 
 
@@ -88,7 +88,7 @@ def _parse_version(version: str) -> tuple[int, int, int] | None:
     return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else None
 
 
-def can_bump(version: str) -> bool:
+def can_bump_revision(version: str) -> bool:
     """Return whether the tools have --bump-revision, which was added in 3.4.27, 3.5.10 and 3.6."""
     match = re.match(r"v?(\d+)\.(\d+)\.(\d+)", version)
     if not match:

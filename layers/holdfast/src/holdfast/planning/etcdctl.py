@@ -68,7 +68,7 @@ def facts_command(access: dict[str, str]) -> Command:
     return Command(node.query_script("etcd_facts"), access, timeout_s=ETCD_FACTS_S)
 
 
-def access(layout: EtcdLayout) -> dict[str, str]:
+def connection_variables(layout: EtcdLayout) -> dict[str, str]:
     """Return the script variables that tell etcdctl how to reach the member."""
     return {
         "how": "container" if layout.container else "host",
@@ -80,7 +80,7 @@ def access(layout: EtcdLayout) -> dict[str, str]:
     }
 
 
-def owner(layout: EtcdLayout) -> dict[str, str]:
+def owner_variables(layout: EtcdLayout) -> dict[str, str]:
     """Return the script variable that names the owner of etcd's data, or {} if the owner is root."""
     return {"runs_as": layout.runs_as} if layout.runs_as else {}
 
@@ -96,30 +96,30 @@ def queries(etcdctl: Callable[..., tuple[str, ...]]) -> dict[str, tuple[str, ...
     return {name: etcdctl("--command-timeout", "8s", *arguments) for name, arguments in _QUERIES.items()}
 
 
-def read_facts(where: str, result: CommandResult, layout: EtcdLayout) -> NodeEtcd:
+def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> NodeEtcd:
     """Parse the output of node/etcd_facts.sh.
 
     Raises PermanentError `etcd_tool_missing` or `etcd_data_owner`, TransientError `node_etcd_not_running`, and the
     same errors as `read_query_results` and `sections`.
     """
-    output = sections(f"{where}: etcd_facts", FORMAT, result)
+    output = sections(f"{node_name}: etcd_facts", FORMAT, result)
     kind, _, problem = output.get("problem", "").strip().partition(" ")
     if kind == "tool":
         raise PermanentError(
             "etcd_tool_missing",
-            f"{where}: {problem[:400]}",
+            f"{node_name}: {problem[:400]}",
             hint="Install the tool. An etcd that runs on the host needs etcdctl.",
         )
     if kind == "owner":
         raise PermanentError(
             "etcd_data_owner",
-            f"{where}: {problem[:400]}",
+            f"{node_name}: {problem[:400]}",
             hint=f"Run as root on the node (no data is lost): chown -R {layout.runs_as} {layout.host_data_dir}/",
         )
     if kind == "container":
         raise TransientError(
             "node_etcd_not_running",
-            f"{where}: {problem[:400]}",
+            f"{node_name}: {problem[:400]}",
             hint="Check `crictl ps -a` on the node: etcd may be restarting.",
         )
     results = {
@@ -130,26 +130,28 @@ def read_facts(where: str, result: CommandResult, layout: EtcdLayout) -> NodeEtc
         )
         for name in _QUERIES
     }
-    return read_query_results(where, results, layout)
+    return read_query_results(node_name, results, layout)
 
 
-def read_query_results(where: str, answers: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:
+def read_query_results(node_name: str, answers: dict[str, CommandResult], layout: EtcdLayout) -> NodeEtcd:
     """Parse the query results.
 
     Only a failed status query raises an error. The other queries need a quorum, so their failures become notes.
     """
     result = answers.get("status") or CommandResult(exit_code=255, stdout="")
     if result.exit_code != 0:
-        raise _failure(where, result)
-    cluster, status = read_status(f"{where}: etcdctl endpoint status", result.stdout, layout.client_urls[0])
+        raise _failure(node_name, result)
+    cluster, status = read_status(f"{node_name}: etcdctl endpoint status", result.stdout, layout.client_urls[0])
     failed = {name: result for name, result in answers.items() if result.exit_code != 0}
     notes = tuple(f"etcdctl {' '.join(_QUERIES[name])}: {_error_text(failed[name])}" for name in sorted(failed))
     return NodeEtcd(
-        node=where,
+        node=node_name,
         cluster_id=cluster,
         status=status,
-        members=read_members(f"{where}: etcdctl member list", text) if (text := _stdout(answers, "members")) else (),
-        alarms=read_alarms(f"{where}: etcdctl alarm list", text) if (text := _stdout(answers, "alarms")) else (),
+        members=read_members(f"{node_name}: etcdctl member list", text)
+        if (text := _stdout(answers, "members"))
+        else (),
+        alarms=read_alarms(f"{node_name}: etcdctl alarm list", text) if (text := _stdout(answers, "alarms")) else (),
         notes=notes,
     )
 

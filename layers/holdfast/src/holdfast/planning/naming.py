@@ -56,7 +56,7 @@ def run_id(cluster_id: str, backup: str) -> str:
     return f"{cluster_id}-{backup}"
 
 
-def keyed_run_id(cluster_id: str, key: str) -> str:
+def idempotent_run_id(cluster_id: str, key: str) -> str:
     """Return the run id for a caller's idempotency key. It has at most 73 characters."""
     return f"{cluster_id}-key-{hashlib.sha256(key.encode()).hexdigest()[:20]}"
 
@@ -82,13 +82,13 @@ def retention_owner(cluster_id: str, seed: str) -> str:
     return f"{cluster_id}-retention-{hashlib.sha256(seed.encode()).hexdigest()[:6]}"
 
 
-def scheduled_run_id(cluster_id: str, scheduled_time: datetime, when: str = "") -> str:
+def scheduled_run_id(cluster_id: str, scheduled_time: datetime, schedule_key: str = "") -> str:
     """Return a deterministic run id, so that a duplicate event starts no second execution.
 
-    `when` identifies the schedule, in case two schedules of one cluster fire at the same time.
+    `schedule_key` identifies the schedule, in case two schedules of one cluster fire at the same time.
     """
     moment = scheduled_time.astimezone(UTC)
-    seed = f"{cluster_id} {moment.isoformat()}" + (f" {when}" if when else "")
+    seed = f"{cluster_id} {moment.isoformat()}" + (f" {schedule_key}" if schedule_key else "")
     return run_id(cluster_id, backup_id(moment, "recurring", seed))
 
 
@@ -163,7 +163,7 @@ def certificates_key(cluster_id: str, backup: str, node: str) -> str:
     return f"{backup_prefix(cluster_id, backup)}{node}/certificates.pem"
 
 
-def backup_of_secret(key: str) -> str | None:
+def backup_of_bundle_key(key: str) -> str | None:
     """Return the backup id in the key of a bundle or its certificates, or None for any other key."""
     parts = key.split("/")
     return parts[1] if len(parts) == 4 and _is_backup_id(parts[1]) and parts[3] in _NODE_FILES else None
@@ -174,7 +174,7 @@ def step_key(run: str, phase: str, step: str, attempt: int = 1) -> str:
     return f"{run}.{phase.lower()}.{step}.{attempt}"
 
 
-def steps_of_run(run: str) -> str:
+def step_key_prefix(run: str) -> str:
     """Return the prefix of a run's step keys. It is unique, because run ids contain no dot."""
     return f"{run}."
 
@@ -187,6 +187,6 @@ def split_backup_key(key: str) -> tuple[str, str, str] | None:
     return parts[0], parts[1], parts[2]
 
 
-def token_of_run(run: str) -> str:
+def initial_cluster_token(run: str) -> str:
     """Return the --initial-cluster-token of a restore: unique to the run, and the same on every node."""
     return f"holdfast-{hashlib.sha256(run.encode()).hexdigest()[:20]}"

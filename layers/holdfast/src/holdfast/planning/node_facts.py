@@ -8,7 +8,7 @@ from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, Member, Memb
 from holdfast.models.node import NodeEtcd, NodeSurvey
 
 
-def assemble(
+def merge_etcd_reports(
     surveys: tuple[NodeSurvey, ...], etcds: tuple[NodeEtcd, ...], failures: tuple[EndpointFailure, ...]
 ) -> EtcdFacts:
     """Merge the reports, with one status per member.

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, TransientError
 
-Meaning = tuple[type[HoldfastError], str]
+FailureInfo = tuple[type[HoldfastError], str]
 
 _TRANSIENT: dict[str, str] = {
     "node_etcd_not_running": "Run `crictl ps -a` on the node to see whether etcd is restarting.",
@@ -45,11 +45,11 @@ _PERMANENT: dict[str, str] = {
 }
 
 
-def meanings(families: Mapping[type[HoldfastError], Mapping[str, str]]) -> dict[str, Meaning]:
+def failures_by_code(families: Mapping[type[HoldfastError], Mapping[str, str]]) -> dict[str, FailureInfo]:
     """Flatten {family: {code: hint}} into {code: (family, hint)}."""
     return {code: (family, hint) for family, hints in families.items() for code, hint in hints.items()}
 
 
-FAILURES = meanings(
+FAILURES = failures_by_code(
     {TransientError: _TRANSIENT, RefusedError: _REFUSED, DamagedError: _DAMAGED, PermanentError: _PERMANENT}
 )

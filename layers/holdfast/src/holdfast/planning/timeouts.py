@@ -12,7 +12,7 @@ ETCD_READY_S = 300
 API_READY_S = 300
 NODE_READY_S = 600
 # Added to a step's timeout, so that the step's script reports its own timeout instead of being killed.
-SLACK_S = 60
+TIMEOUT_MARGIN_S = 60
 
 
 def snapshot_timeout_s(size: int) -> int:

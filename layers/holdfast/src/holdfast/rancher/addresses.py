@@ -37,12 +37,12 @@ def _invalid(reason: str, hint: str) -> InvalidInputError:
     return InvalidInputError("rancher_url_invalid", f"invalid Rancher URL: {reason}", hint=hint)
 
 
-def proxied(url: str, cluster: str) -> str:
+def proxy_url(url: str, cluster: str) -> str:
     """Return a cluster's API server URL, as it appears in Rancher's kubeconfigs."""
     return f"{url}{_PROXY}{cluster}"
 
 
-def behind_rancher(server: str) -> tuple[str, str] | None:
+def split_proxy_url(server: str) -> tuple[str, str] | None:
     """Split a proxied API server URL into Rancher's URL and the cluster id; return None for any other server."""
     base_url, separator, cluster = server.rstrip("/").partition(_PROXY)
     if not separator or not cluster or "/" in cluster:

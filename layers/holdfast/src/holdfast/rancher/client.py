@@ -13,15 +13,15 @@ import urllib3
 
 from holdfast.errors import HoldfastError, PermanentError, none_on
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.rancher.addresses import proxied
+from holdfast.rancher.addresses import proxy_url
 from holdfast.rancher.base import Object
-from holdfast.rancher.failures import connection_error, object_in, response_error, unreadable
-from holdfast.rancher.reading import text_at
+from holdfast.rancher.failures import connection_error, parse_object, response_error, unreadable
+from holdfast.rancher.parsing import text_at
 from holdfast.transports.kubernetes.client import KubernetesApi, pool
 from holdfast.transports.kubernetes.tls import tls_context
 
 # With many nodes, one cluster object takes 200 kB including its status, so keep pages small.
-PAGE = 100
+PAGE_SIZE = 100
 MAX_PAGES = 100
 _MAX_RESPONSE_BYTES = 128 << 20
 _TIMEOUT = urllib3.Timeout(connect=10.0, read=60.0)
@@ -83,7 +83,7 @@ class RancherClient:
             return None
 
     def access(self, cluster: str) -> KubernetesAccess:
-        return self._access.model_copy(update={"server": proxied(self.url, cluster)})
+        return self._access.model_copy(update={"server": proxy_url(self.url, cluster)})
 
     def etcd_nodes(self, cluster: str) -> tuple[str, ...]:
         with KubernetesApi(self.access(cluster)) as api:
@@ -95,7 +95,7 @@ class RancherClient:
         """Yield each page. `next_query` returns the query for the next page, or {} after the last."""
         page_query: dict[str, str] = {}
         for _ in range(MAX_PAGES):
-            query = urlencode({**fields, "limit": str(PAGE), **page_query})
+            query = urlencode({**fields, "limit": str(PAGE_SIZE), **page_query})
             page = self._request(f"list {kind}", "GET", f"{path}?{query}")
             data = page.get("data")
             yield [each for each in data if isinstance(each, dict)] if isinstance(data, list) else []
@@ -104,7 +104,7 @@ class RancherClient:
                 return
         raise PermanentError(
             "rancher_refused",
-            f"{self.url} lists more than {PAGE * MAX_PAGES} objects of kind {kind}",
+            f"{self.url} lists more than {PAGE_SIZE * MAX_PAGES} objects of kind {kind}",
             hint="Use the token of a user with access to fewer clusters.",
         )
 
@@ -124,7 +124,7 @@ class RancherClient:
             raise connection_error(self.url, error) from None
         if not 200 <= status < 300:
             raise response_error(self.url, action, status, content)
-        value = {} if allow_empty and content.strip() in _EMPTY_BODIES else object_in(content)
+        value = {} if allow_empty and content.strip() in _EMPTY_BODIES else parse_object(content)
         if value is None:
             raise unreadable(self.url, action, status)
         return value

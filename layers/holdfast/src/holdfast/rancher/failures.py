@@ -4,7 +4,7 @@ import json
 import ssl
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.transports.kubernetes.failures import cause_chain, reason
+from holdfast.transports.kubernetes.failures import cause_chain, describe_cause
 
 _NOT_JSON_HINT = (
     "Use Rancher's own URL. If a proxy with its own sign-in is in front of Rancher, exempt Rancher's API from "
@@ -18,13 +18,13 @@ _UNAUTHORIZED_HINT = (
 )
 
 
-def response_error(url: str, doing: str, status: int, body: bytes) -> HoldfastError:
-    """Return the error for an unsuccessful response. `doing` completes the phrase "could not …"."""
-    value = object_in(body)
+def response_error(url: str, action: str, status: int, body: bytes) -> HoldfastError:
+    """Return the error for an unsuccessful response. `action` completes the phrase "could not …"."""
+    value = parse_object(body)
     if value is None and status not in (401, 429) and status < 500:
-        return unreadable(url, doing, status)
+        return unreadable(url, action, status)
     detail = " ".join(str((value or {}).get("message") or (value or {}).get("code") or f"HTTP status {status}").split())
-    message = f"{url}: could not {doing}: {detail[:500]}"
+    message = f"{url}: could not {action}: {detail[:500]}"
     if status == 401:
         return PermanentError(
             "rancher_unauthorized", f"{url} rejected the token: {detail[:200]}", hint=_UNAUTHORIZED_HINT
@@ -43,11 +43,11 @@ def response_error(url: str, doing: str, status: int, body: bytes) -> HoldfastEr
     return PermanentError("rancher_refused", message, hint="Fix the problem that Rancher reports, then try again.")
 
 
-def unreadable(url: str, doing: str, status: int) -> PermanentError:
+def unreadable(url: str, action: str, status: int) -> PermanentError:
     """Return the error for a non-JSON response. Redirects count too: following one could leak the token."""
     problem = "returned a redirect" if 300 <= status < 400 else "returned a web page instead of JSON"
     return PermanentError(
-        "rancher_unreadable", f"{url} {problem} (status {status}): could not {doing}", hint=_NOT_JSON_HINT
+        "rancher_unreadable", f"{url} {problem} (status {status}): could not {action}", hint=_NOT_JSON_HINT
     )
 
 
@@ -64,11 +64,13 @@ def connection_error(url: str, error: BaseException) -> HoldfastError:
             hint = "Use Rancher's HTTPS port."
             return PermanentError("rancher_untrusted", f"{url}: the port does not use TLS", hint=hint)
     return TransientError(
-        "rancher_unavailable", f"{url}: {reason(error)}", hint="Check the URL, the network and that Rancher is running."
+        "rancher_unavailable",
+        f"{url}: {describe_cause(error)}",
+        hint="Check the URL, the network and that Rancher is running.",
     )
 
 
-def object_in(body: bytes) -> dict[str, object] | None:
+def parse_object(body: bytes) -> dict[str, object] | None:
     """Return the last JSON object in the body: `/v3` may write a generic error before the specific one."""
     try:
         value = json.loads(body)

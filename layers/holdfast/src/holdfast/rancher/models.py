@@ -9,7 +9,7 @@ from holdfast.models.base import Model
 Origin = Literal["provisioned", "imported", "hosted", "local"]
 
 
-class OwnSnapshots(Model):
+class SnapshotSettings(Model):
     """Settings for the snapshots that Rancher schedules on a cluster's servers. `schedule` is "" if disabled.
 
     `keeps` is the number of snapshots that are retained, and `place` is where they are stored.
@@ -83,6 +83,6 @@ class ManagedCluster(Model):
     version: str = ""
     origin: Origin = "imported"
     place: str = ""
-    own_snapshots: OwnSnapshots | None = None
+    own_snapshots: SnapshotSettings | None = None
     asked_by: Literal["counter", "object", "action", ""] = ""
     why_not: str = ""

@@ -6,7 +6,7 @@ settings.)
 """
 
 from holdfast.rancher.base import Object
-from holdfast.rancher.reading import at, text_at
+from holdfast.rancher.parsing import text_at, value_at
 
 FEATURES, FEATURE = "management.cattle.io.features", "imported-day-2-ops"
 SETTINGS, SETTING = "management.cattle.io.settings", "imported-cluster-day2-ops-enabled"
@@ -20,7 +20,9 @@ def disabled_reason(
 
     Pass None for an object that cannot be read.
     """
-    states = (at(feature, *path) for path in (("status", "lockedValue"), ("spec", "value"), ("status", "default")))
+    states = (
+        value_at(feature, *path) for path in (("status", "lockedValue"), ("spec", "value"), ("status", "default"))
+    )
     if next((state for state in states if isinstance(state, bool)), True) is False:
         return (
             f"the feature {FEATURE} is disabled",

@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 
 from holdfast.rancher.base import Object
 from holdfast.rancher.models import ManagedCluster, RancherSnapshot
-from holdfast.rancher.reading import at, number_at, section_at, text_at
+from holdfast.rancher.parsing import number_at, section_at, text_at, value_at
 
 SNAPSHOTS = "rke.cattle.io.etcdsnapshots"
 # A cluster's configuration takes a few kB; anything that expands beyond this limit is invalid.
 _MAX_CONFIG_BYTES = 4 << 20
-LONG_AGO = datetime.min.replace(tzinfo=UTC)
+MIN_TIME = datetime.min.replace(tzinfo=UTC)
 
 
 def snapshots_of(cluster: ManagedCluster, objects: Iterable[Object]) -> tuple[RancherSnapshot, ...]:
@@ -25,7 +25,7 @@ def snapshots_of(cluster: ManagedCluster, objects: Iterable[Object]) -> tuple[Ra
         for each in objects
         if (text_at(each, "metadata", "namespace"), text_at(each, "spec", "clusterName")) in owners
     ]
-    return tuple(sorted(snapshots, key=lambda each: (each.taken_at or LONG_AGO, each.name), reverse=True))
+    return tuple(sorted(snapshots, key=lambda each: (each.taken_at or MIN_TIME, each.name), reverse=True))
 
 
 def _snapshot(resource: Object) -> RancherSnapshot:
@@ -55,7 +55,7 @@ def parse_time(text: str) -> datetime | None:
 
 
 def _unusable_reason(resource: Object, file: Object) -> str:
-    if at(resource, "status", "missing") is True:
+    if value_at(resource, "status", "missing") is True:
         return "its file is missing"
     if text_at(file, "status").lower() == "failed":
         return " ".join(text_at(file, "message").split())[:200] or "it failed"

@@ -8,17 +8,17 @@ from collections.abc import Iterable
 
 from holdfast.rancher.base import Object
 from holdfast.rancher.models import Operation, Progress, RancherSnapshot
-from holdfast.rancher.reading import at, list_at, number_at, section_at, text_at
-from holdfast.rancher.snapshots import LONG_AGO, parse_time
+from holdfast.rancher.parsing import list_at, number_at, section_at, text_at, value_at
+from holdfast.rancher.snapshots import MIN_TIME, parse_time
 
 BACKUPS = "etcdbackups"
 RESTORING = "Restore"
 
 
-def snapshots_by_action(objects: Iterable[Object]) -> tuple[RancherSnapshot, ...]:
+def v3_snapshots(objects: Iterable[Object]) -> tuple[RancherSnapshot, ...]:
     """Parse `/v3` backup objects, newest first."""
     snapshots = map(_snapshot, objects)
-    return tuple(sorted(snapshots, key=lambda each: (each.taken_at or LONG_AGO, each.name), reverse=True))
+    return tuple(sorted(snapshots, key=lambda each: (each.taken_at or MIN_TIME, each.name), reverse=True))
 
 
 def _snapshot(resource: Object) -> RancherSnapshot:
@@ -38,14 +38,14 @@ def _snapshot(resource: Object) -> RancherSnapshot:
     )
 
 
-def name_of(made: Object) -> str:
+def name_of(resource: Object) -> str:
     """Return the object's name without its cluster id prefix."""
-    return text_at(made, "id").rpartition(":")[2]
+    return text_at(resource, "id").rpartition(":")[2]
 
 
-def backup_progress(made: Object) -> Progress:
+def backup_progress(resource: Object) -> Progress:
     """Return a snapshot's progress. The phase is "" while it is queued behind another."""
-    created, completed = (_condition(made, each) for each in ("Created", "Completed"))
+    created, completed = (_condition(resource, each) for each in ("Created", "Completed"))
     message = _message_of(completed) or _message_of(created)
     state = text_at(completed, "status")
     if state == "True":
@@ -71,19 +71,19 @@ def node_version(cluster: Object) -> int:
     return number_at(cluster, "status", "nodeVersion")
 
 
-def restore_progress(cluster: Object, work: Operation) -> Progress:
+def restore_progress(cluster: Object, operation: Operation) -> Progress:
     """Return a restore's progress. It has not started if the flag is unset and the node version is unchanged."""
     updated = _condition(cluster, "Updated")
     if requested_restore(cluster) is not None:
         prefix = "Rancher is retrying after: " if text_at(updated, "status") == "False" else ""
         return Progress(phase=RESTORING, state="running", words=(prefix + _message_of(updated))[:300])
-    if node_version(cluster) > work.number:
+    if node_version(cluster) > operation.number:
         return Progress(phase="Finished", state="succeeded")
     return Progress(phase="", state="waiting", words="no restore is requested in the cluster's Rancher configuration")
 
 
 def _condition(resource: Object, name: str) -> object:
-    return next((each for each in list_at(resource, "status", "conditions") if at(each, "type") == name), {})
+    return next((each for each in list_at(resource, "status", "conditions") if value_at(each, "type") == name), {})
 
 
 def _message_of(condition: object) -> str:

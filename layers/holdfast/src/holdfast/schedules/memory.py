@@ -1,10 +1,10 @@
 """Schedules in memory. They never fire, so tests invoke the schedule's target directly."""
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.models.schedule import Purpose, ScheduleRequest
 
 
-class MemorySchedules(FailsOnDemand):
+class MemorySchedules(FaultInjector):
     def __init__(self) -> None:
         super().__init__()
         self._schedules: dict[tuple[str, Purpose], ScheduleRequest] = {}

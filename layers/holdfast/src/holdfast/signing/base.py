@@ -36,6 +36,6 @@ class Signing:
     trusted: tuple[bytes, ...] = ()
 
     @property
-    def expected(self) -> bool:
+    def is_required(self) -> bool:
         """Whether manifests must be signed."""
         return self.key is not None or bool(self.trusted)

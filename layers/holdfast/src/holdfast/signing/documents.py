@@ -24,7 +24,7 @@ _LAST_LINES = [re.compile(re.escape(start) + _FIELDS + re.escape(end)) for start
 
 
 @dataclass(frozen=True)
-class Signed:
+class SignedDocument:
     """An intact document. The caller decides whether to trust `public_key` (DER)."""
 
     document_id: str
@@ -46,7 +46,7 @@ def _sign(text: str, frame: tuple[bytes, bytes], document_id: str, key: SigningK
     return signed + base64.b64encode(key.sign(hashlib.sha256(signed).digest())) + frame[1]
 
 
-def verify_document(content: bytes, name: str) -> Signed:
+def verify_document(content: bytes, name: str) -> SignedDocument:
     """Check a document against the public key that it contains.
 
     Raises DamagedError `evidence_modified`, or InvalidInputError `evidence_unsigned`.
@@ -65,7 +65,7 @@ def verify_document(content: bytes, name: str) -> Signed:
     )
 
 
-def _verified(content: bytes) -> Signed | None:
+def _verified(content: bytes) -> SignedDocument | None:
     start = content.rfind(b"\n", 0, -1) + 1
     match = next((found for line in _LAST_LINES if (found := line.fullmatch(content, start))), None)
     if match is None:
@@ -78,4 +78,4 @@ def _verified(content: bytes) -> Signed | None:
     if base64.b64encode(signature) != match[3]:
         return None
     digest = hashlib.sha256(memoryview(content)[: match.start(3)]).digest()
-    return Signed(match[1].decode(), public_key) if is_valid_signature(public_key, digest, signature) else None
+    return SignedDocument(match[1].decode(), public_key) if is_valid_signature(public_key, digest, signature) else None

@@ -5,11 +5,11 @@ from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.errors import PermanentError
 
 
-class MemorySigningKey(FailsOnDemand):
+class MemorySigningKey(FaultInjector):
     """Tests set `state` to a KMS key state: "Enabled", "Disabled" or "PendingDeletion"."""
 
     def __init__(self, name: str = "memory:signing-key") -> None:

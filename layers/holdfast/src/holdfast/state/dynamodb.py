@@ -142,7 +142,7 @@ class DynamoLeases(_Table):
 
     def acquire(self, cluster_id: str, owner: str, *, now: datetime, expires_at: datetime) -> None:
         lease = items.key(items.partition(cluster_id), items.LEASE)
-        lease |= {"owner": {"S": owner}, "expires_at": items.until(expires_at)}
+        lease |= {"owner": {"S": owner}, "expires_at": items.epoch_ceil(expires_at)}
         with self._call(f"acquire the lease of {cluster_id}"):
             try:
                 self._client.put_item(
@@ -150,12 +150,12 @@ class DynamoLeases(_Table):
                     Item=lease,
                     ConditionExpression="attribute_not_exists(pk) OR expires_at <= :now OR #owner = :owner",
                     ExpressionAttributeNames={"#owner": "owner"},
-                    ExpressionAttributeValues={":now": items.since(now), ":owner": {"S": owner}},
+                    ExpressionAttributeValues={":now": items.epoch_floor(now), ":owner": {"S": owner}},
                     ReturnValuesOnConditionCheckFailure="ALL_OLD",
                 )
             except self._client.exceptions.ConditionalCheckFailedException as error:
                 current = error.response["Item"]
-                until = items.moment_of(current["expires_at"]["N"])
+                until = items.from_epoch(current["expires_at"]["N"])
                 raise failures.lease_held(cluster_id, current["owner"]["S"], until) from None
 
     def renew(self, cluster_id: str, owner: str, *, expires_at: datetime) -> None:
@@ -167,7 +167,7 @@ class DynamoLeases(_Table):
                     UpdateExpression="SET expires_at = :until",
                     ConditionExpression="#owner = :owner",
                     ExpressionAttributeNames={"#owner": "owner"},
-                    ExpressionAttributeValues={":until": items.until(expires_at), ":owner": {"S": owner}},
+                    ExpressionAttributeValues={":until": items.epoch_ceil(expires_at), ":owner": {"S": owner}},
                 )
             except self._client.exceptions.ConditionalCheckFailedException:
                 raise failures.lease_lost(cluster_id, owner) from None
@@ -205,7 +205,7 @@ class DynamoChatNotes(_Table):
     """ChatNotes on DynamoDB. A conditional put ensures that only one caller can claim a name."""
 
     def claim(self, name: str, now: datetime) -> bool:
-        item = items.chat_key(name) | {"remove_after": items.until(now + items.KEEP_CLAIMS)}
+        item = items.chat_key(name) | {"remove_after": items.epoch_ceil(now + items.CLAIM_TTL)}
         with self._call("record the chat request"):
             try:
                 self._client.put_item(TableName=self._table, Item=item, ConditionExpression="attribute_not_exists(pk)")
@@ -296,7 +296,7 @@ class DynamoRuns(_Table):
         with self._call(f"record a decision about {run_id}"):
             self._client.update_item(
                 TableName=self._table,
-                Key=items.decided_key(cluster_id, run_id),
+                Key=items.decisions_key(cluster_id, run_id),
                 UpdateExpression="SET #decision = :decision, remove_after = :after",
                 ExpressionAttributeNames={"#decision": items.decision_name(decision)},
                 ExpressionAttributeValues={
@@ -308,7 +308,7 @@ class DynamoRuns(_Table):
     def decisions(self, cluster_id: str, run_id: str) -> tuple[RunDecision, ...]:
         with self._call(f"read the decisions about {run_id}"):
             response = self._client.get_item(
-                TableName=self._table, Key=items.decided_key(cluster_id, run_id), ConsistentRead=True
+                TableName=self._table, Key=items.decisions_key(cluster_id, run_id), ConsistentRead=True
             )
         return items.decisions_from(response.get("Item", {}))
 

@@ -48,11 +48,11 @@ REPORTED = "FRESHNESS"
 BY_START = "by_start"
 # One attribute per object, so that concurrent writes do not overwrite each other.
 BOUND = "bound:"
-KEEP_RUNS = timedelta(days=400)
+RUN_TTL = timedelta(days=400)
 ACCESS = "ACCESS"
 CHAT = "CHAT"
 # Longer than any run can take, including the wait for approval.
-KEEP_CLAIMS = timedelta(days=7)
+CLAIM_TTL = timedelta(days=7)
 _MESSAGE_TTL = timedelta(days=30)
 
 
@@ -85,11 +85,11 @@ def chat_key(name: str) -> Item:
 
 
 def chat_item(message: ChatMessage, now: datetime) -> Item:
-    attributes: Item = {"message": {"S": message.model_dump_json()}, "remove_after": until(now + _MESSAGE_TTL)}
+    attributes: Item = {"message": {"S": message.model_dump_json()}, "remove_after": epoch_ceil(now + _MESSAGE_TTL)}
     return chat_key(f"message {message.run_id}") | attributes
 
 
-def decided_key(cluster_id: str, run_id: str) -> Item:
+def decisions_key(cluster_id: str, run_id: str) -> Item:
     """Return the key of a run's decisions.
 
     They have their own partition, so that recording a decision needs no permission to change a run.
@@ -108,16 +108,16 @@ def decisions_from(item: Item) -> tuple[RunDecision, ...]:
     )
 
 
-def until(moment: datetime) -> dict[str, str]:
+def epoch_ceil(moment: datetime) -> dict[str, str]:
     """Round up to whole epoch seconds, so that a lease never expires early."""
     return {"N": str(math.ceil(moment.timestamp()))}
 
 
-def since(moment: datetime) -> dict[str, str]:
+def epoch_floor(moment: datetime) -> dict[str, str]:
     return {"N": str(math.floor(moment.timestamp()))}
 
 
-def moment_of(number: str) -> datetime:
+def from_epoch(number: str) -> datetime:
     return datetime.fromtimestamp(int(number), UTC)
 
 
@@ -127,7 +127,7 @@ def started_at(moment: datetime) -> dict[str, str]:
 
 
 def remove_after(moment: datetime) -> dict[str, str]:
-    return until(moment + KEEP_RUNS)
+    return epoch_ceil(moment + RUN_TTL)
 
 
 def record_of(outcome: Outcome) -> RunRecord:
@@ -144,7 +144,7 @@ def record_of(outcome: Outcome) -> RunRecord:
     )
 
 
-def closed(record: RunRecord, outcome: Outcome) -> RunRecord:
+def with_outcome(record: RunRecord, outcome: Outcome) -> RunRecord:
     changes = {
         "outcome": outcome,
         "question": None,
@@ -201,7 +201,7 @@ def run_from(item: Item) -> RunRecord:
     if bound:
         record = record.model_copy(update={"bound": record.bound | bound})
     if "outcome" in item:
-        record = closed(record, _parse_leniently(Outcome, item["outcome"]["S"]))
+        record = with_outcome(record, _parse_leniently(Outcome, item["outcome"]["S"]))
     return record
 
 

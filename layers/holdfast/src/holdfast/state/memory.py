@@ -3,7 +3,7 @@
 from datetime import datetime
 from threading import Lock
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.errors import PermanentError
 from holdfast.models.access import AccessSpec
 from holdfast.models.approval import ApprovalRequest, RunDecision
@@ -13,7 +13,7 @@ from holdfast.models.run import Outcome, Progress, RunRecord
 from holdfast.state import failures, items
 
 
-class MemoryClusters(FailsOnDemand):
+class MemoryClusters(FaultInjector):
     """A ClusterRegistry in a dict."""
 
     def __init__(self) -> None:
@@ -51,7 +51,7 @@ class MemoryClusters(FailsOnDemand):
         return tuple(spec for _, spec in sorted(self._specs.items())), dict(self.unreadable)
 
 
-class MemoryAccess(FailsOnDemand):
+class MemoryAccess(FaultInjector):
     """An AccessFile in a variable."""
 
     def __init__(self) -> None:
@@ -67,7 +67,7 @@ class MemoryAccess(FailsOnDemand):
         self._spec = spec
 
 
-class MemoryLeases(FailsOnDemand):
+class MemoryLeases(FaultInjector):
     """Leases in a dict of (owner, expiry)."""
 
     def __init__(self) -> None:
@@ -101,7 +101,7 @@ class MemoryLeases(FailsOnDemand):
         return self._held[cluster_id][0] if cluster_id in self._held else None
 
 
-class MemoryFreshnessNotes(FailsOnDemand):
+class MemoryFreshnessNotes(FaultInjector):
     """FreshnessNotes in a dict."""
 
     def __init__(self) -> None:
@@ -119,7 +119,7 @@ class MemoryFreshnessNotes(FailsOnDemand):
             self._reported[cluster_id] = codes
 
 
-class MemoryChatNotes(FailsOnDemand):
+class MemoryChatNotes(FaultInjector):
     """ChatNotes in a set and a dict."""
 
     def __init__(self) -> None:
@@ -148,7 +148,7 @@ class MemoryChatNotes(FailsOnDemand):
         self._messages[message.run_id] = message
 
 
-class MemoryRuns(FailsOnDemand):
+class MemoryRuns(FaultInjector):
     """Runs in a dict."""
 
     def __init__(self) -> None:
@@ -208,7 +208,7 @@ class MemoryRuns(FailsOnDemand):
         with self._lock:
             key = (outcome.cluster_id, outcome.run_id)
             record = self._records.get(key) or items.record_of(outcome)
-            self._records[key] = items.closed(record, outcome)
+            self._records[key] = items.with_outcome(record, outcome)
 
     def get(self, cluster_id: str, run_id: str) -> RunRecord:
         self._raise_injected("get")

@@ -40,7 +40,7 @@ class ObjectInfo:
 
 
 @dataclass(frozen=True)
-class Completed:
+class CompletedUpload:
     """What the store confirmed for a finished upload."""
 
     checksum: str
@@ -53,7 +53,7 @@ class Upload(Protocol):
     def part(self, number: int, data: bytes | bytearray) -> None:
         """Upload a part and wait for it. The caller may reuse `data` afterwards."""
 
-    def complete(self) -> Completed: ...
+    def complete(self) -> CompletedUpload: ...
 
     def abort(self) -> None: ...
 
@@ -144,7 +144,7 @@ class SentPart:
 
 
 @dataclass(frozen=True)
-class UrlUse:
+class UrlSettings:
     """The non-secret settings needed to use a presigned URL.
 
     `ca` is the PEM bundle that verifies the store's certificate, and `proxy` is "http://host:port"; empty values mean
@@ -172,7 +172,7 @@ class UploadGrants(Protocol):
     def sent_parts(self, key: str, upload_id: str) -> tuple[SentPart, ...]:
         """List the uploaded parts in order. Raises PermanentError `upload_gone` if the upload does not exist."""
 
-    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> Completed:
+    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
         """Complete the upload with exactly these parts; some stores refuse if more were uploaded.
 
         If the upload was already completed, succeed if the object's size matches the parts, and raise `upload_gone`
@@ -186,5 +186,5 @@ class UploadGrants(Protocol):
 
     def read_url(self, key: str, *, expires_s: int) -> SecretStr: ...
 
-    def url_use(self, key: str, /) -> UrlUse:
+    def url_use(self, key: str, /) -> UrlSettings:
         """Return the settings for this key's presigned URLs. Makes no request."""

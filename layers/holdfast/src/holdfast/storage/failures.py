@@ -25,7 +25,7 @@ from botocore.exceptions import (
     ConnectionError as BotoConnectionError,
 )
 
-from holdfast.aws import clock_off_s
+from holdfast.aws import clock_skew_s
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.storage.s3_responses import NotS3ResponseError
 
@@ -102,14 +102,14 @@ def bucket_not_found(where: str) -> PermanentError:
     return PermanentError("bucket_not_found", f"{where}: the bucket does not exist", hint=hint)
 
 
-def unavailable(where: str, what: str) -> TransientError:
+def unavailable(where: str, detail: str) -> TransientError:
     hint = "if this persists, check the store's health and the network"
-    return TransientError("storage_unavailable", f"{where}: {what}", hint=hint)
+    return TransientError("storage_unavailable", f"{where}: {detail}", hint=hint)
 
 
-def bytes_changed(where: str, what: str) -> TransientError:
+def bytes_changed(where: str, detail: str) -> TransientError:
     hint = "if this happens again, test this machine's memory and network: data was corrupted in transit"
-    return TransientError("storage_bytes_changed", f"{where}: {what}", hint=hint)
+    return TransientError("storage_bytes_changed", f"{where}: {detail}", hint=hint)
 
 
 def clock_skew(where: str) -> PermanentError:
@@ -163,7 +163,7 @@ def _permanent_error(error: ClientError, code: str, status: int, message: str, w
         )
         return PermanentError(
             "storage_wrong_region",
-            f"{where}: the bucket is in another region ({named_region(error) or message or code})",
+            f"{where}: the bucket is in another region ({redirect_region(error) or message or code})",
             hint=hint,
         )
     if code == "InvalidObjectState":
@@ -174,7 +174,7 @@ def _permanent_error(error: ClientError, code: str, status: int, message: str, w
     return PermanentError("storage_failed", f"{where}: the store returned {status} {code}: {message}".rstrip(": "))
 
 
-def named_region(error: ClientError) -> str:
+def redirect_region(error: ClientError) -> str:
     """Return the region named in a redirect, or ""."""
     response = error.response
     headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
@@ -242,7 +242,7 @@ def _credentials_error(where: str, message: str) -> PermanentError:
 
 
 def _has_clock_skew(error: ClientError) -> bool:
-    offset = clock_off_s(error.response)
+    offset = clock_skew_s(error.response)
     return offset is not None and abs(offset) > _MAX_SKEW_SECONDS
 
 

@@ -12,14 +12,14 @@ from holdfast.errors import PermanentError, TransientError
 from holdfast.models.cluster import LockMode
 from holdfast.storage.base import (
     Bucket,
-    Completed,
+    CompletedUpload,
     LockState,
     ObjectInfo,
     ObjectLocks,
     SentPart,
     Upload,
     UploadGrants,
-    UrlUse,
+    UrlSettings,
 )
 
 Operation = Literal[
@@ -88,7 +88,7 @@ class FaultyBucket:
         self._calls: dict[str, int] = {}
         self._lock = threading.Lock()
 
-    def due(self, operation: Operation) -> None:
+    def raise_if_due(self, operation: Operation) -> None:
         """Count one call of `operation`, and raise if a fault is scheduled for it."""
         with self._lock:
             call = self._calls[operation] = self._calls.get(operation, 0) + 1
@@ -97,39 +97,39 @@ class FaultyBucket:
                 raise fault.error()
 
     def head(self, key: str) -> ObjectInfo:
-        self.due("head")
+        self.raise_if_due("head")
         return self._inner.head(key)
 
     def read(self, key: str, *, start: int = 0, end: int | None = None) -> bytes:
-        self.due("read")
+        self.raise_if_due("read")
         return self._inner.read(key, start=start, end=end)
 
     def list(self, prefix: str) -> Iterator[ObjectInfo]:
-        self.due("list")
+        self.raise_if_due("list")
         return self._inner.list(prefix)
 
     def folders(self, prefix: str) -> Iterator[str]:
-        self.due("list")
+        self.raise_if_due("list")
         return self._inner.folders(prefix)
 
     def put_if_absent(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        self.due("put_if_absent")
+        self.raise_if_due("put_if_absent")
         return self._inner.put_if_absent(key, body, content_type=content_type)
 
     def put(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        self.due("put")
+        self.raise_if_due("put")
         return self._inner.put(key, body, content_type=content_type)
 
     def start_upload(self, key: str) -> Upload:
-        self.due("start_upload")
+        self.raise_if_due("start_upload")
         return FaultyUpload(self, self._inner.start_upload(key))
 
     def abort_uploads(self, prefix: str) -> int:
-        self.due("abort_uploads")
+        self.raise_if_due("abort_uploads")
         return self._inner.abort_uploads(prefix)
 
     def remove(self, keys: Iterable[str]) -> int:
-        self.due("remove")
+        self.raise_if_due("remove")
         return self._inner.remove(keys)
 
 
@@ -139,15 +139,15 @@ class FaultyUpload:
         self._inner = inner
 
     def part(self, number: int, data: bytes | bytearray) -> None:
-        self._bucket.due("part")
+        self._bucket.raise_if_due("part")
         self._inner.part(number, data)
 
-    def complete(self) -> Completed:
-        self._bucket.due("complete")
+    def complete(self) -> CompletedUpload:
+        self._bucket.raise_if_due("complete")
         return self._inner.complete()
 
     def abort(self) -> None:
-        self._bucket.due("abort")
+        self._bucket.raise_if_due("abort")
         self._inner.abort()
 
 
@@ -159,35 +159,35 @@ class FaultyGrants:
         self._inner = inner
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
-        self._bucket.due("begin_upload")
+        self._bucket.raise_if_due("begin_upload")
         return self._inner.begin_upload(key, content_type=content_type)
 
     def part_urls(self, key: str, upload_id: str, count: int, *, expires_s: int) -> list[SecretStr]:
-        self._bucket.due("part_urls")
+        self._bucket.raise_if_due("part_urls")
         return self._inner.part_urls(key, upload_id, count, expires_s=expires_s)
 
     def sent_parts(self, key: str, upload_id: str) -> tuple[SentPart, ...]:
-        self._bucket.due("sent_parts")
+        self._bucket.raise_if_due("sent_parts")
         return self._inner.sent_parts(key, upload_id)
 
-    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> Completed:
-        self._bucket.due("complete_upload")
+    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
+        self._bucket.raise_if_due("complete_upload")
         return self._inner.complete_upload(key, upload_id, parts)
 
     def abort_upload(self, key: str, upload_id: str) -> None:
-        self._bucket.due("abort_upload")
+        self._bucket.raise_if_due("abort_upload")
         self._inner.abort_upload(key, upload_id)
 
     def put_url(self, key: str, *, expires_s: int) -> SecretStr:
-        self._bucket.due("put_url")
+        self._bucket.raise_if_due("put_url")
         return self._inner.put_url(key, expires_s=expires_s)
 
     def read_url(self, key: str, *, expires_s: int) -> SecretStr:
-        self._bucket.due("read_url")
+        self._bucket.raise_if_due("read_url")
         return self._inner.read_url(key, expires_s=expires_s)
 
-    def url_use(self, key: str, /) -> UrlUse:
-        self._bucket.due("url_use")
+    def url_use(self, key: str, /) -> UrlSettings:
+        self._bucket.raise_if_due("url_use")
         return self._inner.url_use(key)
 
 
@@ -199,17 +199,17 @@ class FaultyLocks:
         self._inner = inner
 
     def lock(self, key: str, mode: LockMode, until: datetime) -> None:
-        self._bucket.due("lock")
+        self._bucket.raise_if_due("lock")
         self._inner.lock(key, mode, until)
 
     def hold(self, key: str) -> None:
-        self._bucket.due("hold")
+        self._bucket.raise_if_due("hold")
         self._inner.hold(key)
 
     def release(self, key: str) -> None:
-        self._bucket.due("release")
+        self._bucket.raise_if_due("release")
         self._inner.release(key)
 
     def lock_state(self, key: str) -> LockState:
-        self._bucket.due("lock_state")
+        self._bucket.raise_if_due("lock_state")
         return self._inner.lock_state(key)

@@ -14,40 +14,40 @@ def whole_second(until: datetime) -> datetime:
     return until.replace(microsecond=0)
 
 
-def needs_lock(there: LockState, mode: LockMode, until: datetime, where: str) -> bool:
+def needs_lock(current: LockState, mode: LockMode, until: datetime, where: str) -> bool:
     """Return whether the retention needs to be set.
 
     Raises RefusedError `lock_would_be_shorter` for an earlier date or a weaker mode, even if the lock has expired.
     """
-    if there.until is None or there.mode is None:
+    if current.until is None or current.mode is None:
         return True
-    end = whole_second(there.until)
-    if until < end or _RANKS[mode] < _RANKS[there.mode]:
+    end = whole_second(current.until)
+    if until < end or _RANKS[mode] < _RANKS[current.mode]:
         raise RefusedError(
             "lock_would_be_shorter",
-            f"{where} is locked in {there.mode} mode until {end:%Y-%m-%dT%H:%M:%SZ}; cannot change that to {mode} "
+            f"{where} is locked in {current.mode} mode until {end:%Y-%m-%dT%H:%M:%SZ}; cannot change that to {mode} "
             f"mode until {until:%Y-%m-%dT%H:%M:%SZ}",
             hint="A lock can only be extended or made stricter.",
         )
-    return until > end or mode != there.mode
+    return until > end or mode != current.mode
 
 
-def blocks_removal(there: LockState, now: datetime) -> bool:
+def blocks_removal(state: LockState, now: datetime) -> bool:
     """Return whether the lock state blocks removal at `now`."""
-    return there.held or (there.until is not None and there.until > now)
+    return state.held or (state.until is not None and state.until > now)
 
 
-def unsupported(where: str, said: str = "") -> PermanentError:
+def unsupported(where: str, detail: str = "") -> PermanentError:
     return PermanentError(
         "object_lock_unsupported",
-        f"{where}: the bucket has no Object Lock{': ' if said else ''}{said}",
+        f"{where}: the bucket has no Object Lock{': ' if detail else ''}{detail}",
         hint="Use a bucket with Object Lock enabled. Backups in this bucket are protected only by permissions.",
     )
 
 
-def locked(where: str, said: str) -> RefusedError:
+def locked(where: str, detail: str) -> RefusedError:
     return RefusedError(
         "object_locked",
-        f"{where} is locked and was not changed: {said}",
+        f"{where} is locked and was not changed: {detail}",
         hint="Wait for the lock to expire, or release the hold: holdfast backup unhold CLUSTER BACKUP",
     )

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.models.cluster import LockMode
-from holdfast.storage.base import Completed, LockState, ObjectInfo
+from holdfast.storage.base import CompletedUpload, LockState, ObjectInfo
 from holdfast.storage.checksums import base64_text, composite_sha256, sha256_digest
 from holdfast.storage.lock_rules import blocks_removal, locked, needs_lock, unsupported, whole_second
 
@@ -148,12 +148,12 @@ class MemoryUpload:
         self._require_open()
         self.parts[number] = bytes(data)
 
-    def complete(self) -> Completed:
+    def complete(self) -> CompletedUpload:
         self._require_open()
         bodies = [self.parts[number] for number in sorted(self.parts)]
         checksum = composite_sha256([sha256_digest(body) for body in bodies])
         self.end(b"".join(bodies), checksum)
-        return Completed(checksum=checksum, version_id=None)
+        return CompletedUpload(checksum=checksum, version_id=None)
 
     def abort(self) -> None:
         self.end(None, "")

@@ -9,9 +9,9 @@ from urllib.parse import parse_qs, quote, unquote, urlencode, urlsplit
 
 from pydantic import SecretStr
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.errors import PermanentError, TransientError
-from holdfast.storage.base import Completed, SentPart, UrlUse
+from holdfast.storage.base import CompletedUpload, SentPart, UrlSettings
 from holdfast.storage.checksums import base64_text, composite_etag, md5_digest
 from holdfast.storage.memory import MemoryBucket, MemoryUpload
 
@@ -24,11 +24,11 @@ class HttpResponse:
     body: bytes = b""
 
 
-class MemoryGrants(FailsOnDemand):
+class MemoryGrants(FaultInjector):
     """Presigned URLs for a `MemoryBucket`. Uploads belong to the bucket, so `abort_uploads` finds them.
 
     URLs look like `memory://bucket/key?method=PUT&until=...&upload=...&part=...`. Tests call `receive` to use a URL and
-    `refuse_next` to inject failures. `url_use` returns the `use` attribute.
+    `refuse_next` to inject failures. `url_use` returns the `settings` attribute.
     """
 
     def __init__(self, bucket: MemoryBucket, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
@@ -37,7 +37,7 @@ class MemoryGrants(FailsOnDemand):
         self._clock = clock
         self._uploads: dict[str, MemoryUpload] = {}
         self._refusals: deque[int] = deque()
-        self.use = UrlUse()
+        self.settings = UrlSettings()
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
         self._raise_injected("begin_upload")
@@ -53,7 +53,7 @@ class MemoryGrants(FailsOnDemand):
         self._raise_injected("sent_parts")
         return _parts_of(self._open_upload(key, upload_id))
 
-    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> Completed:
+    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
         self._raise_injected("complete_upload")
         try:
             upload = self._open_upload(key, upload_id)
@@ -61,13 +61,13 @@ class MemoryGrants(FailsOnDemand):
             stored = self._bucket.objects.get(key)
             if stored is None or len(stored.body) != sum(part.size for part in parts):
                 raise
-            return Completed(checksum=stored.checksum, version_id=None)
+            return CompletedUpload(checksum=stored.checksum, version_id=None)
         if not set(parts) <= set(_parts_of(upload)):
             raise PermanentError("storage_failed", f"{key}: the store returned 400 InvalidPart")
         bodies = [upload.parts[part.number] for part in parts]
         checksum = composite_etag([md5_digest(body) for body in bodies])
         upload.end(b"".join(bodies), checksum)
-        return Completed(checksum=checksum, version_id=None)
+        return CompletedUpload(checksum=checksum, version_id=None)
 
     def abort_upload(self, key: str, upload_id: str) -> None:
         self._raise_injected("abort_upload")
@@ -83,9 +83,9 @@ class MemoryGrants(FailsOnDemand):
         self._raise_injected("read_url")
         return self._url("GET", key, expires_s)
 
-    def url_use(self, _key: str, /) -> UrlUse:
+    def url_use(self, _key: str, /) -> UrlSettings:
         self._raise_injected("url_use")
-        return self.use
+        return self.settings
 
     def refuse_next(self, *statuses: int) -> None:
         """Reject the next requests with these HTTP statuses, without side effects."""

@@ -20,10 +20,10 @@ class MemoryProbe:
 
     def __init__(self) -> None:
         self.facts: dict[Side, StoreFacts] = {side: healthy_facts(side) for side in ("snapshots", "secrets")}
-        self.asked: list[tuple[str, StorageSpec, Side]] = []
+        self.calls: list[tuple[str, StorageSpec, Side]] = []
 
     def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:  # noqa: ARG002
-        self.asked.append((cluster_id, spec, side))
+        self.calls.append((cluster_id, spec, side))
         return self.facts[side]
 
 

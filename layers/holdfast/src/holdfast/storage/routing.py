@@ -20,14 +20,14 @@ from holdfast.models.cluster import LockMode
 from holdfast.models.storage import StorageSpec
 from holdfast.storage.base import (
     Bucket,
-    Completed,
+    CompletedUpload,
     LockState,
     ObjectInfo,
     ObjectLocks,
     SentPart,
     Upload,
     UploadGrants,
-    UrlUse,
+    UrlSettings,
 )
 
 # Cache lifetime of a cluster's spec, so that a long-lived function still sees changes.
@@ -36,7 +36,7 @@ _ID = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,46}[a-z0-9])?")
 
 
 @dataclass(frozen=True)
-class Place[Adapter]:
+class StorageLocation[Adapter]:
     """The location of one cluster's objects: a store's adapter and a folder in its bucket."""
 
     adapter: Adapter
@@ -45,25 +45,25 @@ class Place[Adapter]:
     def key(self, key: str) -> str:
         return f"{self.folder}/{key}" if self.folder else key
 
-    def bare(self, key: str) -> str:
+    def strip_folder(self, key: str) -> str:
         return key.removeprefix(f"{self.folder}/") if self.folder else key
 
     def info(self, info: ObjectInfo) -> ObjectInfo:
-        return replace(info, key=self.bare(info.key)) if self.folder else info
+        return replace(info, key=self.strip_folder(info.key)) if self.folder else info
 
 
 class SpecCache:
     """A one-minute cache of each cluster's storage settings. Errors are not cached.
 
-    Settings passed to `keep` stay cached until the next `keep`, so that every phase of a run uses the same store.
+    Settings passed to `pin` stay cached until the next `pin`, so that every phase of a run uses the same store.
     """
 
-    def __init__(self, look: Callable[[str], StorageSpec], *, clock: Callable[[], float] = time.monotonic) -> None:
-        self._lookup, self._clock = look, clock
+    def __init__(self, lookup: Callable[[str], StorageSpec], *, clock: Callable[[], float] = time.monotonic) -> None:
+        self._lookup, self._clock = lookup, clock
         self._lock = threading.Lock()
         self._cache: dict[str, tuple[float, StorageSpec]] = {}
 
-    def keep(self, cluster_id: str, storage: StorageSpec) -> None:
+    def pin(self, cluster_id: str, storage: StorageSpec) -> None:
         with self._lock:
             self._cache[cluster_id] = (math.inf, storage)
 
@@ -87,10 +87,10 @@ def cluster_of(key: str) -> str:
 
 
 class _Routed[Adapter]:
-    def __init__(self, place_of: Callable[[str], Place[Adapter]]) -> None:
+    def __init__(self, place_of: Callable[[str], StorageLocation[Adapter]]) -> None:
         self._place_of = place_of
 
-    def _route(self, key: str) -> Place[Adapter]:
+    def _route(self, key: str) -> StorageLocation[Adapter]:
         return self._place_of(cluster_of(key))
 
 
@@ -111,7 +111,7 @@ class RoutedBucket(_Routed[Bucket]):
 
     def folders(self, prefix: str) -> Iterator[str]:
         place = self._route(prefix)
-        return (place.bare(folder) for folder in place.adapter.folders(place.key(prefix)))
+        return (place.strip_folder(folder) for folder in place.adapter.folders(place.key(prefix)))
 
     def put_if_absent(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
         place = self._route(key)
@@ -169,7 +169,7 @@ class RoutedGrants(_Routed[UploadGrants]):
         place = self._route(key)
         return place.adapter.sent_parts(place.key(key), upload_id)
 
-    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> Completed:
+    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
         place = self._route(key)
         return place.adapter.complete_upload(place.key(key), upload_id, parts)
 
@@ -185,6 +185,6 @@ class RoutedGrants(_Routed[UploadGrants]):
         place = self._route(key)
         return place.adapter.read_url(place.key(key), expires_s=expires_s)
 
-    def url_use(self, key: str, /) -> UrlUse:
+    def url_use(self, key: str, /) -> UrlSettings:
         place = self._route(key)
         return place.adapter.url_use(place.key(key))

@@ -13,9 +13,9 @@ from holdfast.errors import PermanentError
 from holdfast.models.storage import Checksums, StorageSpec, StoreAddress
 from holdfast.storage.s3_responses import reject_non_s3_responses
 
-__all__ = ["CONNECTIONS", "Checksums", "encryption_parameters", "require_encryption", "s3_client", "s3_config"]
+__all__ = ["MAX_CONNECTIONS", "Checksums", "encryption_parameters", "require_encryption", "s3_client", "s3_config"]
 
-CONNECTIONS = 16
+MAX_CONNECTIONS = 16
 # PUT headers and their boto3 parameters. UploadPart takes none of them:
 # https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutObject.html
 _ENCRYPTION_PARAMETERS = {
@@ -24,10 +24,10 @@ _ENCRYPTION_PARAMETERS = {
 }
 
 
-def s3_config(spec: StoreAddress, *, own_endpoint: bool = False) -> Config:
+def s3_config(spec: StoreAddress, *, custom_endpoint: bool = False) -> Config:
     """Build the client configuration, without changing process-wide settings.
 
-    The environment's proxy applies unless the spec sets one. `own_endpoint` marks a non-AWS endpoint, for which
+    The environment's proxy applies unless the spec sets one. `custom_endpoint` marks a non-AWS endpoint, for which
     `addressing: auto` means path style.
 
     By default, botocore presigns with SigV2 and the global endpoint, which redirects requests for new buckets. We set
@@ -37,13 +37,13 @@ def s3_config(spec: StoreAddress, *, own_endpoint: bool = False) -> Config:
     checksum_mode = "when_supported" if spec.checksums == "sha256" else "when_required"
     style = spec.addressing
     if style == "auto":
-        style = "path" if own_endpoint or spec.endpoint else "virtual"
+        style = "path" if custom_endpoint or spec.endpoint else "virtual"
     return Config(
         connect_timeout=spec.connect_timeout_s,
         read_timeout=spec.read_timeout_s,
         retries={"mode": "standard", "total_max_attempts": spec.attempts},
         tcp_keepalive=True,
-        max_pool_connections=CONNECTIONS,
+        max_pool_connections=MAX_CONNECTIONS,
         request_checksum_calculation=checksum_mode,
         response_checksum_validation=checksum_mode,
         signature_version="s3v4",
@@ -72,7 +72,7 @@ def s3_client(
         region_name=spec.region or region,
         endpoint_url=endpoint,
         verify=ca_file,
-        config=s3_config(spec, own_endpoint=endpoint is not None),
+        config=s3_config(spec, custom_endpoint=endpoint is not None),
     )
     client.meta.events.register("before-call.s3.HeadBucket", _disable_redirects)
     reject_non_s3_responses(client)
@@ -93,9 +93,9 @@ def encryption_parameters(headers: Mapping[str, str]) -> dict[str, str]:
     return {_ENCRYPTION_PARAMETERS[name]: value for name, value in headers.items()}
 
 
-def require_encryption(parameters: Mapping[str, str], answer: Mapping[str, Any], where: str) -> None:
+def require_encryption(parameters: Mapping[str, str], response: Mapping[str, Any], where: str) -> None:
     """Raise unless the response confirms the requested encryption. Ceph RADOS Gateway 16 silently ignores SSE-S3."""
-    requested, reported = parameters.get("ServerSideEncryption"), answer.get("ServerSideEncryption")
+    requested, reported = parameters.get("ServerSideEncryption"), response.get("ServerSideEncryption")
     if requested and reported != requested:
         raise PermanentError(
             "storage_encryption_ignored",

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 from pydantic import SecretStr
 
 from holdfast.errors import DamagedError, PermanentError
-from holdfast.storage.base import Completed, SentPart, UrlUse
+from holdfast.storage.base import CompletedUpload, SentPart, UrlSettings
 from holdfast.storage.failures import error_code, storage_errors
 from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_client import Checksums, encryption_parameters, require_encryption
@@ -34,7 +34,7 @@ class S3Grants:
         *,
         checksums: Checksums = "sha256",
         encryption: Mapping[str, str] | None = None,
-        use: UrlUse | None = None,
+        use: UrlSettings | None = None,
     ) -> None:
         self._client = client
         self._bucket = bucket
@@ -42,7 +42,7 @@ class S3Grants:
         headers = encryption or {}
         self._encryption = encryption_parameters(headers)
         self._url_use = replace(
-            use or UrlUse(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items())
+            use or UrlSettings(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items())
         )
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
@@ -75,7 +75,7 @@ class S3Grants:
                 raise
         return tuple(SentPart(part["PartNumber"], part["Size"], part["ETag"].strip('"')) for part in parts)
 
-    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> Completed:
+    def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
         """Complete the upload and read its checksum with HEAD, so that it matches what later HEAD requests return.
 
         Other sources are unreliable: Ceph RADOS Gateway 16 returns an empty ETag on completion, and we cannot compute
@@ -97,9 +97,9 @@ class S3Grants:
             raise DamagedError(
                 "object_size_mismatch", f"{self._where(key)} has {stored.size} bytes, but its parts total {size}"
             )
-        return Completed(checksum=stored.checksum, version_id=version_of(response) or stored.version_id)
+        return CompletedUpload(checksum=stored.checksum, version_id=version_of(response) or stored.version_id)
 
-    def _recover_completion(self, key: str, size: int) -> Completed:
+    def _recover_completion(self, key: str, size: int) -> CompletedUpload:
         """Handle a missing upload: an earlier completion may have succeeded even though its response was lost."""
         try:
             stored = self._reader.head(key)
@@ -109,7 +109,7 @@ class S3Grants:
             raise upload_gone(self._where(key)) from error
         if stored.size != size:
             raise upload_gone(self._where(key))
-        return Completed(checksum=stored.checksum, version_id=stored.version_id)
+        return CompletedUpload(checksum=stored.checksum, version_id=stored.version_id)
 
     def abort_upload(self, key: str, upload_id: str) -> None:
         with storage_errors(self._where(key)):
@@ -125,7 +125,7 @@ class S3Grants:
     def read_url(self, key: str, *, expires_s: int) -> SecretStr:
         return self._url("get_object", key, expires_s)
 
-    def url_use(self, _key: str, /) -> UrlUse:
+    def url_use(self, _key: str, /) -> UrlSettings:
         return self._url_use
 
     def _url(self, operation: str, key: str, expires_s: int, **parameters: Any) -> SecretStr:

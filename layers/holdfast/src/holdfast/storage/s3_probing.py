@@ -5,17 +5,17 @@ from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from holdfast.aws import clock_off_s
+from holdfast.aws import clock_skew_s
 from holdfast.errors import HoldfastError
 from holdfast.models.run import ErrorInfo
 from holdfast.models.storage import Side, StorageSpec
 from holdfast.models.store import StoreFacts
 from holdfast.storage.checksums import put_checksum_args
-from holdfast.storage.failures import error_code, named_region, status_of, storage_errors
+from holdfast.storage.failures import error_code, redirect_region, status_of, storage_errors
 from holdfast.storage.s3_client import encryption_parameters
 from holdfast.storage.s3_stores import S3Stores
 
-PROBE = b"holdfast cluster check wrote this, and removes it\n"
+PROBE_BODY = b"holdfast cluster check wrote this, and removes it\n"
 # Codes that AWS, Ceph and moto return for a missing bucket configuration.
 _NOT_CONFIGURED = frozenset(
     {
@@ -29,10 +29,12 @@ _NOT_CONFIGURED = frozenset(
 
 
 class S3Probe:
-    """The StoreProbe for S3. `own_buckets` are the stack's default buckets; `kms` creates a KMS client."""
+    """The StoreProbe for S3. `default_buckets` are the stack's own; `kms` creates a KMS client."""
 
-    def __init__(self, stores: S3Stores, own_buckets: dict[Side, str], kms: Callable[[StorageSpec, Side], Any]) -> None:
-        self._stores, self._own_buckets, self._kms = stores, own_buckets, kms
+    def __init__(
+        self, stores: S3Stores, default_buckets: dict[Side, str], kms: Callable[[StorageSpec, Side], Any]
+    ) -> None:
+        self._stores, self._own_buckets, self._kms = stores, default_buckets, kms
 
     def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
         bucket = spec.bucket_of(side) or self._own_buckets[side]
@@ -89,12 +91,12 @@ class _BucketCheck:
                 try:
                     response = self._client.head_bucket(Bucket=self._bucket)
                 except ClientError as error:
-                    self._facts["bucket_region"] = named_region(error)
-                    self._facts["clock_off_s"] = clock_off_s(error.response)
+                    self._facts["bucket_region"] = redirect_region(error)
+                    self._facts["clock_off_s"] = clock_skew_s(error.response)
                     # A HEAD response has no body: 404 means a missing bucket, and 400 or 301 means another region.
                     if status_of(error) == 404:
                         error.response["Error"]["Code"] = "NoSuchBucket"
-                    elif status_of(error) in (301, 307, 400) and named_region(error):
+                    elif status_of(error) in (301, 307, 400) and redirect_region(error):
                         error.response["Error"]["Code"] = "PermanentRedirect"
                     elif status_of(error) == 403:
                         # HEAD needs s3:ListBucket; the other permissions can still be tested.
@@ -104,7 +106,7 @@ class _BucketCheck:
         except HoldfastError as error:
             self._facts["error"] = ErrorInfo.of(error)
             return
-        self._facts["clock_off_s"] = clock_off_s(response)
+        self._facts["clock_off_s"] = clock_skew_s(response)
         headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
         self._facts["bucket_region"] = headers.get("x-amz-bucket-region", "")
 
@@ -160,7 +162,7 @@ class _BucketCheck:
         facts = self._facts
         try:
             facts["tried"] = True
-            facts["writing"] = self._try(lambda: self._put(PROBE))
+            facts["writing"] = self._try(lambda: self._put(PROBE_BODY))
             facts["uploading"] = self._try(self._test_multipart_upload)
             if facts["writing"] is None:
                 facts["reading"] = self._try(self._test_read)
@@ -198,12 +200,12 @@ class _BucketCheck:
 
     def _test_read(self) -> None:
         body = self._client.get_object(Bucket=self._bucket, Key=self._probe_key)["Body"].read()
-        self._facts["same_bytes"] = body == PROBE
+        self._facts["same_bytes"] = body == PROBE_BODY
 
     def _test_conditional_put(self) -> str:
         """Test conditional writes by overwriting the probe with If-None-Match."""
         try:
-            self._put(PROBE[::-1], IfNoneMatch="*")
+            self._put(PROBE_BODY[::-1], IfNoneMatch="*")
         except ClientError as error:
             if status_of(error) == 412:
                 return "honoured"

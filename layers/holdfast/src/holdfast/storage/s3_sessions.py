@@ -64,7 +64,7 @@ def assumed_session(source: AwsSession, role: RoleSpec, *, endpoint_url: str | N
     return _session(source, _Provider(fetcher.fetch_credentials, ADVISORY_REFRESH_S, MANDATORY_REFRESH_S, _utc_now))
 
 
-def keyed_session(
+def access_key_session(
     source: AwsSession, read: Callable[[], StoreKeys], *, now: Callable[[], datetime] = _utc_now
 ) -> AwsSession:
     """Return a session that calls `read` before its first request, then every five minutes of use.

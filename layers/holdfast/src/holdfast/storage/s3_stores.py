@@ -12,12 +12,12 @@ from typing import Any
 from holdfast.aws import AwsSession, client_config
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.storage import RoleSpec, Side, StorageSpec, StoreAddress, StoreKeys
-from holdfast.storage.base import ObjectLocks, UrlUse
+from holdfast.storage.base import ObjectLocks, UrlSettings
 from holdfast.storage.s3 import S3Bucket
 from holdfast.storage.s3_client import s3_client
 from holdfast.storage.s3_grants import S3Grants
 from holdfast.storage.s3_locks import NoLocks, S3Locks
-from holdfast.storage.s3_sessions import assumed_session, keyed_session
+from holdfast.storage.s3_sessions import access_key_session, assumed_session
 
 _write_lock = threading.Lock()
 
@@ -47,13 +47,13 @@ class S3Stores:
         self._lock = threading.Lock()
         self._cache: dict[tuple[StorageSpec, Side, str], OpenStore] = {}
 
-    def open(self, spec: StorageSpec, side: Side, own_bucket: str) -> OpenStore:
-        """Open a store without making a request. If the spec names no bucket, the stack's `own_bucket` is used."""
+    def open(self, spec: StorageSpec, side: Side, default_bucket: str) -> OpenStore:
+        """Open a store without making a request. If the spec names no bucket, the stack's `default_bucket` is used."""
         with self._lock:
-            store = self._cache.get((spec, side, own_bucket))
+            store = self._cache.get((spec, side, default_bucket))
             if store is None:
-                store = self._create(spec, side, spec.bucket_of(side) or own_bucket)
-                self._cache[spec, side, own_bucket] = store
+                store = self._create(spec, side, spec.bucket_of(side) or default_bucket)
+                self._cache[spec, side, default_bucket] = store
             return store
 
     def _create(self, spec: StorageSpec, side: Side, bucket: str) -> OpenStore:
@@ -72,13 +72,13 @@ class S3Stores:
                 bucket,
                 checksums=spec.checksums,
                 encryption=headers,
-                use=UrlUse(ca=spec.ca or "", proxy=spec.proxy or ""),
+                use=UrlSettings(ca=spec.ca or "", proxy=spec.proxy or ""),
             ),
             locks=S3Locks(client, bucket) if spec.object_lock else NoLocks(bucket),
             folder=spec.folder or "",
         )
 
-    def foreign(self, spec: OwnSnapshotsSpec) -> S3Bucket:
+    def open_unmanaged(self, spec: OwnSnapshotsSpec) -> S3Bucket:
         """Open a bucket that Holdfast does not manage."""
         client = self._create_client(spec, self._session_as(spec.role, spec.credentials))
         return S3Bucket(client, spec.bucket, checksums=spec.checksums)
@@ -90,7 +90,7 @@ class S3Stores:
         """Choose the identity for a store. A self-hosted store never receives the installation's credentials."""
         if role is not None:
             return assumed_session(self._session, role, endpoint_url=self._endpoint_url)
-        return keyed_session(self._session, lambda: self._keys(secret)) if secret else self._session
+        return access_key_session(self._session, lambda: self._keys(secret)) if secret else self._session
 
     def kms_client(self, spec: StorageSpec, side: Side) -> Any:
         """Return a KMS client with the identity that writes to the bucket."""

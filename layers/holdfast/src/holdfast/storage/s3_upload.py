@@ -6,7 +6,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from holdfast.errors import DamagedError
-from holdfast.storage.base import Completed
+from holdfast.storage.base import CompletedUpload
 from holdfast.storage.checksums import base64_text, composite_etag, composite_sha256, md5_digest, sha256_digest
 from holdfast.storage.failures import bytes_changed, error_code, storage_errors
 from holdfast.storage.s3_client import Checksums
@@ -48,7 +48,7 @@ class S3Upload:
         elif response["ETag"].strip('"') != digest.hex():
             raise bytes_changed(self._where, f"MD5 mismatch in part {number}")
 
-    def complete(self) -> Completed:
+    def complete(self) -> CompletedUpload:
         numbers = sorted(self._digests)
         parts: list[dict[str, Any]] = [{"PartNumber": number, "ETag": self._etags[number]} for number in numbers]
         if self._checksums == "sha256":
@@ -56,7 +56,7 @@ class S3Upload:
                 part["ChecksumSHA256"] = base64_text(self._digests[part["PartNumber"]])
         with storage_errors(self._where):
             response = self._complete_once(parts)
-        return Completed(checksum=self._verify_checksum(response, numbers), version_id=version_of(response))
+        return CompletedUpload(checksum=self._verify_checksum(response, numbers), version_id=version_of(response))
 
     def _complete_once(self, parts: list[dict[str, Any]]) -> dict[str, Any]:
         """Complete the upload and return the response, or the object's HEAD if the response is insufficient.
@@ -109,7 +109,7 @@ class S3Upload:
                     raise
 
 
-def version_of(answer: dict[str, Any]) -> str | None:
+def version_of(response: dict[str, Any]) -> str | None:
     """Return the version id in a response. Unversioned stores omit it or return "null"."""
-    version = answer.get("VersionId")
+    version = response.get("VersionId")
     return None if version in (None, "null") else str(version)

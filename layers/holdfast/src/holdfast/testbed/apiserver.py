@@ -89,7 +89,7 @@ class ApiServerClient:
         try:
             status, body = self._request(path)
         except (OSError, HTTPException) as error:
-            self._deadline.left()
+            self._deadline.seconds_left()
             reason = f"kube-apiserver: {error}" if self._process.wait(1) is None else self._process.exit_reason()
             raise PermanentError("drill_apiserver_failed", reason) from error
         if status in _OVERLOADED:
@@ -97,7 +97,7 @@ class ApiServerClient:
         return status, json.loads(body) if status == HTTPStatus.OK else {}
 
     def _request(self, path: str) -> tuple[int, bytes]:
-        timeout = min(self._deadline.left(), _READY_TIMEOUT_S)
+        timeout = min(self._deadline.seconds_left(), _READY_TIMEOUT_S)
         with closing(HTTPSConnection("127.0.0.1", self._port, timeout=timeout, context=self._tls)) as connection:
             connection.request("GET", path)
             response = connection.getresponse()

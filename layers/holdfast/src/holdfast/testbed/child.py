@@ -14,6 +14,6 @@ os.execv(sys.argv[2], sys.argv[2:])
 """
 
 
-def dies_with_parent(program: str, *arguments: str) -> list[str]:
+def kill_with_parent_argv(program: str, *arguments: str) -> list[str]:
     """Return a command line that runs `program` (a path) and kills it when the calling thread exits."""
     return [sys.executable, "-I", "-S", "-c", _DIE_WITH_PARENT, str(os.getpid()), program, *arguments]

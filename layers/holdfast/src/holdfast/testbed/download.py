@@ -5,7 +5,7 @@ from urllib.error import HTTPError
 from urllib.request import build_opener
 
 from holdfast.errors import InvalidInputError, PermanentError
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 
 _TIMEOUT_S = 30
 
@@ -13,7 +13,7 @@ _TIMEOUT_S = 30
 def download(url: str, limit: int) -> bytes:
     """Return at most `limit` bytes from an HTTPS URL. Raises PermanentError `drill_tool_download_failed`."""
     if not url.startswith("https://"):
-        raise InvalidInputError("drill_tool_invalid", f"{plain(url)} is not an HTTPS URL", hint="Check --mirror.")
+        raise InvalidInputError("drill_tool_invalid", f"{sanitize(url)} is not an HTTPS URL", hint="Check --mirror.")
     try:
         # Avoid urlopen: it caches the proxies and CA certificates from its first call for the life of the process.
         with build_opener().open(url, timeout=_TIMEOUT_S) as response:
@@ -24,6 +24,6 @@ def download(url: str, limit: int) -> bytes:
         )
         raise PermanentError(
             "drill_tool_download_failed",
-            plain(f"cannot download {url}: {reason}"),
+            sanitize(f"cannot download {url}: {reason}"),
             hint="Check the version. Without internet access, pass --file FILE --sha256 CHECKSUM, or --mirror URL.",
         ) from error

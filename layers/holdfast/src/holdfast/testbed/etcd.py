@@ -67,7 +67,7 @@ class EtcdClient:
     def wait_until_ready(self) -> None:
         while self._process.wait(POLL_S) is None:
             try:
-                RANGE.on(self._channel)(_HEALTH_REQUEST, timeout=self._deadline.left())
+                RANGE.on(self._channel)(_HEALTH_REQUEST, timeout=self._deadline.seconds_left())
             except grpc.RpcError as error:
                 if error.code() != grpc.StatusCode.UNAVAILABLE:
                     raise self._failure(error) from error
@@ -87,7 +87,7 @@ class EtcdClient:
         if response.header.revision != revision:
             try:
                 response = HASH_KV.on(self._channel)(
-                    rpc.HashKVRequest(revision=revision), timeout=self._deadline.left()
+                    rpc.HashKVRequest(revision=revision), timeout=self._deadline.seconds_left()
                 )
             except grpc.RpcError as error:
                 if "compacted" in (error.details() or ""):
@@ -114,7 +114,7 @@ class EtcdClient:
     def watch(self, key: bytes, revision: int) -> bytes | None:
         request = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=key, start_revision=revision))
         call = self._channel.stream_stream(WATCH_PATH, rpc.WatchRequest.SerializeToString, rpc.WatchResponse.FromString)
-        stream = call(iter([request]), timeout=self._deadline.left())
+        stream = call(iter([request]), timeout=self._deadline.seconds_left())
         try:
             response = next((each for each in stream if each.events or each.canceled), None)
         except grpc.RpcError as error:
@@ -125,7 +125,7 @@ class EtcdClient:
 
     def _call[Q: Message, R: Message](self, method: Unary[Q, R], request: Q) -> R:
         try:
-            return method.on(self._channel)(request, timeout=self._deadline.left())
+            return method.on(self._channel)(request, timeout=self._deadline.seconds_left())
         except grpc.RpcError as error:
             raise self._failure(error) from error
 

@@ -32,7 +32,7 @@ class LocalTestbed:
         return self._workspace.path
 
     def seconds_left(self) -> float:
-        return self._deadline.left()
+        return self._deadline.seconds_left()
 
     def version_of(self, program: Path) -> str | None:
         process = self._start(program, ["version" if program.name in ("etcdutl", "etcdctl") else "--version"])
@@ -79,7 +79,7 @@ class LocalTestbed:
         return process
 
     def _wait_for_exit(self, process: Process) -> int:
-        code = process.wait(self._deadline.left())
+        code = process.wait(self._deadline.seconds_left())
         if code is None:
             raise self._deadline.error()
         return code

@@ -13,8 +13,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from holdfast.errors import TransientError
-from holdfast.models.words import plain
-from holdfast.testbed.child import dies_with_parent
+from holdfast.models.text import sanitize
+from holdfast.testbed.child import kill_with_parent_argv
 
 POLL_S = 0.05
 _MAX_LOG_LINES = 200
@@ -27,7 +27,7 @@ class Deadline:
         self._seconds = seconds
         self._end = time.monotonic() + seconds
 
-    def left(self) -> float:
+    def seconds_left(self) -> float:
         """Return the remaining seconds. Raises TransientError `drill_timeout` if there are none."""
         remaining = self._end - time.monotonic()
         if remaining <= 0:
@@ -49,7 +49,7 @@ class Process:
         self._lines: deque[str] = deque(maxlen=_MAX_LOG_LINES)
         self._fatal_line = ""
         self._child = subprocess.Popen(  # noqa: S603 - a verified release, or a program on the user's own PATH
-            dies_with_parent(str(program), *arguments),
+            kill_with_parent_argv(str(program), *arguments),
             cwd=directory,
             # A Python wrapper starts the program (child.py), and Lambda's Python needs the library path.
             env={"TMPDIR": str(directory), "LD_LIBRARY_PATH": os.environ.get("LD_LIBRARY_PATH", "")},
@@ -97,7 +97,7 @@ class Process:
             raise TransientError("drill_killed", f"{self.name} was stopped by a signal")
         if "address already in use" in text:
             raise TransientError("drill_port_taken", f"another program is using the port chosen for {self.name}")
-        return f"{self.name} exited with code {code}: {plain(self._fatal_line or self.output.rpartition('\n')[2])}"
+        return f"{self.name} exited with code {code}: {sanitize(self._fatal_line or self.output.rpartition('\n')[2])}"
 
 
 def free_ports(count: int) -> list[int]:

@@ -33,7 +33,7 @@ class Running:
     """A step in progress.
 
     `handle` is passed to the next poll (for example an SSM command id). It is JSON-safe, at most 2,000 characters long,
-    and never secret. `done` and `total` are byte counts; both are 0 if the step reports no progress. `said` is the
+    and never secret. `done` and `total` are byte counts; both are 0 if the step reports no progress. `last_line` is the
     step's latest output line. `silent_since` is set while a service such as SSM waits for the node to accept the
     command, which may mean that the node is down.
     """
@@ -41,7 +41,7 @@ class Running:
     handle: str = ""
     done: int = 0
     total: int = 0
-    said: str = ""
+    last_line: str = ""
     silent_since: datetime | None = None
 
 
@@ -59,7 +59,7 @@ class Transport(Protocol):
     def cancel(self, node: str, key: str) -> None:
         """Stop the step and remove the files that it left behind. Best effort: an unreachable node is not an error.
 
-        A `key` that ends with a dot matches all steps with that prefix (planning/naming.py: steps_of_run).
+        A `key` that ends with a dot matches all steps with that prefix (planning/naming.py: step_key_prefix).
         """
 
     def upload_file(self, node: str, path: str, data: bytes, *, mode: int = 0o600) -> None:

@@ -11,10 +11,10 @@ def unknown_node(node: str, known: Iterable[str]) -> InvalidInputError:
     )
 
 
-def unsupported_operation(kind: str, what: str) -> PermanentError:
-    """Build the error for an unsupported operation. `what` completes the phrase "the transport … cannot …"."""
+def unsupported_operation(kind: str, operation: str) -> PermanentError:
+    """Build the error for an unsupported operation. `operation` completes the phrase "the transport … cannot …"."""
     return PermanentError(
         "transport_cannot",
-        f"the transport {kind} cannot {what}",
+        f"the transport {kind} cannot {operation}",
         hint="Choose a transport that supports it: docs/reference/transports.md.",
     )

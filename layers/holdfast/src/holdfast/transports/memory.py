@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from threading import Lock
 
-from holdfast.doubles import FailsOnDemand
+from holdfast.doubles import FaultInjector
 from holdfast.errors import PermanentError, TransientError
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
 from holdfast.transports.base import Capability, Running
@@ -25,28 +25,28 @@ class _Step:
 
 
 @dataclass
-class MemoryTransport(FailsOnDemand):
+class MemoryTransport(FaultInjector):
     """Simulates steps without a shell: scripts are not run and secrets go nowhere.
 
-    `program(node, command)` is called once, when a step starts. The step then stays running for `looks` polls,
-    reporting `says[node]` as its progress. `started` and `cancelled` record (node, key). If `handles` is false, polls
-    return no handle, as over SSH.
+    `program(node, command)` is called once, when a step starts. The step then stays running for `polls` polls,
+    reporting `last_lines[node]` as its progress. `started` and `cancelled` record (node, key). If
+    `returns_handles` is false, polls return no handle, as over SSH.
     """
 
     names: Sequence[str]
     program: Program
-    looks: int = 0
+    polls: int = 0
     capabilities: frozenset[Capability] = frozenset({"run", "upload_file", "fetch_file", "stream", "port_forward"})
     files: dict[tuple[str, str], bytes] = field(default_factory=dict)
     ports: dict[tuple[str, int], tuple[str, int]] = field(default_factory=dict)
     streams: Mapping[tuple[str, ...], bytes] = field(default_factory=dict)
     started: list[tuple[str, str]] = field(default_factory=list)
     cancelled: list[tuple[str, str]] = field(default_factory=list)
-    says: dict[str, str] = field(default_factory=dict)
+    last_lines: dict[str, str] = field(default_factory=dict)
     closed: int = 0
-    handles: bool = True
-    lost: frozenset[str] = frozenset()  # nodes that do not respond
-    silent: dict[str, datetime] = field(default_factory=dict)  # each node's `Running.silent_since`
+    returns_handles: bool = True
+    unreachable: frozenset[str] = frozenset()  # nodes that do not respond
+    silent_since: dict[str, datetime] = field(default_factory=dict)  # each node's `Running.silent_since`
 
     def __post_init__(self) -> None:
         super().__init__()
@@ -59,22 +59,22 @@ class MemoryTransport(FailsOnDemand):
 
     def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:  # noqa: ARG002 - required by the contract
         self._check_call("run", node)
-        if node in self.lost:
+        if node in self.unreachable:
             raise TransientError("node_unreachable", f"{node}: no route to host")
         with self._lock:
             step = self._steps.get((node, key))
             if step is None:
                 self.started.append((node, key))
-                step = self._steps[node, key] = _Step(_truncate(self.program(node, command)), self.looks)
+                step = self._steps[node, key] = _Step(_truncate(self.program(node, command)), self.polls)
         if step.lost:
             del self._steps[node, key]
             raise TransientError("node_step_lost", f"{node}: the step's process disappeared")
         if step.polls_left:
             step.polls_left -= 1
             return Running(
-                handle=f"{node}/{key}" if self.handles else "",
-                said=self.says.get(node, ""),
-                silent_since=self.silent.get(node),
+                handle=f"{node}/{key}" if self.returns_handles else "",
+                last_line=self.last_lines.get(node, ""),
+                silent_since=self.silent_since.get(node),
             )
         return step.result
 
@@ -83,7 +83,7 @@ class MemoryTransport(FailsOnDemand):
         for (step_node, _), step in self._steps.items():
             step.lost = step.lost or (step_node == node and step.polls_left > 0)
 
-    def end(self, node: str) -> None:
+    def finish_steps(self, node: str) -> None:
         """Make the node's running steps finish on the next poll."""
         for (step_node, _), step in self._steps.items():
             step.polls_left = 0 if step_node == node else step.polls_left

@@ -3,7 +3,7 @@
 from holdfast.errors import InvalidInputError, PermanentError
 from holdfast.models.command import STDERR_LIMIT
 
-UPLOAD_LIMIT = 1 << 20
+MAX_UPLOAD_BYTES = 1 << 20
 # The script takes the byte count for two reasons: not every transport can close stdin, and an interrupted transfer must
 # not leave a partial file.
 _WRITE = """set -u; umask 077; new=$1.holdfast-new.$$
@@ -15,9 +15,9 @@ _MISSING, _TOO_LARGE = 44, 45
 
 def write_argv(where: str, path: str, data: bytes, mode: int) -> tuple[str, ...]:
     """Return the command that writes `data` from stdin. Raises InvalidInputError `node_file_too_large`."""
-    if len(data) > UPLOAD_LIMIT:
+    if len(data) > MAX_UPLOAD_BYTES:
         raise InvalidInputError(
-            "node_file_too_large", f"{where}: {path} has {len(data)} bytes; the upload limit is {UPLOAD_LIMIT}"
+            "node_file_too_large", f"{where}: {path} has {len(data)} bytes; the upload limit is {MAX_UPLOAD_BYTES}"
         )
     return ("/bin/sh", "-c", _WRITE, "sh", path, str(len(data)), f"{mode:o}")
 

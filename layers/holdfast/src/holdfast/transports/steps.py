@@ -15,10 +15,10 @@ from holdfast import node
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.base import StoredModel
 from holdfast.models.command import STDERR_LIMIT, STDOUT_LIMIT, Command, CommandResult
-from holdfast.models.words import SafeText, plain
+from holdfast.models.text import SafeText, sanitize
 from holdfast.transports.base import Running
 
-STEPS = "/var/lib/holdfast/steps"
+STEPS_DIR = "/var/lib/holdfast/steps"
 # Longer than any step can run. Each step enforces its own timeout.
 _FOREVER_S = 10**6
 _NAME = re.compile(r"[a-z_][a-z0-9_]*")
@@ -26,12 +26,12 @@ _NAME = re.compile(r"[a-z_][a-z0-9_]*")
 _HINTS = {
     "node_tool_missing": "Install openssl 1.1.1 or newer on the node, or use transport ssh, which does not need it.",
     "node_unseal_failed": "Check that `openssl version` on the node reports 1.1.1 or newer. Nothing was started.",
-    "node_work_dir": f"Check the disk and mount options of {STEPS.rpartition('/')[0]} on the node.",
+    "node_work_dir": f"Check the disk and mount options of {STEPS_DIR.rpartition('/')[0]} on the node.",
 }
 
 
 @dataclass(frozen=True)
-class Sealed:
+class SealedSecrets:
     """Encrypted secrets in base64: `password` is encrypted with the node's key, and `data` with the password."""
 
     password: str
@@ -53,7 +53,7 @@ class _Response(StoredModel):
 
 
 def start_script(
-    key: str, command: Command, *, steps: str = STEPS, wait: bool = False, sealed: Sealed | None = None
+    key: str, command: Command, *, steps: str = STEPS_DIR, wait: bool = False, sealed: SealedSecrets | None = None
 ) -> str:
     """Build the script that starts or finds a step.
 
@@ -62,17 +62,17 @@ def start_script(
     body = assignments(command.values) + command.script
     secrets = "" if sealed else assignments({name: each.get_secret_value() for name, each in command.secrets.items()})
     values = {"body": body, "secrets": secrets, "timeout_s": str(command.timeout_s)}
-    values["stay_s"] = str(_FOREVER_S if wait else command.stay_s)
+    values["stay_s"] = str(_FOREVER_S if wait else command.poll_wait_s)
     if sealed:
         values |= {"sealed": sealed.data, "sealed_pass": sealed.password}
     return _script("start", key, steps, values)
 
 
-def cancel_script(key: str, *, steps: str = STEPS) -> str:
+def cancel_script(key: str, *, steps: str = STEPS_DIR) -> str:
     return _script("cancel", key, steps, {})
 
 
-def key_script(key: str, *, steps: str = STEPS) -> str:
+def key_script(key: str, *, steps: str = STEPS_DIR) -> str:
     """Build the script that generates a key pair for encrypting the step's secrets.
 
     If the step has already started, the script reports its state instead.
@@ -106,7 +106,7 @@ def read_step(where: str, output: str) -> Running | CommandResult:
     """
     response, rest = _parse_response(where, output)
     if response.state == "running":
-        return Running(done=response.done, total=response.total, said=response.said)
+        return Running(done=response.done, total=response.total, last_line=response.said)
     if response.state == "finished":
         return _result(response, rest)
     if response.state == "lost":
@@ -131,7 +131,9 @@ def _parse_response(where: str, output: str) -> tuple[_Response, str]:
     except (ValueError, ValidationError):
         raise _unreadable(where, output) from None
     if response.state == "failed":
-        raise PermanentError(response.code, f"{where}: {plain(response.message)}", hint=_HINTS.get(response.code, ""))
+        raise PermanentError(
+            response.code, f"{where}: {sanitize(response.message)}", hint=_HINTS.get(response.code, "")
+        )
     return response, rest
 
 

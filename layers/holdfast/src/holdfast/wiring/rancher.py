@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from holdfast.rancher.base import Rancher
 
 
-def rancher_at(access: KubernetesAccess) -> Rancher:
+def rancher_client(access: KubernetesAccess) -> Rancher:
     from holdfast.rancher.client import RancherClient
 
     return RancherClient(access)

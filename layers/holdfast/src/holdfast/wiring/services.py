@@ -166,8 +166,8 @@ class AwsServices:
     def storage_of(self) -> Callable[[str], StorageSpec]:
         return self._stores.storage_of
 
-    def keep_to(self, spec: ClusterSpec) -> None:
-        self._stores.keep_to(spec)
+    def pin_storage(self, spec: ClusterSpec) -> None:
+        self._stores.pin_storage(spec)
 
     @property
     def default_storage(self) -> StorageSpec:
@@ -175,7 +175,7 @@ class AwsServices:
 
     @property
     def buckets(self) -> Callable[[str], Buckets]:
-        return self._stores.names
+        return self._stores.bucket_names
 
     @cached_property
     def store_probe(self) -> StoreProbe:
@@ -268,7 +268,7 @@ class AwsServices:
         return self._executions("fleet_machine_arn")
 
     @cached_property
-    def changes(self) -> Executions:
+    def restore_executions(self) -> Executions:
         return self._executions("restore_machine_arn")
 
     @cached_property
@@ -286,7 +286,7 @@ class AwsServices:
         return LocalTestbed
 
     @cached_property
-    def retaining(self) -> Function:
+    def retention_function(self) -> Function:
         from holdfast.aws import client_config
         from holdfast.executions.function import LambdaFunction
 
@@ -343,7 +343,7 @@ class AwsServices:
         )
 
     @property
-    def postman(self) -> WebhookSender:
+    def webhook_sender(self) -> WebhookSender:
         from holdfast.notify.https import HttpsWebhookSender
 
         return HttpsWebhookSender()

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from holdfast.state.base import ClusterRegistry
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, UploadGrants
     from holdfast.storage.probing import StoreProbe
-    from holdfast.storage.routing import Place, RoutedBucket, SpecCache
+    from holdfast.storage.routing import RoutedBucket, SpecCache, StorageLocation
     from holdfast.storage.s3_stores import OpenStore, S3Stores
 
 
@@ -47,8 +47,8 @@ class WiredStores:
 
         return SpecCache(self._storage_of)
 
-    def keep_to(self, spec: ClusterSpec) -> None:
-        self.storage_of.keep(spec.id, spec.storage or self._settings.storage)
+    def pin_storage(self, spec: ClusterSpec) -> None:
+        self.storage_of.pin(spec.id, spec.storage or self._settings.storage)
 
     def _storage_of(self, cluster_id: str) -> StorageSpec:
         """Return the cluster's storage, or the installation's storage if the cluster has none or was removed."""
@@ -61,26 +61,26 @@ class WiredStores:
 
         return S3Stores(self._session, self._keys, endpoint_url=self._endpoint_url)
 
-    def _places[Part](self, side: Side, part: Callable[[OpenStore], Part]) -> Callable[[str], Place[Part]]:
-        """Return a function that maps a cluster id to its `Place`.
+    def _places[Part](self, side: Side, part: Callable[[OpenStore], Part]) -> Callable[[str], StorageLocation[Part]]:
+        """Return a function that maps a cluster id to its `StorageLocation`.
 
         The settings are read now, so that a missing setting fails early.
         """
-        from holdfast.storage.routing import Place
+        from holdfast.storage.routing import StorageLocation
 
         default_bucket = self._settings.require(f"{side}_bucket")
         self._settings.require("table")
 
-        def place_of(cluster_id: str) -> Place[Part]:
+        def place_of(cluster_id: str) -> StorageLocation[Part]:
             store = self._s3_stores.open(self.storage_of(cluster_id), side, default_bucket)
-            return Place(part(store), store.folder)
+            return StorageLocation(part(store), store.folder)
 
         return place_of
 
     def bucket(self, side: Side) -> RoutedBucket:
         from holdfast.storage.routing import RoutedBucket
 
-        places: Callable[[str], Place[Any]] = self._places(side, lambda store: store.bucket)
+        places: Callable[[str], StorageLocation[Any]] = self._places(side, lambda store: store.bucket)
         return RoutedBucket(places)
 
     def installation_bucket(self) -> Bucket:
@@ -109,21 +109,21 @@ class WiredStores:
         return S3Probe(self._s3_stores, default_buckets, self._s3_stores.kms_client)
 
     @property
-    def names(self) -> Callable[[str], Buckets]:
+    def bucket_names(self) -> Callable[[str], Buckets]:
         from holdfast.planning.runbooks.runbook import buckets_of
 
         default_buckets = self._settings.require("snapshots_bucket"), self._settings.require("secrets_bucket")
         return lambda cluster_id: buckets_of(self.storage_of(cluster_id), *default_buckets)
 
     def own_snapshots(self, spec: OwnSnapshotsSpec) -> ObjectReader:
-        return self._s3_stores.foreign(spec)
+        return self._s3_stores.open_unmanaged(spec)
 
     def copies(self) -> Callable[[str], ObjectReader | None]:
         """Return a function that finds a cluster's replica bucket.
 
         That function returns None if the stack has no replica bucket, or if the cluster uses a bucket of its own.
         """
-        from holdfast.storage.routing import Place, RoutedBucket
+        from holdfast.storage.routing import RoutedBucket, StorageLocation
         from holdfast.storage.s3 import S3Bucket
         from holdfast.storage.s3_client import s3_client
 
@@ -135,6 +135,6 @@ class WiredStores:
 
         def copy_of(cluster_id: str) -> ObjectReader | None:
             spec = self.storage_of(cluster_id)
-            return None if spec.bucket else RoutedBucket(lambda _: Place(bucket, spec.folder or ""))
+            return None if spec.bucket else RoutedBucket(lambda _: StorageLocation(bucket, spec.folder or ""))
 
         return copy_of

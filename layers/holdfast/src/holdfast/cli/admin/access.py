@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import console, facts, result, say, table
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -21,7 +21,7 @@ app = typer.Typer(help="Control who may use the HTTP API and chat commands.", no
 _NO_ACCESS_FILE = "no access file is stored: IAM callers have full access to the API, and chat users have none"
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def apply(
     context: typer.Context,
     file: Annotated[
@@ -36,10 +36,10 @@ def apply(
 
     session = session_of(context)
     spec = load_access_spec(file)
-    _warn_about_lost_access(session, spec, ask=not yes and session.attended() and not session.as_json)
+    _warn_about_lost_access(session, spec, ask=not yes and session.is_interactive() and not session.as_json)
     session.services.access.put(spec)
     record_configuration(session.services, ACCESS, spec)
-    result({"access": spec}, lambda: access_view(spec), as_json=session.as_json)
+    print_result({"access": spec}, lambda: access_view(spec), as_json=session.as_json)
 
 
 def _warn_about_lost_access(session: "Session", spec: "AccessSpec", *, ask: bool) -> None:
@@ -48,31 +48,31 @@ def _warn_about_lost_access(session: "Session", spec: "AccessSpec", *, ask: bool
     Unless `ask` is set, the file is accepted without a prompt: a pipeline that stores it needs no API access itself.
     """
     from holdfast.errors import RefusedError, TransientError
-    from holdfast.planning.access import caller_of, lost_actions
+    from holdfast.planning.access import lost_actions, parse_caller
 
     try:
         caller = session.services.identity.caller()
     except TransientError:
         # Storing the file must also work from a network that cannot reach STS.
         return
-    lost = lost_actions(session.services.access.get(), spec, caller_of(caller))
+    lost = lost_actions(session.services.access.get(), spec, parse_caller(caller))
     if not lost:
         return
     warning = f"with this file you can no longer {', '.join(lost)} through the HTTP API"
-    say(console(stderr=True), f"warning: {warning}")
-    say(console(stderr=True), f"To keep access, add `iam: [{caller}]` to your entry under `people`")
+    echo(console(stderr=True), f"warning: {warning}")
+    echo(console(stderr=True), f"To keep access, add `iam: [{caller}]` to your entry under `people`")
     if ask and session.ask("Store it anyway? Type yes").strip().lower() != "yes":
         raise RefusedError(
             "access_would_be_lost", f"{warning}; nothing was stored", hint="Correct the file, or pass --yes."
         )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context) -> None:
     """Show the stored access file."""
     session = session_of(context)
     spec = session.services.access.get()
-    result({"access": spec}, lambda: access_view(spec) if spec else (_NO_ACCESS_FILE,), as_json=session.as_json)
+    print_result({"access": spec}, lambda: access_view(spec) if spec else (_NO_ACCESS_FILE,), as_json=session.as_json)
 
 
 def access_view(spec: "AccessSpec") -> "Iterator[RenderableType]":
@@ -80,7 +80,7 @@ def access_view(spec: "AccessSpec") -> "Iterator[RenderableType]":
     rule = spec.break_glass
     if rule:
         yield ""
-        yield facts(
+        yield key_value_table(
             (("break-glass", f"{', '.join(rule.people)}, {rule.wait_minutes} min after everyone was notified"),)
         )
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.options import NOTE, GlobalOptions
-from holdfast.cli.output.render import result, table
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP, GlobalOptions
+from holdfast.cli.output.render import print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -39,17 +39,17 @@ def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> Glo
     if not name:
         return options
     context = contexts.get(name)
-    if environment.get("AWS_ENDPOINT_URL") and not (context.endpoint_url or "endpoint_url" in options.typed):
+    if environment.get("AWS_ENDPOINT_URL") and not (context.endpoint_url or "endpoint_url" in options.explicit):
         raise InvalidInputError(
             "context_contradicted",
             f"the context {name} has no endpoint URL, but AWS_ENDPOINT_URL is {environment['AWS_ENDPOINT_URL']}",
             hint="unset AWS_ENDPOINT_URL, or omit --context",
         )
-    overrides = {field: value for field, value in asdict(context).items() if value and field not in options.typed}
+    overrides = {field: value for field, value in asdict(context).items() if value and field not in options.explicit}
     return replace(options, **overrides)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def add(
     context: typer.Context,
     name: NameArgument,
@@ -59,19 +59,21 @@ def add(
     from holdfast.cli.files.context_file import FIELDS, NamedContext, add_context
 
     session = session_of(context)
-    values = {field: getattr(session.given, field) for field in FIELDS if field in session.given.typed}
+    values = {
+        field: getattr(session.parsed_options, field) for field in FIELDS if field in session.parsed_options.explicit
+    }
     if not values:
         context.fail("pass at least one of --stack, --profile, --region and --endpoint-url")
     saved = NamedContext(**values)
     _edit_file(lambda text: add_context(text, name, saved, replace=replaces))
-    result(
+    print_result(
         {"context": {"name": name} | asdict(saved)},
         lambda: [f"context {name} is saved; to use it for all commands: holdfast context use {name}"],
         as_json=session.as_json,
     )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def use(
     context: typer.Context,
     name: Annotated[str | None, typer.Argument(metavar="CONTEXT", help="Context name.")] = None,
@@ -84,25 +86,25 @@ def use(
         context.fail("pass either a context or --none")
     _edit_file(lambda text: use_context(text, name or ""))
     text = f"context {name} is now in use" if name else "no context is in use"
-    result({"in_use": name}, lambda: [text, *_override_note()], as_json=session_of(context).as_json)
+    print_result({"in_use": name}, lambda: [text, *_override_note()], as_json=session_of(context).as_json)
 
 
-@app.command("list", epilog=NOTE)
+@app.command("list", epilog=GLOBAL_OPTIONS_HELP)
 def list_contexts(context: typer.Context) -> None:
     """List contexts, and mark the one in use."""
     contexts = load_contexts()
     values = [{"name": name} | asdict(each) for name, each in sorted(contexts.named.items())]
     value = {"contexts": values, "in_use": contexts.current or None, "file": str(_path())}
-    result(value, lambda: _view(contexts, values), as_json=session_of(context).as_json)
+    print_result(value, lambda: _view(contexts, values), as_json=session_of(context).as_json)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def remove(context: typer.Context, name: NameArgument) -> None:
     """Remove a context. The installation is not affected."""
     from holdfast.cli.files.context_file import remove_context
 
     _edit_file(lambda text: remove_context(text, name))
-    result({"removed": name}, lambda: [f"context {name} is removed"], as_json=session_of(context).as_json)
+    print_result({"removed": name}, lambda: [f"context {name} is removed"], as_json=session_of(context).as_json)
 
 
 def _view(contexts: "Contexts", values: list[dict[str, Any]]) -> "Iterator[RenderableType]":
@@ -146,16 +148,16 @@ def _read_file() -> str:
 
 
 def load_contexts() -> "Contexts":
-    from holdfast.cli.files.context_file import read
+    from holdfast.cli.files.context_file import parse_contexts
 
-    return read(_read_file(), str(_path()))
+    return parse_contexts(_read_file(), str(_path()))
 
 
 def _edit_file(edit: Callable[[str], str]) -> None:
     """Edit the file under a lock, so that concurrent commands do not lose changes."""
     from holdfast.cli.files.atomic_write import write_atomically
-    from holdfast.local.locks import waiting
+    from holdfast.local.locks import acquire
 
-    with waiting(_path().with_name("contexts.lock")):
+    with acquire(_path().with_name("contexts.lock")):
         load_contexts()  # reports syntax errors with the file's name
         write_atomically(_path(), edit(_read_file()))

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.output.render import console, facts, result, say, table
+from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -41,39 +41,39 @@ def deploy(
     import boto3
 
     from holdfast.cli.connection import aws_session
-    from holdfast.cli.learn.local import steps_on_stderr
-    from holdfast.deployment.plan import DeployRequest, planned
-    from holdfast.deployment.target import target_of
+    from holdfast.cli.learn.local import progress_printer
+    from holdfast.deployment.plan import DeployRequest, plan_deployment
+    from holdfast.deployment.target import resolve_target
     from holdfast.local.home import find
 
     session = session_of(context)
     if not (yes or dry_run):
-        session.refuse_unattended(
+        session.require_interactive(
             "deploy_unattended", hint="pass --dry-run to see the changes, or --yes to deploy them"
         )
-    options, progress, home = session.options, steps_on_stderr(), find()
+    options, progress, home = session.options, progress_printer(), find()
     # A dry run reports a failed stack instead of deleting it.
     request = DeployRequest(parameter or (), bucket, delete_failed=delete_failed and not dry_run, dry_run=dry_run)
     aws = boto3.Session(botocore_session=aws_session(options).botocore)  # only boto3 has upload_fileobj
-    target = target_of(aws, options.endpoint_url, options.stack)
+    target = resolve_target(aws, options.endpoint_url, options.stack)
     screen = console(stderr=True)
-    say(screen, facts(_target_facts(target, str(home.template))))
-    with planned(target, home, request, progress) as changes:
+    echo(screen, key_value_table(_target_facts(target, str(home.template))))
+    with plan_deployment(target, home, request, progress) as changes:
         outputs = None
-        if changes.differs and not session.as_json:
+        if changes.needs_update and not session.as_json:
             for part in _changes_view(changes):
-                say(screen, part)
-        if changes.differs and not dry_run:
+                echo(screen, part)
+        if changes.needs_update and not dry_run:
             if not yes:
                 _confirm(session, target)
             outputs = _execute(changes, progress)
-    change = ("planned" if dry_run else "done") if changes.differs else "none"
+    change = ("planned" if dry_run else "done") if changes.needs_update else "none"
     value = {
         "deployment": {"account": target.account, "region": target.region, "stack": target.stack, "change": change},
         "changes": changes.changes,
         "outputs": outputs,
     }
-    result(value, lambda: _summary(target, change, outputs or {}), as_json=session.as_json)
+    print_result(value, lambda: _summary(target, change, outputs or {}), as_json=session.as_json)
 
 
 def outputs(context: typer.Context) -> None:
@@ -85,7 +85,7 @@ def outputs(context: typer.Context) -> None:
     options = session.options
     client = aws_session(options).client("cloudformation", endpoint_url=options.endpoint_url, config=client_config())
     values = stack_outputs(client, options.stack)
-    result({"outputs": values}, lambda: [facts(sorted(values.items()))], as_json=session.as_json)
+    print_result({"outputs": values}, lambda: [key_value_table(sorted(values.items()))], as_json=session.as_json)
 
 
 def _target_facts(target: "Target", template: str) -> Iterator[tuple[str, str]]:
@@ -146,7 +146,7 @@ def _summary(target: "Target", change: str, outputs: Mapping[str, str]) -> "Iter
     return [
         f"the stack {target.stack} is deployed",
         "",
-        facts(sorted(outputs.items())),
+        key_value_table(sorted(outputs.items())),
         "",
         f"To see these outputs again: holdfast outputs{stack_option}",
         f"To create your first cluster file: holdfast cluster init ID --ssh [USER@]HOST...{stack_option}",

@@ -9,7 +9,7 @@ import typer
 from holdfast import __version__
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
-from holdfast.cli.output.render import result, table, working
+from holdfast.cli.output.render import print_result, spinner, table
 from holdfast.errors import HoldfastError
 
 if TYPE_CHECKING:
@@ -30,15 +30,15 @@ def doctor(context: typer.Context) -> None:
     Shows how to fix each problem. Exit code 1 if there are problems.
     """
     from holdfast.cli.connection import account_of
-    from holdfast.engine.overview.doctor import examine
+    from holdfast.engine.overview.doctor import inspect_installation
 
     session = session_of(context)
     clusters = _clusters(session)
     stack, probe = session.options.stack, account_of(session.options).installation
-    with working(f"checking the stack {stack}"):
-        report = examine(probe, clusters, stack, release=__version__, clock=lambda: datetime.now(UTC))
-    result({"doctor": report}, lambda: _view(report), as_json=session.as_json)
-    if report.wrong:
+    with spinner(f"checking the stack {stack}"):
+        report = inspect_installation(probe, clusters, stack, release=__version__, clock=lambda: datetime.now(UTC))
+    print_result({"doctor": report}, lambda: _view(report), as_json=session.as_json)
+    if report.has_refusals:
         raise typer.Exit(FAILED)
 
 
@@ -62,7 +62,7 @@ def _view(report: "DoctorReport") -> "Iterator[RenderableType]":
         yield f"stack {report.stack} in {report.account}, {report.region}: {report.status}{release}{clusters}"
         yield ""
     if report.findings:
-        yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refused="problem") for each in report.findings))
+        yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refuse_label="problem") for each in report.findings))
         yield ""
     problems = [each.code for each in report.findings if each.level == "refuse"]
     if problems:

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.backups import adopting, backup_catalog, backup_holding
+from holdfast.cli.backups import adopt_command, backup_catalog, backup_holds
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import GroupOption, resolve_backup, resolve_cluster
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import console, facts, human_bytes, human_seconds, result
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -32,20 +32,20 @@ BackupArgument = Annotated[
 ]
 
 
-AtOnceOption = Annotated[
+ConcurrencyOption = Annotated[
     int | None,
     typer.Option("--at-once", metavar="N", min=1, help="Number of backups to run at the same time (default: 5)."),
 ]
 
 
-@app.command("run", epilog=NOTE)
+@app.command("run", epilog=GLOBAL_OPTIONS_HELP)
 def run_backup(
     context: typer.Context,
     clusters: Annotated[
         list[str] | None, typer.Argument(metavar="ID", help="Cluster ids \\[required], or use --group instead.")
     ] = None,
     group: GroupOption = None,
-    at_once: AtOnceOption = None,
+    at_once: ConcurrencyOption = None,
     wait: Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")] = False,
     force: Annotated[
         bool,
@@ -63,33 +63,35 @@ def run_backup(
     from holdfast.cli.backups.run_commands import watch_backup
     from holdfast.engine.backups.start_backup import start_manual
     from holdfast.engine.evidence.recording import caller
-    from holdfast.engine.overview.fleet import clusters_of
+    from holdfast.engine.overview.fleet import clusters_in_group
 
     session = session_of(context)
     if bool(clusters) == bool(group):
         context.fail("pass either cluster ids or --group")
-    cluster_ids = clusters_of(session.services, group) if group else tuple(clusters or ())
+    cluster_ids = clusters_in_group(session.services, group) if group else tuple(clusters or ())
     if group or len(cluster_ids) > 1:
         if force:
             context.fail("--force takes a single cluster")
         _run_many(session, cluster_ids, at_once or (1 if group else None), wait=wait)
         return
     cluster = cluster_ids[0]
-    started = start_manual(session.services, cluster, secrets.token_hex(8), force=force, by=caller(session.services))
+    started = start_manual(
+        session.services, cluster, secrets.token_hex(8), force=force, requester=caller(session.services)
+    )
     if wait:
         watch_backup(session, cluster, started.run_id, just_started=True)
         return
-    result(
+    print_result(
         {"started": started},
         lambda: [f"run {started.run_id} has started; to follow it: holdfast run watch {started.run_id}"],
         as_json=session.as_json,
     )
 
 
-@app.command("all", epilog=NOTE)
+@app.command("all", epilog=GLOBAL_OPTIONS_HELP)
 def run_all(
     context: typer.Context,
-    at_once: AtOnceOption = None,
+    at_once: ConcurrencyOption = None,
     wait: Annotated[bool, typer.Option("--wait", help="Wait for all backups, and report each as it ends.")] = False,
 ) -> None:
     """Start a backup of every registered cluster.
@@ -103,22 +105,22 @@ def _run_many(session: Session, clusters: "Sequence[str]", concurrency: int | No
     from holdfast.cli.backups.fleet import show_started, watch_fleet
     from holdfast.engine.overview.fleet import start_fleet
 
-    fleet = start_fleet(session.services, clusters, secrets.token_hex(8), at_once=concurrency)
+    fleet = start_fleet(session.services, clusters, secrets.token_hex(8), concurrency=concurrency)
     if wait:
         watch_fleet(session, fleet.fleet_id)
     else:
         show_started(session, fleet)
 
 
-app.command("adopt", epilog=NOTE)(adopting.adopt)
-app.command("list", epilog=NOTE)(backup_catalog.list_cluster_backups)
-app.command("recent", epilog=NOTE)(backup_catalog.recent_backups)
-app.command("index", epilog=NOTE)(backup_catalog.index_backups)
-app.command("hold", epilog=NOTE)(backup_holding.hold_backup)
-app.command("unhold", epilog=NOTE)(backup_holding.unhold_backup)
+app.command("adopt", epilog=GLOBAL_OPTIONS_HELP)(adopt_command.adopt)
+app.command("list", epilog=GLOBAL_OPTIONS_HELP)(backup_catalog.list_cluster_backups)
+app.command("recent", epilog=GLOBAL_OPTIONS_HELP)(backup_catalog.recent_backups)
+app.command("index", epilog=GLOBAL_OPTIONS_HELP)(backup_catalog.index_backups)
+app.command("hold", epilog=GLOBAL_OPTIONS_HELP)(backup_holds.hold_backup)
+app.command("unhold", epilog=GLOBAL_OPTIONS_HELP)(backup_holds.unhold_backup)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context, cluster: ClusterArgument, backup: BackupArgument) -> None:
     """Show a backup: its source, contents, verification, holds and locks."""
     from holdfast.cli.backups.backup_details import details
@@ -127,7 +129,7 @@ def show(context: typer.Context, cluster: ClusterArgument, backup: BackupArgumen
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     info = load_details(session.services, cluster, resolve_backup(session, cluster, backup))
-    result(
+    print_result(
         {
             "manifest": info.manifest,
             "signature": info.signature,
@@ -135,14 +137,14 @@ def show(context: typer.Context, cluster: ClusterArgument, backup: BackupArgumen
             "verification": info.verification,
             "damage": info.damage,
             "hold": info.hold,
-            "locks": backup_holding.as_values(info.protected),
+            "locks": backup_holds.locks_as_json(info.locks),
         },
         lambda: details(info),
         as_json=session.as_json,
     )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def verify(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -164,7 +166,7 @@ def verify(
     """
     import tempfile
 
-    from holdfast.cli.backups.backup_details import SIGNATURES
+    from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
     from holdfast.cli.backups.live import byte_bar
     from holdfast.engine.backups.verification import verify_and_record, verify_backup
     from holdfast.engine.catalogue.catalog import load_manifest
@@ -187,9 +189,9 @@ def verify(
                 clock=services.clock,
                 progress=progress,
             )
-    result(
+    print_result(
         {"verification": report},
-        lambda: [_verified_line(manifest, report), f"signature {SIGNATURES[report.signature]}"],
+        lambda: [_verified_line(manifest, report), f"signature {SIGNATURE_LABELS[report.signature]}"],
         as_json=session.as_json,
     )
 
@@ -202,7 +204,7 @@ def _verified_line(manifest: "Manifest", report: "VerificationReport") -> str:
     )
 
 
-@app.command("download", epilog=NOTE)
+@app.command("download", epilog=GLOBAL_OPTIONS_HELP)
 def download_backup(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -230,7 +232,7 @@ def download_backup(
         path, signed = download(session.services, cluster, backup, directory, progress)
     files = put_files(directory, host_files)
     commands = next_commands(session.services, manifest, str(directory)) if new_hosts else ()
-    result(
+    print_result(
         {
             "path": str(path),
             "manifest": signed.manifest,
@@ -238,7 +240,7 @@ def download_backup(
             "files": [str(each) for each in files],
             "commands": commands,
         },
-        lambda: [facts((*_download_facts(path, signed), *_new_host_facts(files, commands)))],
+        lambda: [key_value_table((*_download_facts(path, signed), *_new_host_facts(files, commands)))],
         as_json=session.as_json,
     )
 
@@ -251,18 +253,18 @@ def _new_host_facts(files: "Sequence[Path]", commands: "Sequence[str]") -> "Iter
 
 
 def _download_facts(path: Path, signed: "SignedManifest") -> "Iterator[tuple[str, str]]":
-    from holdfast.cli.backups.backup_details import SIGNATURES
+    from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
 
     manifest = signed.manifest
     yield "file", f"{path} ({human_bytes(manifest.snapshot.raw_size)}, mode 0600: contains every Secret)"
     yield "sha256", manifest.snapshot.sha256
-    yield "signature", SIGNATURES[signed.signature]
+    yield "signature", SIGNATURE_LABELS[signed.signature]
     yield "inspect", f"holdfast snapshot inspect {path}"
     for bundle in manifest.bundles:
         yield "not included", f"{bundle.key} in the secrets bucket: files of {bundle.node}, including private keys"
 
 
-@app.command("signing-key", epilog=NOTE)
+@app.command("signing-key", epilog=GLOBAL_OPTIONS_HELP)
 def signing_key(context: typer.Context) -> None:
     """Print the public key that verifies the signatures of backups.
 
@@ -272,7 +274,7 @@ def signing_key(context: typer.Context) -> None:
 
     session = session_of(context)
     key = public_key_info(session.services.signing)
-    result({"signing_key": key}, lambda: [_verbatim(key.public_key)], as_json=session.as_json)
+    print_result({"signing_key": key}, lambda: [_verbatim(key.public_key)], as_json=session.as_json)
 
 
 def _verbatim(text: str) -> "RenderableType":

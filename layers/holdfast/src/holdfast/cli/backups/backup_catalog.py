@@ -10,15 +10,15 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import resolve_cluster
-from holdfast.cli.output.render import age, console, human_bytes, moment, result, say, table
+from holdfast.cli.output.render import age, console, echo, human_bytes, moment, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.cli.output.table import FittedTable
-    from holdfast.engine.catalogue.catalog_index import Indexed
+    from holdfast.engine.catalogue.catalog_index import RebuildResult
     from holdfast.engine.catalogue.listing import Listing
-    from holdfast.engine.objects.indexing import IndexedObjects
+    from holdfast.engine.objects.indexing import IndexingResult
     from holdfast.models.backup import BackupEntry, Manifest
 
 # How many backups `backup recent` shows by default, across all clusters.
@@ -44,7 +44,7 @@ def list_cluster_backups(
     from holdfast.engine.catalogue.listing import backups_of
 
     session = session_of(context)
-    _print_listing(session, backups_of(session.services, resolve_cluster(session, cluster), objects=objects), limit)
+    _print_listing(session, backups_of(session.services, resolve_cluster(session, cluster), scan_bucket=objects), limit)
 
 
 def recent_backups(
@@ -56,7 +56,7 @@ def recent_backups(
     from holdfast.engine.catalogue.listing import backups_of_all
 
     session = session_of(context)
-    _print_listing(session, backups_of_all(session.services, objects=objects), limit, with_cluster=True)
+    _print_listing(session, backups_of_all(session.services, scan_bucket=objects), limit, with_cluster=True)
 
 
 def _print_listing(session: Session, listing: "Listing", limit: int | None, *, with_cluster: bool = False) -> None:
@@ -66,10 +66,10 @@ def _print_listing(session: Session, listing: "Listing", limit: int | None, *, w
         hidden, total = len(listing.entries) - len(entries), len(listing.entries)
         notes.append(f"{hidden} older backups are not shown; to show them: --limit {total}")
     now = session.services.clock()
-    result(
+    print_result(
         {"backups": entries, "notes": notes},
         lambda: [
-            backup_table(entries, now, with_cluster=with_cluster) if entries else listing.empty,
+            backup_table(entries, now, with_cluster=with_cluster) if entries else listing.empty_message,
             *(f"note: {note}" for note in notes),
         ],
         as_json=session.as_json,
@@ -126,33 +126,33 @@ def index_backups(
     """
     from tempfile import gettempdir
 
-    from holdfast.engine.catalogue.catalog_index import index
+    from holdfast.engine.catalogue.catalog_index import rebuild_catalog
     from holdfast.engine.objects import indexing
 
     def announce(manifest: "Manifest") -> None:
-        say(console(stderr=True), f"indexing {manifest.backup_id} ({human_bytes(manifest.snapshot.size)})")
+        echo(console(stderr=True), f"indexing {manifest.backup_id} ({human_bytes(manifest.snapshot.size)})")
 
     session = session_of(context)
-    changes = index(session.services, cluster)
-    if not (changes.written or changes.gone or changes.unreadable):
+    changes = rebuild_catalog(session.services, cluster)
+    if not (changes.written or changes.removed or changes.unreadable):
         session.services.clusters.get(cluster)
     unreadable = [{"backup_id": backup, "code": code} for backup, code in changes.unreadable]
-    indexed = indexing.IndexedObjects()
+    indexed = indexing.IndexingResult()
     if objects:
         indexed = indexing.index_backups(session.services, cluster, Path(gettempdir()), announce)
-    result(
-        {"written": changes.written, "gone": changes.gone, "unreadable": unreadable, "objects": indexed},
+    print_result(
+        {"written": changes.written, "gone": changes.removed, "unreadable": unreadable, "objects": indexed},
         lambda: _index_view(cluster, changes, indexed),
         as_json=session.as_json,
     )
 
 
-def _index_view(cluster: str, changes: "Indexed", objects: "IndexedObjects") -> "Iterator[RenderableType]":
-    if not (changes.written or changes.gone or changes.unreadable):
+def _index_view(cluster: str, changes: "RebuildResult", objects: "IndexingResult") -> "Iterator[RenderableType]":
+    if not (changes.written or changes.removed or changes.unreadable):
         yield f"the catalogue of {cluster} is up to date"
     for entry in changes.written:
         yield f"{entry.backup_id} is {entry.state}: written to the catalogue"
-    for backup in changes.gone:
+    for backup in changes.removed:
         yield f"{backup} no longer exists: removed from the catalogue"
     for backup, code in changes.unreadable:
         yield f"{backup} could not be read, so its entry is unchanged: {code}"

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from holdfast.cli.backups.backup_holding import hold_line, protection_table
-from holdfast.cli.output.render import facts, human_bytes, human_seconds, human_speed, moment, table
+from holdfast.cli.backups.backup_holds import hold_line, protection_table
+from holdfast.cli.output.render import human_bytes, human_seconds, human_speed, key_value_table, moment, table
 from holdfast.engine.catalogue.details import BackupDetails
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
 from holdfast.models.copies import CopyKind
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from holdfast.cli.output.table import FittedTable
 
 
-SIGNATURES: dict[SignatureState, str] = {
+SIGNATURE_LABELS: dict[SignatureState, str] = {
     "valid": "valid: signed by a trusted key",
     "missing": "missing: the backup is older than the signing key, or the signature was removed",
     "unchecked": "not checked: this installation has no signing key",
@@ -35,17 +35,17 @@ _COPIES: dict[CopyKind, str] = {
 }
 
 
-def details(found: BackupDetails) -> "Iterator[RenderableType]":
-    yield facts(_lines(found))
-    if found.manifest.bundles:
+def details(backup: BackupDetails) -> "Iterator[RenderableType]":
+    yield key_value_table(_lines(backup))
+    if backup.manifest.bundles:
         yield ""
-        yield bundle_table(found.manifest.bundles)
+        yield bundle_table(backup.manifest.bundles)
         yield ""
-    if any(each.state != LockState() for each in found.protected):
+    if any(each.state != LockState() for each in backup.locks):
         yield ""
-        yield protection_table(found.protected)
+        yield protection_table(backup.locks)
         yield ""
-    for warning in found.manifest.warnings:
+    for warning in backup.manifest.warnings:
         yield f"warning: {warning}"
 
 
@@ -100,7 +100,7 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     seconds = (snapshot.finished_at - snapshot.started_at).total_seconds()
     yield "backup", f"{manifest.backup_id} ({manifest.kind}) of cluster {manifest.cluster_id}"
     yield "state", _state(backup)
-    yield "signature", SIGNATURES[backup.signature]
+    yield "signature", SIGNATURE_LABELS[backup.signature]
     yield "copy", f"{_COPIES[backup.copy.kind]}: {backup.copy.reason}"
     speed = f"in {human_seconds(seconds)}, {human_speed(snapshot.raw_size, seconds)}"
     if source.own_snapshot:

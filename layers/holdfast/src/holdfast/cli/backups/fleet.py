@@ -7,7 +7,7 @@ import typer
 
 from holdfast.cli.context import Session
 from holdfast.cli.errors import FAILED, OK, REFUSED
-from holdfast.cli.output.render import RUN_STYLES, console, lasted, moment, result, say, table
+from holdfast.cli.output.render import RUN_STYLES, console, echo, format_elapsed, moment, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def show_started(session: Session, fleet: "Fleet") -> None:
-    result({"fleet": fleet}, lambda: [_started_message(fleet)], as_json=session.as_json)
+    print_result({"fleet": fleet}, lambda: [_started_message(fleet)], as_json=session.as_json)
 
 
 def _started_message(fleet: "Fleet") -> str:
@@ -31,7 +31,7 @@ def show_fleet(session: Session, fleet_id: str) -> None:
     from holdfast.engine.overview.fleet import poll_fleet
 
     fleet = poll_fleet(session.services, fleet_id)
-    result({"fleet": fleet}, lambda: _view(fleet), as_json=session.as_json)
+    print_result({"fleet": fleet}, lambda: _view(fleet), as_json=session.as_json)
 
 
 def watch_fleet(session: Session, fleet_id: str) -> None:
@@ -44,24 +44,26 @@ def watch_fleet(session: Session, fleet_id: str) -> None:
             for backup in fleet.backups:
                 if backup.ended and backup.cluster_id not in reported:
                     reported.add(backup.cluster_id)
-                    say(screen, f"{len(reported)} of {len(fleet.backups)}: {_line(backup)}")
+                    echo(screen, f"{len(reported)} of {len(fleet.backups)}: {_line(backup)}")
     except KeyboardInterrupt:
         typer.echo(f"the backups continue; to follow them again: holdfast run watch {fleet_id}", err=True)
         raise
     if fleet is None:
         raise ValueError("the backups were never polled")
     last = fleet
-    result({"fleet": last}, lambda: _view(last), as_json=session.as_json)
+    print_result({"fleet": last}, lambda: _view(last), as_json=session.as_json)
     raise typer.Exit(FAILED if last.count("failed") else REFUSED if last.count("refused") else OK)
 
 
 def _line(backup: "FleetBackup") -> str:
     duration = f" in {_duration(backup)}" if backup.finished_at else ""
-    return f"{backup.cluster_id} {backup.status}{duration}" + (f" ({backup.error.shown})" if backup.error else "")
+    return f"{backup.cluster_id} {backup.status}{duration}" + (
+        f" ({backup.error.display_code})" if backup.error else ""
+    )
 
 
 def _duration(backup: "FleetBackup") -> str:
-    return lasted(backup.started_at, backup.finished_at) if backup.started_at and backup.finished_at else ""
+    return format_elapsed(backup.started_at, backup.finished_at) if backup.started_at and backup.finished_at else ""
 
 
 def _view(fleet: "Fleet") -> "Iterator[RenderableType]":
@@ -74,7 +76,7 @@ def _view(fleet: "Fleet") -> "Iterator[RenderableType]":
             each.phase,
             moment(each.started_at) if each.started_at else "",
             _duration(each),
-            each.error.shown if each.error else "",
+            each.error.display_code if each.error else "",
         )
         for each in fleet.backups
     )
@@ -85,5 +87,5 @@ def _view(fleet: "Fleet") -> "Iterator[RenderableType]":
     yield f"{len(fleet.backups)} backups {fleet.backup_id}: {', '.join(counts)}"
     for each in fleet.backups:
         if each.error:
-            yield f"{each.cluster_id}: [{each.error.shown}] {each.error.message}"
+            yield f"{each.cluster_id}: [{each.error.display_code}] {each.error.message}"
             yield f"  holdfast run show {each.run_id}" if each.started_at else f"  {each.error.hint}"

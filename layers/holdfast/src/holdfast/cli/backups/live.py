@@ -14,7 +14,7 @@ from rich.spinner import Spinner
 from rich.table import Column, Table
 from rich.text import Text
 
-from holdfast.cli.output.render import human_bytes, human_seconds, say, stamp
+from holdfast.cli.output.render import echo, human_bytes, human_seconds, timestamp_prefix
 from holdfast.engine.runs import Observation
 
 if TYPE_CHECKING:
@@ -44,8 +44,8 @@ def _show_lines(screen: Console, observations: Iterable[Observation], indent: in
     for last in observations:
         for line in _new_lines(last, previous):
             # If no time was recorded, use the current time. For a finished run's phases, leave the time blank instead.
-            now = None if last.ended and line in last.entered else datetime.now(UTC)
-            say(screen, f"{stamp(last.began(line) or now)} {line}", indent=indent)
+            now = None if last.ended and line in last.entered_phases else datetime.now(UTC)
+            echo(screen, f"{timestamp_prefix(last.phase_started_at(line) or now)} {line}", indent=indent)
             previous = line
     return _require_observation(last)
 
@@ -59,8 +59,8 @@ def _require_observation(observation: Observation | None) -> Observation:
 def _new_lines(observation: Observation, previous: str) -> Iterator[str]:
     """Yield the new lines since `previous`, including phases that started and ended between two polls."""
     previous_phase = previous.split()[0] if previous else ""
-    start = observation.entered.index(previous_phase) + 1 if previous_phase in observation.entered else 0
-    yield from observation.entered[start:-1] if previous_phase != observation.phase else ()
+    start = observation.entered_phases.index(previous_phase) + 1 if previous_phase in observation.entered_phases else 0
+    yield from observation.entered_phases[start:-1] if previous_phase != observation.phase else ()
     line = observation.phase
     progress = observation.progress
     if progress is not None and not observation.ended:
@@ -109,7 +109,7 @@ class _PhaseTable:
         self, phase: str, observation: Observation, elapsed: str
     ) -> tuple[RenderableType, RenderableType, RenderableType]:
         outcome = observation.record.outcome if observation.record else None
-        if phase not in observation.entered:
+        if phase not in observation.entered_phases:
             return Text("·", style="dim"), Text(phase, style="dim"), ""
         if phase != observation.phase or (outcome and outcome.status == "succeeded"):
             return Text("✓", style="green"), phase, Text(_phase_statistics(phase, outcome), style="dim")

@@ -9,8 +9,8 @@ from holdfast.cli.backups.backup import BackupArgument
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import console, result, say, working
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import console, echo, print_result, spinner
 
 if TYPE_CHECKING:
     from holdfast.models.retention import RetentionPlan
@@ -18,17 +18,17 @@ if TYPE_CHECKING:
 app = typer.Typer(help="Show and remove expired backups.", no_args_is_help=True)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def plan(context: typer.Context, cluster: ClusterArgument) -> None:
     """Show which backups retention would keep or remove, and why. Changes nothing."""
-    from holdfast.cli.backups.retention_view import next_lines, plan_view
+    from holdfast.cli.backups.retention_view import next_steps, plan_view
 
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     retention = _plan(session, cluster)
-    result(
+    print_result(
         {"plan": retention, "digest": retention.digest, "freed": retention.freed},
-        lambda: (*plan_view(retention), "", *next_lines(retention)),
+        lambda: (*plan_view(retention), "", *next_steps(retention)),
         as_json=session.as_json,
     )
 
@@ -36,11 +36,11 @@ def plan(context: typer.Context, cluster: ClusterArgument) -> None:
 def _plan(session: Session, cluster: str) -> "RetentionPlan":
     from holdfast.engine.catalogue.retention import plan_retention
 
-    with working(f"checking the backups of {cluster}"):
+    with spinner(f"checking the backups of {cluster}"):
         return plan_retention(session.services, cluster).plan
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def apply(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -56,7 +56,7 @@ def apply(
 
     Exit code 3 if the plan has changed, or a run is in progress.
     """
-    from holdfast.cli.backups.retention_view import applied_lines, removing_bar
+    from holdfast.cli.backups.retention_view import applied_lines, removal_bar
     from holdfast.engine.catalogue.retention import apply_retention
     from holdfast.engine.evidence.recording import caller
     from holdfast.planning.naming import retention_owner
@@ -70,37 +70,39 @@ def apply(
             _confirm(session, retention)
         plan_digest = retention.digest
     owner = retention_owner(cluster, secrets.token_hex(8))
-    with removing_bar(console(stderr=True)) as progress:
+    with removal_bar(console(stderr=True)) as progress:
         applied = apply_retention(
             services, cluster, digest=plan_digest, owner=owner, progress=progress, by=caller(services)
         )
-    result({"applied": applied}, lambda: applied_lines(applied), as_json=session.as_json)
+    print_result({"applied": applied}, lambda: applied_lines(applied), as_json=session.as_json)
 
 
 def _confirm(session: Session, retention: "RetentionPlan") -> None:
     """Prompt for confirmation. Raises InvalidInputError `retention_unattended` or RefusedError `retention_declined`."""
-    from holdfast.cli.backups.retention_view import plan_view, question
+    from holdfast.cli.backups.retention_view import confirmation_prompt, plan_view
     from holdfast.errors import RefusedError
 
-    session.refuse_unattended(
+    session.require_interactive(
         "retention_unattended", hint="pass --digest with the digest of the reviewed plan, or --yes"
     )
     screen = console(stderr=True)
     for part in (*plan_view(retention), ""):
-        say(screen, part)
-    if (retention.removals or retention.orphans) and session.ask(question(retention)).strip().lower() != "yes":
+        echo(screen, part)
+    if (retention.removals or retention.orphans) and session.ask(
+        confirmation_prompt(retention)
+    ).strip().lower() != "yes":
         raise RefusedError("retention_declined", "not confirmed: nothing was removed")
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def accept(context: typer.Context, cluster: ClusterArgument, backup: BackupArgument) -> None:
     """Confirm that a suspiciously small backup is correct, so that retention resumes."""
     from holdfast.engine.catalogue.suspicion import accept_backup
 
     session = session_of(context)
-    backup = resolve_backup(session, cluster, backup, changes=True)
+    backup = resolve_backup(session, cluster, backup, mutating=True)
     accepted = accept_backup(session.services, cluster, backup, accepted_by=session.services.identity.caller())
-    result(
+    print_result(
         {"accepted": accepted},
         lambda: [f"{backup} was accepted by {accepted.accepted_by}; later backups will be compared with it"],
         as_json=session.as_json,

@@ -54,13 +54,13 @@ def _backup_count(number: int) -> str:
     return f"{number} backup" if number == 1 else f"{number} backups"
 
 
-def next_lines(plan: "RetentionPlan") -> Iterator[str]:
+def next_steps(plan: "RetentionPlan") -> Iterator[str]:
     yield f"digest: {plan.digest}"
     if plan.removals or plan.orphans:
         yield f"To apply this plan: holdfast retention apply {plan.cluster_id} --digest {plan.digest}"
 
 
-def question(plan: "RetentionPlan") -> str:
+def confirmation_prompt(plan: "RetentionPlan") -> str:
     removals = [_backup_count(len(plan.removals))] if plan.removals else []
     removals += [f"the secrets of {_backup_count(len(plan.orphans))}"] if plan.orphans else []
     return f'Type "yes" to permanently remove {" and ".join(removals)} of {plan.cluster_id}'
@@ -78,7 +78,7 @@ def applied_lines(applied: "Applied") -> Iterator[str]:
 
 
 @contextmanager
-def removing_bar(screen: "Console") -> "Iterator[Callable[[int, int], None]]":
+def removal_bar(screen: "Console") -> "Iterator[Callable[[int, int], None]]":
     """Show a progress bar on a terminal, and nothing elsewhere."""
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 

@@ -9,17 +9,17 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
 from holdfast.cli.ids import resolve_cluster, resolve_run
-from holdfast.cli.options import NOTE
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import (
     RUN_STYLES,
     console,
-    facts,
+    format_elapsed,
     human_bytes,
     human_seconds,
     human_speed,
-    lasted,
+    key_value_table,
     moment,
-    result,
+    print_result,
     table,
 )
 
@@ -39,7 +39,7 @@ ClusterOption = Annotated[
 ]
 
 
-@app.command("list", epilog=NOTE)
+@app.command("list", epilog=GLOBAL_OPTIONS_HELP)
 def list_runs(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -53,7 +53,7 @@ def list_runs(
     records = session.services.runs.list(cluster, limit)
     if not records:
         session.services.clusters.get(cluster)
-    result(
+    print_result(
         {"runs": [public_record(record) for record in records]},
         lambda: [run_table(records) if records else f"cluster {cluster} has no runs yet"],
         as_json=session.as_json,
@@ -71,7 +71,7 @@ def run_table(records: "list[RunRecord]") -> "RenderableType":
             Text(record.status, style=RUN_STYLES[record.status]),
             record.outcome.phase if record.outcome else record.progress.phase,
             _duration(record.outcome),
-            record.outcome.error.shown if record.outcome and record.outcome.error else "",
+            record.outcome.error.display_code if record.outcome and record.outcome.error else "",
             record.backup_id or "-",
             moment(record.outcome.finished_at) if record.outcome else "-",
         )
@@ -86,10 +86,10 @@ def _kind(record: "RunRecord") -> str:
 
 
 def _duration(outcome: "Outcome | None") -> str:
-    return lasted(outcome.started_at, outcome.finished_at) if outcome else ""
+    return format_elapsed(outcome.started_at, outcome.finished_at) if outcome else ""
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Show the phase or result of a run."""
     from holdfast.cli.backups.fleet import show_fleet
@@ -102,10 +102,10 @@ def show(context: typer.Context, run: RunArgument, cluster: ClusterOption = None
         return
     cluster, run = resolve_run(session, run, cluster)
     record = session.services.runs.get(cluster, run)
-    result({"run": public_record(record)}, lambda: run_details(record), as_json=session.as_json)
+    print_result({"run": public_record(record)}, lambda: run_details(record), as_json=session.as_json)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def watch(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Follow a run until it ends.
 
@@ -141,7 +141,7 @@ def watch_backup(session: Session, cluster: str, run: str, *, just_started: bool
     if record is None or record.outcome is None:
         raise ValueError("the run ended without an outcome")
     # The error itself goes to standard error, below.
-    result({"run": public_record(record)}, lambda: run_details(record, with_error=False), as_json=session.as_json)
+    print_result({"run": public_record(record)}, lambda: run_details(record, with_error=False), as_json=session.as_json)
     raise typer.Exit(report_outcome(record.outcome, as_json=session.as_json))
 
 
@@ -151,7 +151,9 @@ def report_outcome(outcome: "Outcome", *, as_json: bool) -> int:
         return OK
     if outcome.error is not None:
         error = outcome.error
-        show_error(error.code if as_json else error.shown, error.family, error.message, error.hint, as_json=as_json)
+        show_error(
+            error.code if as_json else error.display_code, error.family, error.message, error.hint, as_json=as_json
+        )
     return REFUSED if outcome.status == "refused" else FAILED
 
 
@@ -159,8 +161,8 @@ def run_details(record: "RunRecord", *, with_error: bool = True) -> "Iterator[Re
     lines = [*_lines(record)]
     if with_error and record.outcome and record.outcome.error:
         error = record.outcome.error
-        lines += [("error", f"[{error.shown}] {error.message}"), ("hint", error.hint or "-")]
-    yield facts(lines)
+        lines += [("error", f"[{error.display_code}] {error.message}"), ("hint", error.hint or "-")]
+    yield key_value_table(lines)
     for warning in record.outcome.warnings if record.outcome else ():
         yield f"warning: {warning}"
 

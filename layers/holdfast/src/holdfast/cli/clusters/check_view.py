@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from holdfast.cli.output.render import console, facts, human_bytes, table
+from holdfast.cli.output.render import console, human_bytes, key_value_table, table
 from holdfast.cli.output.text import one_line
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.nodes.check import Checked
+    from holdfast.engine.nodes.check import ClusterCheck
     from holdfast.models.etcd import MemberStatus
     from holdfast.models.node import NodeSurvey
     from holdfast.models.plan import Finding
@@ -23,7 +23,7 @@ _LEVELS = {"refuse": ("refused", "red"), "warn": ("warning", "yellow"), "info": 
 
 
 @contextmanager
-def waiting_line() -> Iterator[Callable[["Pending"], None]]:
+def wait_indicator() -> Iterator[Callable[["Pending"], None]]:
     """Show the pending nodes on standard error: a spinner on a terminal, otherwise a line per change."""
     screen = console(stderr=True)
     printed: list[str] = []
@@ -40,32 +40,34 @@ def waiting_line() -> Iterator[Callable[["Pending"], None]]:
         yield wait
 
 
-def check_view(found: "Checked", rows: Iterable[tuple[str, str]] = ()) -> Iterator["RenderableType"]:
+def check_view(report: "ClusterCheck", rows: Iterable[tuple[str, str]] = ()) -> Iterator["RenderableType"]:
     """Yield the result of a check. `rows` are extra (name, value) pairs from the distribution."""
-    if found.members:
+    if report.members:
         yield table(
             ("MEMBER", "VERSION", "SIZE", "ROLE", "REVISION"),
-            (_member_row(status) for status in found.members),
+            (_member_row(status) for status in report.members),
             right=("SIZE", "REVISION"),
         )
         yield ""
-    if found.nodes:
+    if report.nodes:
         yield table(
             ("NODE", "TOPOLOGY", "KUBERNETES", "FREE", "CLOCK", "COMPRESSION", "SECRETS"),
-            map(_node_row, found.nodes),
+            map(_node_row, report.nodes),
             right=("FREE", "CLOCK"),
         )
         yield ""
     if extra_rows := tuple(rows):
-        yield facts(extra_rows)
+        yield key_value_table(extra_rows)
         yield ""
-    if found.failures:
-        yield table(("ENDPOINT", "ERROR"), ((each.endpoint, f"{each.code}: {each.message}") for each in found.failures))
+    if report.failures:
+        yield table(
+            ("ENDPOINT", "ERROR"), ((each.endpoint, f"{each.code}: {each.message}") for each in report.failures)
+        )
         yield ""
-    if found.findings:
-        yield table(("RESULT", "CODE", "WHAT"), map(finding_row, found.findings))
+    if report.findings:
+        yield table(("RESULT", "CODE", "WHAT"), map(finding_row, report.findings))
         yield ""
-    yield _summary(found)
+    yield _summary(report)
 
 
 def _member_row(status: "MemberStatus") -> tuple[str, ...]:
@@ -86,17 +88,17 @@ def _node_row(survey: "NodeSurvey") -> tuple[str, ...]:
     )
 
 
-def finding_row(finding: "Finding", *, refused: str = "refused") -> tuple[str | Text, ...]:
-    """Return a finding's table row. `refused` is the label for blocking findings."""
+def finding_row(finding: "Finding", *, refuse_label: str = "refused") -> tuple[str | Text, ...]:
+    """Return a finding's table row. `refuse_label` is the label for blocking findings."""
     label, style = _LEVELS[finding.level]
     return (
-        Text(refused if finding.level == "refuse" else label, style=style),
+        Text(refuse_label if finding.level == "refuse" else label, style=style),
         finding.code,
         Text(f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text),
     )
 
 
-def _summary(report: "Checked") -> str:
+def _summary(report: "ClusterCheck") -> str:
     choice = report.choice
     if choice is None or report.refused:
         codes = [finding.code for finding in report.findings if finding.level == "refuse"]

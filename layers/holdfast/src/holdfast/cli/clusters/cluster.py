@@ -8,12 +8,12 @@ import typer
 
 from holdfast.cli.clusters import cluster_init
 from holdfast.cli.clusters.discover import discover
-from holdfast.cli.confirming import ConfirmOption
+from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import REFUSED
 from holdfast.cli.ids import resolve_cluster
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import console, facts, result, say, table
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ AbandonOption = Annotated[
 ]
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def apply(
     context: typer.Context,
     file: Annotated[
@@ -52,10 +52,10 @@ def apply(
     session = session_of(context)
     spec = load_cluster_spec(file)
     for text in schedule_warnings(spec):
-        say(console(stderr=True), f"warning: {text}")
+        echo(console(stderr=True), f"warning: {text}")
     abandon = _resolve_abandoned_run(session, spec.id, abandon)
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
-    result(
+    print_result(
         {"applied": applied},
         lambda: [
             f"cluster {applied.cluster_id} {applied.change}; schedule: {schedule_text(applied.schedule)}"
@@ -66,15 +66,15 @@ def apply(
 
 
 app.command("init")(cluster_init.init)
-app.command("discover", epilog=NOTE)(discover)
+app.command("discover", epilog=GLOBAL_OPTIONS_HELP)(discover)
 
 
-@app.command("list", epilog=NOTE)
+@app.command("list", epilog=GLOBAL_OPTIONS_HELP)
 def list_clusters(context: typer.Context) -> None:
     """List the registered clusters."""
     session = session_of(context)
     specs = session.services.clusters.list()
-    result(
+    print_result(
         {"clusters": specs},
         lambda: [
             table(("ID", "DRIVER", "TRANSPORT", "SCHEDULE", "RETENTION"), map(_row, specs)) if specs else _NO_CLUSTERS
@@ -97,7 +97,7 @@ def _transport_summary(spec: "ClusterSpec") -> str:
     transport = spec.transport
     if transport.kind == "kubernetes":
         return f"kubernetes, {transport.via}"
-    return f"{transport.kind}, {len(transport.places)}"
+    return f"{transport.kind}, {len(transport.addresses)}"
 
 
 def schedule_summary(spec: "ClusterSpec") -> str:
@@ -126,7 +126,7 @@ def schedule_text(request: "ScheduleRequest | None") -> str:
     return f"{request.expression} {request.timezone}{window}{note}" + ("" if request.enabled else " (paused)")
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context, cluster: ClusterArgument) -> None:
     """Show a cluster and its schedules in EventBridge."""
     from holdfast.planning.drills.schedule import describe_schedule
@@ -136,16 +136,16 @@ def show(context: typer.Context, cluster: ClusterArgument) -> None:
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
     schedule = session.services.schedules.get(spec.id)
     watch = session.services.schedules.get(spec.id, "version-watch")
-    result(
+    print_result(
         {"cluster": spec, "schedule": schedule, "watch": watch},
         lambda: [
-            facts(
+            key_value_table(
                 (
                     ("id", spec.id),
                     ("driver", spec.driver),
                     ("description", spec.description or "-"),
                     ("transport", _transport_summary(spec)),
-                    ("addresses", "\n".join(spec.transport.places)),
+                    ("addresses", "\n".join(spec.transport.addresses)),
                     ("credentials", getattr(spec.transport, "credentials", "-")),
                     ("storage", _storage_summary(spec)),
                     ("schedule", schedule_text(schedule)),
@@ -159,27 +159,27 @@ def show(context: typer.Context, cluster: ClusterArgument) -> None:
     )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def check(context: typer.Context, cluster: ClusterArgument) -> None:
     """Check members and nodes, and show what would block a backup.
 
     Exit code 3 if a backup would be refused.
     """
-    from holdfast.cli.clusters.check_view import check_view, waiting_line
+    from holdfast.cli.clusters.check_view import check_view, wait_indicator
     from holdfast.distributions import distribution_of
     from holdfast.engine.nodes.check import check_cluster
 
     session = session_of(context)
     spec = session.services.clusters.get(resolve_cluster(session, cluster))
-    with waiting_line() as wait:
+    with wait_indicator() as wait:
         report = check_cluster(session.services, spec, f"check-{secrets.token_hex(6)}", wait=wait)
-    rows = distribution_of(spec.driver).rows(report.nodes) if report.nodes else ()
-    result({"check": report}, lambda: check_view(report, rows), as_json=session.as_json)
+    rows = distribution_of(spec.driver).extra_rows(report.nodes) if report.nodes else ()
+    print_result({"check": report}, lambda: check_view(report, rows), as_json=session.as_json)
     if report.refused:
         raise typer.Exit(REFUSED)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def remove(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -191,7 +191,7 @@ def remove(
 
     session = session_of(context)
     abandon = _resolve_abandoned_run(session, cluster, abandon)
-    if confirm is None and session.attended() and not session.as_json:
+    if confirm is None and session.is_interactive() and not session.as_json:
         confirm = _prompt(session, cluster, abandon)
     if confirm not in (None, cluster):
         raise RefusedError(
@@ -200,7 +200,7 @@ def remove(
             hint=f"To remove it: holdfast cluster remove {cluster} --confirm {cluster}",
         )
     remove_cluster(session.services, cluster, abandon=abandon)
-    result(
+    print_result(
         {"removed": cluster},
         lambda: [f"cluster {cluster} and its schedules are removed; its backups are kept"],
         as_json=session.as_json,
@@ -211,7 +211,7 @@ def _resolve_abandoned_run(session: Session, cluster: str, typed: str) -> str:
     """Return the full id of the run to abandon, or ""."""
     from holdfast.cli.ids import resolve_run
 
-    return resolve_run(session, typed, cluster, changes=True)[1] if typed else ""
+    return resolve_run(session, typed, cluster, mutating=True)[1] if typed else ""
 
 
 def _prompt(session: Session, cluster: str, abandon: str) -> str:
@@ -219,7 +219,7 @@ def _prompt(session: Session, cluster: str, abandon: str) -> str:
     from holdfast.engine.registry.unfinished import refuse_unfinished
 
     refuse_unfinished(session.services, cluster, abandon=abandon)
-    say(
+    echo(
         console(stderr=True),
         f"This will remove {cluster} and its schedules. Backups will stop, but existing ones are kept.",
     )

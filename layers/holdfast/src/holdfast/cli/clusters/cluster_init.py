@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.clusters.discover import SCHEDULE, settings_of
+from holdfast.cli.clusters.discover import DEFAULT_SCHEDULE, settings_of
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import result, working
+from holdfast.cli.output.render import print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
 from holdfast.errors import InvalidInputError, PermanentError
 
@@ -62,7 +62,7 @@ def init(
     driver: Annotated[str, typer.Option("--driver", metavar="NAME", help="Distribution (default: detected).")] = "",
     schedule: Annotated[
         str, typer.Option("--schedule", metavar="CRON", help='Backup schedule in UTC, or "none".')
-    ] = SCHEDULE,
+    ] = DEFAULT_SCHEDULE,
     write: Annotated[Path, typer.Option("--write", metavar="DIR", help="Directory to write ID.yaml to.")] = Path(),
     replace: Annotated[bool, typer.Option("--replace", help="Replace an existing file and secret.")] = False,
 ) -> None:
@@ -92,7 +92,7 @@ def init(
     refuse_existing(writer, secret, replace=replace)
 
     # Do all read-only checks first, so that an unusable host leaves nothing behind.
-    with working(f"inspecting {len(names)} hosts"):
+    with spinner(f"inspecting {len(names)} hosts"):
         driver, surveyed = _survey(names, driver)
         jump = _jump_host(surveyed) if transport is TransportChoice.ssh else None
     transport_fields = (
@@ -101,20 +101,20 @@ def init(
         else _etcd_transport(surveyed, secret)
     )
     spec = _spec(path, {"id": cluster, "driver": driver, "transport": transport_fields, **settings})
-    with working("storing the credentials"):
+    with spinner("storing the credentials"):
         if transport is TransportChoice.ssh:
             _store_key(cluster, writer, secret, surveyed, jump, replace=replace)
         else:
             _store_certificate(cluster, writer, secret, surveyed[0].name, replace=replace)
     write_spec(write, spec, replace=replace)
     value = {"cluster": spec, "file": str(path), "secret": secret}
-    result(value, lambda: _view(spec, path, secret), as_json=session.as_json)
+    print_result(value, lambda: _view(spec, path, secret), as_json=session.as_json)
 
 
 def _runner(host: str, *, as_root: bool = True) -> Callable[[str], bytes]:
-    from holdfast.cli.clusters.root_shell import output_of
+    from holdfast.cli.clusters.root_shell import run_over_ssh
 
-    return lambda program: output_of(program, host, as_root=as_root)
+    return lambda program: run_over_ssh(program, host, as_root=as_root)
 
 
 def _survey(names: Sequence[str], driver: str) -> tuple[str, tuple[_SurveyedHost, ...]]:
@@ -189,32 +189,32 @@ def _store_key(
     replace: bool,
 ) -> None:
     """Authorize a new key on the hosts and only then store it, so that the secret never holds an unusable key."""
-    from holdfast.engine.registry.new_cluster import allow_key, new_key
+    from holdfast.engine.registry.new_cluster import authorize_key, new_key
 
     key = new_key(cluster)
     for each in surveyed:
-        allow_key(each.name, each.address.user, key, _runner(each.name))
+        authorize_key(each.name, each.address.user, key, _runner(each.name))
     if jump:
         run = _runner(jump.name, as_root=False)
-        allow_key(jump.name, jump.address.user, key, run, options="restrict,port-forwarding")
+        authorize_key(jump.name, jump.address.user, key, run, options="restrict,port-forwarding")
     writer.put(secret, key.secret(), replace=replace)
 
 
 def _store_certificate(cluster: str, writer: "SecretWriter", secret: str, host: str, *, replace: bool) -> None:
     from datetime import UTC, datetime
 
-    from holdfast.cli.clusters.credentials import YEAR
-    from holdfast.engine.registry.etcd_client import program, store_client
+    from holdfast.cli.clusters.credentials import DEFAULT_VALIDITY_DAYS
+    from holdfast.engine.registry.etcd_client import certificate_script, store_certificate
 
-    data = _runner(host)(program(YEAR))
-    store_client(writer, cluster, secret, data, replace=replace, now=lambda: datetime.now(UTC))
+    data = _runner(host)(certificate_script(DEFAULT_VALIDITY_DAYS))
+    store_certificate(writer, cluster, secret, data, replace=replace, now=lambda: datetime.now(UTC))
 
 
 def _view(spec: "ClusterSpec", path: Path, secret: str) -> Iterator[str]:
-    count = len(spec.transport.places)
+    count = len(spec.transport.addresses)
     yield f"wrote {path}: {spec.driver}, {count} control-plane node{'s' * (count != 1)} over {spec.transport.kind}"
     yield f"stored the secret {secret}"
-    yield f"Holdfast connects to {', '.join(spec.transport.places)}; to use other addresses, edit {path}"
+    yield f"Holdfast connects to {', '.join(spec.transport.addresses)}; to use other addresses, edit {path}"
     yield "Next:"
     yield f"  holdfast cluster apply -f {path}"
     yield f"  holdfast cluster check {spec.id}"

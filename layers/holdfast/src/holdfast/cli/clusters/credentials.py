@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import moment, result
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import moment, print_result
 
 if TYPE_CHECKING:
     from holdfast.engine.registry.admin_kubeconfig import StoredKubeconfig
-    from holdfast.engine.registry.etcd_client import StoredClient
+    from holdfast.engine.registry.etcd_client import StoredCertificate
 
 app = typer.Typer(help="Store cluster certificates and kubeconfigs.", no_args_is_help=True)
 
@@ -21,10 +21,10 @@ ClusterArgument = Annotated[
 ]
 DaysOption = Annotated[int, typer.Option(metavar="N", min=1, max=3650, help="Days until a new certificate expires.")]
 ReplaceOption = Annotated[bool, typer.Option("--replace", help="Replace an existing secret.")]
-YEAR = 365
+DEFAULT_VALIDITY_DAYS = 365
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def etcd(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -34,7 +34,7 @@ def etcd(
             "--ssh", metavar="[USER@]HOST", help="Control-plane node, reached with your SSH configuration and sudo."
         ),
     ],
-    days: DaysOption = YEAR,
+    days: DaysOption = DEFAULT_VALIDITY_DAYS,
     namespace: Annotated[
         str,
         typer.Option("--namespace", metavar="NAME", help="Namespace of etcd's pods, for GKE user clusters."),
@@ -45,28 +45,30 @@ def etcd(
 
     The certificate is issued on a control-plane node and stored in Secrets Manager.
     """
-    from holdfast.cli.clusters.root_shell import output_of
-    from holdfast.engine.registry.etcd_client import program
+    from holdfast.cli.clusters.root_shell import run_over_ssh
+    from holdfast.engine.registry.etcd_client import certificate_script
 
-    _store(session_of(context), cluster, lambda: output_of(program(days, namespace), host), replace=replace)
+    _store(
+        session_of(context), cluster, lambda: run_over_ssh(certificate_script(days, namespace), host), replace=replace
+    )
 
 
-@app.command(epilog=NOTE)
-def script(context: typer.Context, days: DaysOption = YEAR) -> None:
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
+def script(context: typer.Context, days: DaysOption = DEFAULT_VALIDITY_DAYS) -> None:
     """Print the script that creates an etcd client certificate.
 
     Run it as root on a control-plane node, and pipe its output into `holdfast credentials put`.
     """
-    from holdfast.engine.registry.etcd_client import program
+    from holdfast.engine.registry.etcd_client import certificate_script
 
-    text = program(days)
+    text = certificate_script(days)
     if session_of(context).as_json:
-        result({"script": text}, lambda: (), as_json=True)
+        print_result({"script": text}, lambda: (), as_json=True)
     else:
         sys.stdout.write(text)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def put(context: typer.Context, cluster: ClusterArgument, replace: ReplaceOption = False) -> None:
     """Store an etcd client certificate from standard input.
 
@@ -75,12 +77,12 @@ def put(context: typer.Context, cluster: ClusterArgument, replace: ReplaceOption
     from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES
 
     session = session_of(context)
-    if session.attended():
+    if session.is_interactive():
         raise typer.BadParameter("pipe a certificate in: holdfast credentials put ID < etcd.json", ctx=context)
     _store(session, cluster, lambda: sys.stdin.buffer.read(MAX_SECRET_BYTES + 1), replace=replace)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def kubeconfig(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -105,22 +107,22 @@ def kubeconfig(
     Without --ssh, the kubeconfig is read from standard input. Run this command again after a restore that includes
     certificates.
     """
-    from holdfast.cli.clusters.root_shell import output_of
+    from holdfast.cli.clusters.root_shell import run_over_ssh
     from holdfast.cli.connection import account_of
-    from holdfast.engine.registry.admin_kubeconfig import program, secret_name, store_kubeconfig
+    from holdfast.engine.registry.admin_kubeconfig import kubeconfig_script, secret_name, store_kubeconfig
     from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, refuse_existing
 
     session = session_of(context)
-    if not host and session.attended():
+    if not host and session.is_interactive():
         raise typer.BadParameter("pass --ssh HOST, or pipe a kubeconfig in", ctx=context)
     if file and not (host and file.startswith("/")):
         raise typer.BadParameter("--file must be an absolute path, and needs --ssh", ctx=context)
     writer = account_of(session.options).secrets(session.options.stack)
     name = secret_name(session.services.clusters, cluster)
     refuse_existing(writer, name, replace=replace)
-    data = output_of(program(cluster, file), host) if host else sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
+    data = run_over_ssh(kubeconfig_script(cluster, file), host) if host else sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
     stored = store_kubeconfig(writer, cluster, name, data, server=server, replace=replace)
-    result({"stored": stored}, lambda: _kubeconfig_view(stored), as_json=session.as_json)
+    print_result({"stored": stored}, lambda: _kubeconfig_view(stored), as_json=session.as_json)
 
 
 def _kubeconfig_view(stored: "StoredKubeconfig") -> Iterator[str]:
@@ -132,16 +134,16 @@ def _kubeconfig_view(stored: "StoredKubeconfig") -> Iterator[str]:
 
 def _store(session: Session, cluster: str, read: Callable[[], bytes], *, replace: bool) -> None:
     from holdfast.cli.connection import account_of
-    from holdfast.engine.registry.etcd_client import refuse_existing, secret_name, store_client
+    from holdfast.engine.registry.etcd_client import refuse_existing, secret_name, store_certificate
 
     writer = account_of(session.options).secrets(session.options.stack)
     name = secret_name(session.services.clusters, cluster)
     refuse_existing(writer, name, replace=replace)
-    stored = store_client(writer, cluster, name, read(), replace=replace, now=session.services.clock)
-    result({"stored": stored}, lambda: _view(stored), as_json=session.as_json)
+    stored = store_certificate(writer, cluster, name, read(), replace=replace, now=session.services.clock)
+    print_result({"stored": stored}, lambda: _view(stored), as_json=session.as_json)
 
 
-def _view(stored: "StoredClient") -> Iterator[str]:
+def _view(stored: "StoredCertificate") -> Iterator[str]:
     yield f"secret {stored.secret} {stored.change}: {stored.subject}, valid until {moment(stored.not_after)}"
     if stored.source.startswith("kube-etcd-certs"):
         yield f"This is etcd's own certificate, from the Secret {stored.source}."

@@ -10,7 +10,7 @@ from holdfast.cli.clusters.discover_managed import discover_managed
 from holdfast.cli.clusters.rancher_sign_in import CaOption, CredentialsOption, sign_in
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
-from holdfast.cli.output.render import console, moment, result, say, table, working
+from holdfast.cli.output.render import console, echo, moment, print_result, spinner, table
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from holdfast.engine.registry.discover import Found
+    from holdfast.engine.registry.discover import DiscoveredCluster
     from holdfast.rancher.base import Rancher
-    from holdfast.rancher.models import OwnSnapshots
+    from holdfast.rancher.models import SnapshotSettings
 
-SCHEDULE = "0 */6 * * *"
+DEFAULT_SCHEDULE = "0 */6 * * *"
 
 
 def discover(
@@ -39,7 +39,7 @@ def discover(
     schedule: Annotated[
         str,
         typer.Option("--schedule", metavar="CRON", help='Backup schedule (UTC) for new clusters, or "none".'),
-    ] = SCHEDULE,
+    ] = DEFAULT_SCHEDULE,
     adopt: Annotated[
         bool,
         typer.Option("--adopt", help="Create backups from the clusters' own snapshots instead of taking new ones."),
@@ -78,22 +78,22 @@ def discover(
         discover_managed(session, gke_admin, schedule, write, yes=yes)
         return
     server = sign_in(session, rancher, credentials, ca)
-    with working(f"reading the clusters of {server.url}"):
+    with spinner(f"reading the clusters of {server.url}"):
         files = None if write is None else tuple(specs_in(write))
         clusters = discover_rancher(session.services, server, settings, files=files)
     to_change = [each for each in clusters if each.state == "new" or (renew_token and each.key == "other")]
     change, expires = "planned" if to_change else "none", server.token_expires()
-    prompted = bool(to_change) and not yes and session.attended() and not session.as_json
+    prompted = bool(to_change) and not yes and session.is_interactive() and not session.as_json
     if prompted:
         _confirm(session, server, clusters, to_change, write)
     if to_change and (yes or prompted):
         writer = account_of(session.options).secrets(session.options.stack)
         save = None if write is None else lambda spec: write_spec(write, spec)
-        clusters = register(session.services, writer, server, clusters, renew=renew_token, keep=save)
+        clusters = register(session.services, writer, server, clusters, renew=renew_token, save=save)
         change = "done"
     # The prompt already showed the table.
     listed = [each for each in clusters if each.state == "failed"] if prompted else clusters
-    result(
+    print_result(
         {"rancher": {"url": server.url, "token_expires": expires}, "change": change, "clusters": clusters},
         lambda: [*_view(listed), *_summary(clusters, change, write, expires)],
         as_json=session.as_json,
@@ -121,12 +121,16 @@ def settings_of(schedule: str, image: str, *, adopt: bool) -> dict[str, object]:
 
 
 def _confirm(
-    session: Session, rancher: "Rancher", clusters: "Sequence[Found]", to_change: "Sequence[Found]", folder: Path | None
+    session: Session,
+    rancher: "Rancher",
+    clusters: "Sequence[DiscoveredCluster]",
+    to_change: "Sequence[DiscoveredCluster]",
+    folder: Path | None,
 ) -> None:
     """Show the clusters and prompt for confirmation. Raises RefusedError `discover_declined`."""
     screen = console(stderr=True)
     for part in _view(clusters):
-        say(screen, part)
+        echo(screen, part)
     new = [each for each in to_change if each.state == "new"]
     parts = [f"write {_cluster_count(new)} to {folder}" if folder else f"register {_cluster_count(new)}"] if new else []
     if len(to_change) > len(new):
@@ -135,11 +139,11 @@ def _confirm(
         raise RefusedError("discover_declined", "not confirmed: nothing was changed")
 
 
-def _cluster_count(clusters: "Sequence[Found]") -> str:
+def _cluster_count(clusters: "Sequence[DiscoveredCluster]") -> str:
     return f"{len(clusters)} cluster{'' if len(clusters) == 1 else 's'}"
 
 
-def _view(clusters: "Sequence[Found]") -> "Iterator[RenderableType]":
+def _view(clusters: "Sequence[DiscoveredCluster]") -> "Iterator[RenderableType]":
     if clusters:
         columns = (
             "IN RANCHER",
@@ -154,7 +158,7 @@ def _view(clusters: "Sequence[Found]") -> "Iterator[RenderableType]":
         yield ""
 
 
-def _row(cluster: "Found") -> tuple[str, ...]:
+def _row(cluster: "DiscoveredCluster") -> tuple[str, ...]:
     from holdfast.cli.clusters.cluster import schedule_summary
     from holdfast.planning.lifecycle.retention import summarize_retention
 
@@ -175,14 +179,14 @@ def _row(cluster: "Found") -> tuple[str, ...]:
     )
 
 
-def _snapshot_summary(snapshots: "OwnSnapshots | None") -> str:
+def _snapshot_summary(snapshots: "SnapshotSettings | None") -> str:
     if snapshots is None:
         return "-"
     return f"{snapshots.schedule}; keeps {snapshots.keeps}, {snapshots.place}" if snapshots.schedule else "none"
 
 
 def _summary(
-    clusters: "Sequence[Found]", change: str, folder: Path | None, expires: "datetime | None"
+    clusters: "Sequence[DiscoveredCluster]", change: str, folder: Path | None, expires: "datetime | None"
 ) -> Iterator[str]:
     created = [each for each in clusters if each.state == "created"]
     if not clusters:

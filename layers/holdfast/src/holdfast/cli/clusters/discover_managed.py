@@ -10,7 +10,7 @@ import typer
 
 from holdfast.cli.context import Session
 from holdfast.cli.errors import FAILED
-from holdfast.cli.output.render import console, result, say, table
+from holdfast.cli.output.render import console, echo, print_result, table
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -20,39 +20,39 @@ if TYPE_CHECKING:
     from holdfast.models.cluster import ClusterSpec
 
 
-def discover_managed(session: Session, admin: str, schedule: str, write: Path | None, *, yes: bool) -> None:
-    from holdfast.cli.clusters.check_view import waiting_line
+def discover_managed(session: Session, admin: str, schedule: str, folder: Path | None, *, yes: bool) -> None:
+    from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.ids import resolve_cluster
     from holdfast.engine.registry.managed_clusters import find_managed, register_managed
     from holdfast.models.cluster import ScheduleSpec
 
     spec = session.services.clusters.get(resolve_cluster(session, admin))
     schedule_spec = None if schedule.strip().lower() == "none" else ScheduleSpec.model_validate({"cron": schedule})
-    with waiting_line() as wait:
+    with wait_indicator() as wait:
         clusters = find_managed(session.services, spec, schedule_spec, f"discover-{secrets.token_hex(6)}", wait=wait)
-    new = [each for each in clusters if each.state == "new" or (write and each.state == "incomplete" and each.draft)]
+    new = [each for each in clusters if each.state == "new" or (folder and each.state == "incomplete" and each.draft)]
     change = "planned" if new else "none"
-    if new and not yes and session.attended() and not session.as_json:
-        say(console(stderr=True), _view(clusters))
-        question = f"{'Write' if write else 'Register'} {len(new)} of the clusters that {spec.id} manages? Type yes"
+    if new and not yes and session.is_interactive() and not session.as_json:
+        echo(console(stderr=True), _view(clusters))
+        question = f"{'Write' if folder else 'Register'} {len(new)} of the clusters that {spec.id} manages? Type yes"
         if session.ask(question).strip().lower() != "yes":
             raise RefusedError("discover_declined", "not confirmed: nothing was changed")
         yes = True
     if new and yes:
-        save = None if write is None else partial(_write_file, write)
-        clusters, change = register_managed(session.services, clusters, keep=save), "done"
+        save = None if folder is None else partial(_write_file, folder)
+        clusters, change = register_managed(session.services, clusters, save=save), "done"
     incomplete = [each for each in clusters if each.state == "incomplete"]
     summaries = {
         "planned": "nothing was changed; to apply the changes, pass --yes",
         "none": "nothing to change" if clusters else f"{spec.id} manages no clusters",
-        "done": _done_message(spec, clusters, write),
+        "done": _done_message(spec, clusters, folder),
     }
-    result(
+    print_result(
         {"admin": spec.id, "change": change, "clusters": clusters},
         lambda: [
             *([_view(clusters), ""] if clusters else []),
             summaries[change],
-            *_incomplete_notes(incomplete, write),
+            *_incomplete_notes(incomplete, folder),
             *_secret_commands(spec, clusters),
         ],
         as_json=session.as_json,

@@ -9,11 +9,21 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.clusters.rancher_sign_in import CaOption, CredentialsOption, sign_in
-from holdfast.cli.confirming import ConfirmOption
+from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import age, console, facts, human_bytes, lasted, moment, result, say, table
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import (
+    age,
+    console,
+    echo,
+    format_elapsed,
+    human_bytes,
+    key_value_table,
+    moment,
+    print_result,
+    table,
+)
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -37,7 +47,7 @@ RancherOption = Annotated[
 ]
 
 
-class Config(StrEnum):
+class RestoreScope(StrEnum):
     """What to restore besides the database, in Rancher's terms."""
 
     none = "none"
@@ -60,18 +70,18 @@ def _now() -> datetime:
 
 
 def _select(session: Session, cluster: str, url: str, credentials: str, ca: "Path | None") -> _Selection:
-    from holdfast.engine.rancher.rancher_cluster import managed_cluster, rancher_of
-    from holdfast.wiring.rancher import rancher_at
+    from holdfast.engine.rancher.rancher_cluster import find_cluster, rancher_access
+    from holdfast.wiring.rancher import rancher_client
 
     if url:
         rancher, rancher_name = sign_in(session, url, credentials, ca), cluster
     else:
-        access, rancher_name = rancher_of(session.services, cluster)
-        rancher = rancher_at(access)
-    return _Selection(rancher, managed_cluster(rancher, rancher_name), cluster)
+        access, rancher_name = rancher_access(session.services, cluster)
+        rancher = rancher_client(access)
+    return _Selection(rancher, find_cluster(rancher, rancher_name), cluster)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def snapshots(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -84,9 +94,9 @@ def snapshots(
 
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
-    available = rancher_cluster.snapshots(selection.rancher, selection.cluster)
+    available = rancher_cluster.list_snapshots(selection.rancher, selection.cluster)
     columns = ("SNAPSHOT", "TAKEN", "AGE", "SIZE", "NODE", "PLACE", "KUBERNETES", "STATE")
-    result(
+    print_result(
         {"cluster": selection.cluster, "snapshots": available},
         lambda: [
             table(columns, map(_row, available), right=("SIZE",), drop=("KUBERNETES", "NODE", "AGE"))
@@ -105,7 +115,7 @@ def _row(snapshot: "RancherSnapshot") -> tuple[str, ...]:
     return snapshot.name, taken, age_text, size, snapshot.node or "-", snapshot.place, snapshot.kubernetes or "-", state
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def save(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -125,23 +135,23 @@ def save(
     _follow(
         session,
         selection,
-        request_operation(selection.rancher, selection.cluster, Operation(kind="save"), seen=previous),
+        request_operation(selection.rancher, selection.cluster, Operation(kind="save"), last_seen=previous),
     )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def restore(
     context: typer.Context,
     cluster: ClusterArgument,
     snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Snapshot name, or part of it.")] = "latest",
     config: Annotated[
-        Config,
+        RestoreScope,
         typer.Option(
             "--config",
             case_sensitive=False,
             help="Rancher settings to restore with the database: none, kubernetesVersion or all.",
         ),
-    ] = Config.none,
+    ] = RestoreScope.none,
     replace: Annotated[
         bool, typer.Option("--replace", help="Start even if another Rancher operation is stuck.")
     ] = False,
@@ -166,17 +176,17 @@ def restore(
     session = session_of(context)
     selection = _select(session, cluster, rancher, credentials, ca)
     require_supported(selection.cluster)
-    available = rancher_cluster.snapshots(selection.rancher, selection.cluster)
-    selected = rancher_cluster.chosen_snapshot(available, snapshot)
+    available = rancher_cluster.list_snapshots(selection.rancher, selection.cluster)
+    selected = rancher_cluster.find_snapshot(available, snapshot)
     require_restorable(selection.cluster, selected, config)
     if not replace:
         _refuse_if_busy(selection, "running", "waiting")
     previous = last_request(selection.rancher, selection.cluster, "restore")
     if not session.as_json:
         for part in _plan_view(selection, selected, config):
-            say(console(stderr=True), part)
+            echo(console(stderr=True), part)
     if confirm is None:
-        session.refuse_unattended("approval_unattended", hint="pass --confirm with the id of the cluster")
+        session.require_interactive("approval_unattended", hint="pass --confirm with the id of the cluster")
         confirm = session.ask("Type the cluster id to restore it").strip()
     if confirm != selection.name:
         raise RefusedError(
@@ -187,10 +197,10 @@ def restore(
     operation = Operation(
         kind="restore", snapshot=selected.name, config="" if selection.cluster.asked_by == "object" else config
     )
-    _follow(session, selection, request_operation(selection.rancher, selection.cluster, operation, seen=previous))
+    _follow(session, selection, request_operation(selection.rancher, selection.cluster, operation, last_seen=previous))
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def watch(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -207,7 +217,7 @@ def watch(
     if current is None:
         text = f"Rancher is not running a restore or snapshot of {selection.name}"
         value = {"cluster": selection.cluster, "work": None, "progress": None}
-        result(value, lambda: [text], as_json=session.as_json)
+        print_result(value, lambda: [text], as_json=session.as_json)
         return
     _follow(session, selection, current[0])
 
@@ -230,15 +240,15 @@ def _describe(operation: "Operation") -> str:
     return f"restore from {operation.snapshot}" if operation.kind == "restore" else "snapshot"
 
 
-def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: Config) -> "Iterable[RenderableType]":
+def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: RestoreScope) -> "Iterable[RenderableType]":
     cluster, taken = selection.cluster, snapshot.taken_at
     scopes = {
-        Config.none: "the database only",
-        Config.kubernetes_version: f"the database, and Kubernetes {snapshot.kubernetes}",
-        Config.all: f"the database, all Rancher settings, and Kubernetes {snapshot.kubernetes}",
+        RestoreScope.none: "the database only",
+        RestoreScope.kubernetes_version: f"the database, and Kubernetes {snapshot.kubernetes}",
+        RestoreScope.all: f"the database, all Rancher settings, and Kubernetes {snapshot.kubernetes}",
     }
     age_text = f"{moment(taken)}, {age((_now() - taken).total_seconds())} ago" if taken else "unknown"
-    yield facts(
+    yield key_value_table(
         (
             ("cluster", f"{cluster.name} ({cluster.id}) of {selection.rancher.url}"),
             ("runs", f"{cluster.distribution} {cluster.version}"),
@@ -268,9 +278,9 @@ def _follow(session: Session, selection: _Selection, operation: "Operation") -> 
     except KeyboardInterrupt:
         typer.echo(f"Rancher continues; to follow it again: holdfast rancher watch {selection.name}", err=True)
         raise
-    summary = f"the {_describe(operation)} of {selection.name} {progress.state} after {lasted(started, _now())}"
+    summary = f"the {_describe(operation)} of {selection.name} {progress.state} after {format_elapsed(started, _now())}"
     next_step = f". To back up the restored cluster: holdfast backup run {selection.name}"
-    result(
+    print_result(
         {"cluster": selection.cluster, "work": operation, "progress": progress},
         lambda: [
             summary + (f": {progress.words}" if progress.state == "failed" and progress.words else ""),
@@ -296,7 +306,7 @@ def _show_progress(updates: "Iterable[Progress]", clock: Callable[[], datetime])
         for last in updates:
             line = f"{last.phase or 'not started'}{f': {last.words}' if last.words else ''}"
             if line != previous:
-                say(screen, f"{moment(clock())} {line}")
+                echo(screen, f"{moment(clock())} {line}")
                 previous = line
             status.update(Text(last.phase or "waiting for Rancher"))
     if last is None:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from holdfast.models.credentials import RancherKey
     from holdfast.rancher.base import Rancher
 
-TOKEN = "HOLDFAST_RANCHER_TOKEN"  # noqa: S105 - the name of a variable
+TOKEN_VARIABLE = "HOLDFAST_RANCHER_TOKEN"  # noqa: S105 - the name of a variable
 _MAX_TOKEN_BYTES = 65_536
 
 CredentialsOption = Annotated[
@@ -24,7 +24,7 @@ CredentialsOption = Annotated[
         metavar="NAME",
         help=(
             "Secrets Manager secret that holds a Rancher API token. Without this option, the token is read from "
-            f"${TOKEN}, standard input or a prompt."
+            f"${TOKEN_VARIABLE}, standard input or a prompt."
         ),
     ),
 ]
@@ -42,32 +42,32 @@ def sign_in(session: Session, url: str, credentials: str, ca: Path | None) -> "R
     """
     from holdfast.models.credentials import KubernetesAccess
     from holdfast.rancher.addresses import rancher_url
-    from holdfast.wiring.rancher import rancher_at
+    from holdfast.wiring.rancher import rancher_client
 
     server = rancher_url(url)
     authority = None if ca is None else _read_ca(ca)
     key = session.services.credentials.rancher(credentials) if credentials else _read_token(session)
-    return rancher_at(
+    return rancher_client(
         KubernetesAccess.model_validate({"server": server, "token": key.token, "ca": authority or key.ca})
     )
 
 
 def _read_token(session: Session) -> "RancherKey":
-    from holdfast.credentials.decoding import text_of
+    from holdfast.credentials.decoding import decode_text
     from holdfast.credentials.formats import parse_rancher_key
 
-    if token := os.environ.get(TOKEN, ""):
-        return parse_rancher_key(f"in {TOKEN}", token)
-    if session.attended():
+    if token := os.environ.get(TOKEN_VARIABLE, ""):
+        return parse_rancher_key(f"in {TOKEN_VARIABLE}", token)
+    if session.is_interactive():
         return parse_rancher_key("from the prompt", session.ask_hidden("Rancher API token (hidden)"))
     data = sys.stdin.buffer.read(_MAX_TOKEN_BYTES)
     if not data.strip():
         raise InvalidInputError(
             "rancher_token_missing",
             "no API token for Rancher",
-            hint=f"set {TOKEN}, pipe the token in, or store it as a secret and pass --credentials NAME",
+            hint=f"set {TOKEN_VARIABLE}, pipe the token in, or store it as a secret and pass --credentials NAME",
         )
-    return parse_rancher_key("from standard input", text_of(data) or "")
+    return parse_rancher_key("from standard input", decode_text(data) or "")
 
 
 def _read_ca(path: Path) -> str:

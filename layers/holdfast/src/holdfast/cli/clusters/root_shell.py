@@ -61,7 +61,7 @@ def _ssh(*arguments: str, program: str = "") -> "subprocess.CompletedProcess[byt
         ) from None
 
 
-def output_of(program: str, host: str, *, as_root: bool = True) -> bytes:
+def run_over_ssh(program: str, host: str, *, as_root: bool = True) -> bytes:
     """Run `program` on `host` ([USER@]HOST or an ssh alias) and return its output, which may contain a secret.
 
     ssh's prompts and errors go to the terminal. Raises TransientError `node_unreachable` or PermanentError

@@ -14,7 +14,7 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.drills import tools
 from holdfast.cli.errors import FAILED, REFUSED, show_error
 from holdfast.cli.ids import resolve_backup, resolve_cluster
-from holdfast.cli.output.render import console, result, say, working
+from holdfast.cli.output.render import console, echo, print_result, spinner
 
 if TYPE_CHECKING:
     from holdfast.models.drill import DrillRecord, DrillRequest
@@ -72,13 +72,13 @@ def run(
         note = f"drill {drill_id} started; to see its result: holdfast drill show {request.cluster} {drill_id}"
         if not wait:
             started = {"cluster_id": request.cluster, "drill_id": drill_id, "backup_id": request.backup}
-            result({"drill": started}, lambda: [note], as_json=session.as_json)
+            print_result({"drill": started}, lambda: [note], as_json=session.as_json)
             return
         if not session.as_json:
-            say(console(stderr=True), note)
-        with working(f"restoring {request.backup}"):
+            echo(console(stderr=True), note)
+        with spinner(f"restoring {request.backup}"):
             record = wait_for_drill(session.services, request.cluster, drill_id, session.sleep)
-    result({"drill": record}, lambda: drill_details(record, with_error=False), as_json=session.as_json)
+    print_result({"drill": record}, lambda: drill_details(record, with_error=False), as_json=session.as_json)
     if error := record.error:
         show_error(error.code, error.family, error.message, error.hint, as_json=session.as_json)
         raise typer.Exit(FAILED if record.result == "failed" else REFUSED)
@@ -91,7 +91,7 @@ def _run_here(
     from holdfast.local.demo.signals import termination_as_interrupt
     from holdfast.local.etcd_binaries import etcd_folder
 
-    with termination_as_interrupt(), working(f"restoring {request.backup}") as status:
+    with termination_as_interrupt(), spinner(f"restoring {request.backup}") as status:
         runner = Runner(
             name=platform.node(),
             work_dir=work_dir or Path(tempfile.gettempdir()),
@@ -128,13 +128,13 @@ def list_drills(
     if cluster and not entries:
         services.clusters.get(clusters[0])
     empty = f"no drills yet; to run one: holdfast drill run {clusters[0] if clusters else 'CLUSTER'} --wait"
-    result(
+    print_result(
         {"drills": entries},
         lambda: [drill_table(entries, with_cluster=not cluster) if entries else empty],
         as_json=session.as_json,
     )
     for note in notes:
-        say(console(stderr=True), f"note: {note}")
+        echo(console(stderr=True), f"note: {note}")
 
 
 @app.command()
@@ -154,6 +154,6 @@ def show(
     record = resolve_drill(session.services, resolve_cluster(session, cluster), drill)
     if log:
         text = load_log(session.services, record)
-        result({"log": text}, lambda: text.splitlines() or ["the drill has no log"], as_json=session.as_json)
+        print_result({"log": text}, lambda: text.splitlines() or ["the drill has no log"], as_json=session.as_json)
     else:
-        result({"drill": record}, lambda: drill_details(record), as_json=session.as_json)
+        print_result({"drill": record}, lambda: drill_details(record), as_json=session.as_json)

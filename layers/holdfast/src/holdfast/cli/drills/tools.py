@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import console, human_bytes, result, say, table, working
+from holdfast.cli.output.render import console, echo, human_bytes, print_result, spinner, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.models.drill import StoredTool, ToolNeed
+    from holdfast.models.drill import MissingTool, StoredTool
 
 app = typer.Typer(help="Manage the etcd and kube-apiserver releases that drills use.", no_args_is_help=True)
 
@@ -54,7 +54,7 @@ def add(
     session = session_of(context)
     bucket = session.services.drill_tools
     file_url, checksum_url = release.urls(mirror)
-    with working(f"adding {name} {release.version}"):
+    with spinner(f"adding {name} {release.version}"):
         published = download(checksum_url, _MAX_CHECKSUMS_BYTES).decode(errors="replace") if sha256 is None else sha256
         checksum = parse_checksum(published, release.file_name)
         if file:
@@ -64,7 +64,7 @@ def add(
             content = download(file_url, MAX_TOOL_BYTES + 1)
         tool = add_tool(bucket, release, content, checksum)
     added = f"{name} {tool.version} for linux-{arch} added ({human_bytes(tool.size)}, checksum verified)"
-    result({"tool": tool}, lambda: [added], as_json=session.as_json)
+    print_result({"tool": tool}, lambda: [added], as_json=session.as_json)
 
 
 @app.command("list")
@@ -76,14 +76,14 @@ def list_stored(context: typer.Context) -> None:
     session = session_of(context)
     stored = list_tools(session.services.drill_tools)
     missing, notes = missing_tools(session.services, stored)
-    result({"tools": stored, "missing": missing}, lambda: _listing(stored, missing), as_json=session.as_json)
+    print_result({"tools": stored, "missing": missing}, lambda: _listing(stored, missing), as_json=session.as_json)
     for note in notes:
-        say(console(stderr=True), f"note: {note}")
+        echo(console(stderr=True), f"note: {note}")
 
 
-def _listing(stored: "list[StoredTool]", missing: "list[ToolNeed]") -> "Iterator[RenderableType]":
+def _listing(stored: "list[StoredTool]", missing: "list[MissingTool]") -> "Iterator[RenderableType]":
     from holdfast.planning.drills.tools import add_command
-    from holdfast.planning.text.name_lists import first_of
+    from holdfast.planning.text.name_lists import join_first
 
     rows = [(tool.name, tool.version, tool.arch, human_bytes(tool.size), tool.sha256) for tool in stored]
     columns = ("TOOL", "VERSION", "ARCH", "SIZE", "SHA256")
@@ -91,5 +91,5 @@ def _listing(stored: "list[StoredTool]", missing: "list[ToolNeed]") -> "Iterator
     for need in missing:
         purpose = "Required on AWS" if need.name == "etcd" else "Optional (adds the API server check)"
         yield ""
-        yield f"{purpose} for {first_of(need.clusters, 5)}:"
+        yield f"{purpose} for {join_first(need.clusters, 5)}:"
         yield f"  {add_command(need.name, need.version)}"

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
-from holdfast.cli.output.render import age, facts, human_bytes, human_seconds, moment, table
+from holdfast.cli.output.render import age, human_bytes, human_seconds, key_value_table, moment, table
 from holdfast.models.drill import DrillEntry, DrillLevel, DrillRecord
-from holdfast.planning.drills.results import caveat
+from holdfast.planning.drills.results import decryption_caveat
 
 _STYLES = {"passed": "green", "failed": "bold red", "inconclusive": "yellow", "skipped": "yellow"}
 _LEVELS: dict[DrillLevel, str] = {
@@ -25,7 +25,7 @@ def drill_table(entries: Iterable[DrillEntry], *, with_cluster: bool) -> Rendera
             entry.cluster_id,
             entry.drill_id,
             Text(entry.result, style=_STYLES[entry.result]),
-            entry.level + caveat(entry),
+            entry.level + decryption_caveat(entry),
             "-" if entry.restore_seconds is None else human_seconds(entry.restore_seconds),
             entry.backup_id or "-",
             entry.reason,
@@ -41,7 +41,7 @@ def drill_details(record: DrillRecord, *, with_error: bool = True) -> Iterator[R
     lines = list(_lines(record))
     if with_error and record.error:
         lines += [("error", f"[{record.error.code}] {record.error.message}"), ("hint", record.error.hint)]
-    yield facts(lines)
+    yield key_value_table(lines)
     if record.checks:
         rows = (
             (

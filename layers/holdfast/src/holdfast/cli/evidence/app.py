@@ -7,7 +7,7 @@ import typer
 
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.evidence.verify import read_signed, verify
-from holdfast.cli.output.render import result, table, working
+from holdfast.cli.output.render import print_result, spinner, table
 
 if TYPE_CHECKING:
     from holdfast.models.evidence import EvidenceReport
@@ -55,7 +55,7 @@ def evidence(
     if not (first and last):
         context.fail("--from and --to are required")
     session, period, outputs = session_of(context), parse_period(first, last), _outputs(context, html, json)
-    with working("reading the records"):
+    with spinner("reading the records"):
         if unsigned or not outputs:
             report = build_report(session.services, period, _cluster_ids(clusters))
             _write_unsigned(report, outputs)
@@ -84,7 +84,7 @@ def sign_off_report(
     reviewer = _validated_text(context, "--reviewer", reviewer)
     comment = comment and _validated_text(context, "--comment", comment)
     reviewed = read_signed(file).document_id
-    with working("signing the report"):
+    with spinner("signing the report"):
         report = _download(session, sign_off(session.services, reviewed, reviewer, comment), outputs)
     _print_report(session, report, outputs)
 
@@ -113,7 +113,7 @@ def accept(
     )
     append(services.audit_trail, exception)
     line = f"recorded an exception for {cluster} from {minute(period.start)} until {minute(period.end)}"
-    result({"exception": exception}, lambda: [line], as_json=session.as_json)
+    print_result({"exception": exception}, lambda: [line], as_json=session.as_json)
 
 
 @app.command()
@@ -139,14 +139,14 @@ def sample(
 
     session, period = session_of(context), parse_period(first, last)
     _check_output(context, "--zip", archive)
-    with working("reading the records"):
+    with spinner("reading the records"):
         facts = build_report(session.services, period, _cluster_ids(clusters)).facts
         drawn = draw_sample(facts, seed, count)
         if archive:
             write_atomically(archive, sample_archive(session.services, drawn))
     rows = [(cluster.cluster_id, minute(slot.due_at), slot.state, slot.backup_id or "-") for cluster, slot in drawn]
     total = f"{len(drawn)} of {facts.coverage.expected:,} expected backups" + (f"; wrote {archive}" if archive else "")
-    result(
+    print_result(
         {
             "sample": [{"cluster_id": cluster.cluster_id, **dict(slot)} for cluster, slot in drawn],
             "unreadable": facts.unreadable,
@@ -165,10 +165,10 @@ def _cluster_ids(clusters: list[str] | None) -> tuple[str, ...]:
 
 
 def _validated_text(context: typer.Context, option: str, value: str) -> str:
-    from holdfast.models.words import WORDS_LIMIT
+    from holdfast.models.text import MAX_TEXT_LENGTH
 
-    if not 0 < len(value.strip()) <= WORDS_LIMIT:
-        context.fail(f"{option} must have 1 to {WORDS_LIMIT} characters")
+    if not 0 < len(value.strip()) <= MAX_TEXT_LENGTH:
+        context.fail(f"{option} must have 1 to {MAX_TEXT_LENGTH} characters")
     return value.strip()
 
 
@@ -217,4 +217,4 @@ def _print_report(session: Session, report: "EvidenceReport", outputs: Outputs) 
         lines.append(f"wrote {path}; {check}")
     if not outputs:
         lines.append("For a signed report, add --html FILE or --json FILE.")
-    result({"evidence": report}, lambda: lines, as_json=session.as_json)
+    print_result({"evidence": report}, lambda: lines, as_json=session.as_json)

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import result
+from holdfast.cli.output.render import print_result
 from holdfast.errors import DamagedError, InvalidInputError
 
 if TYPE_CHECKING:
-    from holdfast.signing.documents import Signed
+    from holdfast.signing.documents import SignedDocument
 
 _MAX_REPORT_BYTES, _MAX_KEY_BYTES = 512 * 1024**2, 64 * 1024
 _EXPORT_KEY_COMMAND = "holdfast backup signing-key > KEY.pem"
@@ -44,10 +44,10 @@ def verify(
         ]
     lines.append(f"Key: sha256:{fingerprint}")
     value = {"report_id": signed.document_id, "key_sha256": fingerprint, "key_trusted": key is not None}
-    result({"signature": value}, lambda: lines, as_json=session_of(context).as_json)
+    print_result({"signature": value}, lambda: lines, as_json=session_of(context).as_json)
 
 
-def read_signed(file: Path) -> "Signed":
+def read_signed(file: Path) -> "SignedDocument":
     from holdfast.signing.documents import verify_document
 
     return verify_document(_read(file, _MAX_REPORT_BYTES, "evidence_unsigned"), str(file))

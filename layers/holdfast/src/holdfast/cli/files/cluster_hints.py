@@ -42,12 +42,12 @@ _FORMATS = {
 
 CLUSTER = FileKind(
     model=ClusterSpec,
-    invalid="cluster_spec_invalid",
-    unreadable="cluster_file_unreadable",
-    one="one file describes one cluster",
-    start="start from docs/examples/cluster.yaml",
-    top="a cluster file has the top-level fields id, driver and transport",
-    reference="see docs/reference/cluster.md for all fields and docs/examples/cluster.yaml for an example",
-    hints=_HINTS,
-    forms=_FORMATS,
+    invalid_code="cluster_spec_invalid",
+    unreadable_code="cluster_file_unreadable",
+    single_item_hint="one file describes one cluster",
+    example_hint="start from docs/examples/cluster.yaml",
+    top_level_hint="a cluster file has the top-level fields id, driver and transport",
+    reference_hint="see docs/reference/cluster.md for all fields and docs/examples/cluster.yaml for an example",
+    field_hints=_HINTS,
+    field_formats=_FORMATS,
 )

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from urllib.parse import urlsplit
 
-from holdfast.cli.files.yaml_text import plain_text
+from holdfast.cli.files.yaml_text import normalize_text
 from holdfast.errors import InvalidInputError
 
 _HEADER = re.compile(r"\s*\[\s*([^]]*?)\s*]\s*(?:[#;].*)?")
@@ -53,8 +53,8 @@ class Contexts:
         return self.named[name]
 
 
-def read(text: str, where: str = "contexts") -> Contexts:
-    """Parse the file. `where` is its name in error messages.
+def parse_contexts(text: str, filename: str = "contexts") -> Contexts:
+    """Parse the file. `filename` is its name in error messages.
 
     Raises InvalidInputError `contexts_invalid` with the line number. Unknown settings are errors, because ignoring one
     could select the wrong region.
@@ -67,7 +67,7 @@ def read(text: str, where: str = "contexts") -> Contexts:
         if header := _HEADER.fullmatch(line):
             section = header[1]
             if section in sections:
-                raise _invalid(f"{where}:{number}", f"[{section}] is defined twice")
+                raise _invalid(f"{filename}:{number}", f"[{section}] is defined twice")
             _check_name(section)
             sections[section] = {}
             continue
@@ -80,7 +80,7 @@ def read(text: str, where: str = "contexts") -> Contexts:
             sections[section][key] = value
         else:
             raise _invalid(
-                f"{where}:{number}",
+                f"{filename}:{number}",
                 f"unknown setting {pair[1]}" if pair else "expected [NAME] or SETTING = VALUE",
             )
     return Contexts({name: NamedContext(**values) for name, values in sections.items()}, current)
@@ -96,7 +96,7 @@ def add_context(text: str, name: str, context: NamedContext, *, replace: bool = 
         raise InvalidInputError(
             "endpoint_invalid", "the endpoint URL contains a password, and contexts must not contain secrets"
         )
-    if name in read(text).named:
+    if name in parse_contexts(text).named:
         if not replace:
             raise InvalidInputError(
                 "context_exists", f"context {name} already exists", hint="to change it, pass --replace"
@@ -110,7 +110,7 @@ def add_context(text: str, name: str, context: NamedContext, *, replace: bool = 
 
 def remove_context(text: str, name: str) -> str:
     """Return the text without the context. Raises InvalidInputError `context_unknown`."""
-    contexts = read(text)
+    contexts = parse_contexts(text)
     contexts.get(name)
     text = _without_section(text, name)
     return use_context(text, "") if contexts.current == name else text
@@ -119,7 +119,7 @@ def remove_context(text: str, name: str) -> str:
 def use_context(text: str, name: str) -> str:
     """Return the text with `name` as the current context ("" for none). Raises InvalidInputError `context_unknown`."""
     if name:
-        read(text).get(name)
+        parse_contexts(text).get(name)
     lines = _lines(text)
     first_header = next((index for index, line in enumerate(lines) if _HEADER.fullmatch(line)), len(lines))
     rest = [line for line in lines[:first_header] if not re.match(rf"\s*{_CURRENT}\s*[=:]", line, re.IGNORECASE)]
@@ -141,7 +141,7 @@ def _without_section(text: str, name: str) -> str:
 
 
 def _lines(text: str) -> list[str]:
-    return plain_text(text).split("\n")
+    return normalize_text(text).split("\n")
 
 
 def _check_name(name: str) -> None:

@@ -7,7 +7,7 @@ from pydantic import BaseModel, ValidationError
 
 from holdfast.cli.files.cluster_hints import CLUSTER
 from holdfast.cli.files.file_kind import FileKind
-from holdfast.cli.files.spec_mistakes import Mistake, mistakes_of
+from holdfast.cli.files.spec_problems import FileProblem, describe_errors
 from holdfast.cli.files.spec_source import read_source
 from holdfast.cli.files.yaml_document import Document, YamlError, read_document
 from holdfast.errors import InvalidInputError
@@ -37,7 +37,7 @@ def parse_cluster_spec(text: str, name: str) -> ClusterSpec:
     Raises InvalidInputError `cluster_spec_invalid` with one line per error. If only a schedule is invalid, the error
     has that schedule check's code instead (planning/schedules/schedule.py).
     """
-    return parse_file(text, name, CLUSTER, before=_schedule_errors)
+    return parse_file(text, name, CLUSTER, check_document=_schedule_errors)
 
 
 def parse_file[M: BaseModel](
@@ -45,40 +45,40 @@ def parse_file[M: BaseModel](
     name: str,
     kind: FileKind[M],
     *,
-    before: Callable[[Document], Iterable[Mistake]] = lambda _: (),
-    after: Callable[[Document, M], Iterable[Mistake]] = lambda _document, _spec: (),
+    check_document: Callable[[Document], Iterable[FileProblem]] = lambda _: (),
+    check_model: Callable[[Document, M], Iterable[FileProblem]] = lambda _document, _spec: (),
 ) -> M:
-    """Parse and validate a file. `before` adds checks on the document, and `after` adds checks on the valid model.
+    """Parse and validate a file. `check_document` runs before validation, and `check_model` after it.
 
-    Raises InvalidInputError with the code that all of the file's errors share, or else with `kind.invalid`.
+    Raises InvalidInputError with the code that all of the file's errors share, or else with `kind.invalid_code`.
     """
-    mistakes: list[Mistake] = []
+    mistakes: list[FileProblem] = []
     try:
-        document = read_document(text, kind.one)
-        _reject_kubernetes_resource(document, kind.top)
-        mistakes += before(document)
+        document = read_document(text, kind.single_item_hint)
+        _reject_kubernetes_resource(document, kind.top_level_hint)
+        mistakes += check_document(document)
         spec = kind.model.model_validate(document.value)
-        mistakes += after(document, spec)
+        mistakes += check_model(document, spec)
         if not mistakes:
             return spec
     except YamlError as problem:
-        mistakes.append(Mistake(problem.place, problem.what, problem.hint))
+        mistakes.append(FileProblem(problem.position, problem.message, problem.hint))
     except ValidationError as error:
-        mistakes += mistakes_of(document, error, kind)
+        mistakes += describe_errors(document, error, kind)
     # Raise outside the except blocks: the input may contain a pasted secret, which exception chaining would leak.
     codes = {each.code for each in mistakes}
-    lines = [each.line(name) for each in sorted(mistakes)]
+    lines = [each.format(name) for each in sorted(mistakes)]
     code = codes.pop() if len(codes) == 1 else ""
-    raise InvalidInputError(code or kind.invalid, "\n".join(lines), hint=kind.reference)
+    raise InvalidInputError(code or kind.invalid_code, "\n".join(lines), hint=kind.reference_hint)
 
 
 def _reject_kubernetes_resource(document: Document, hint: str) -> None:
     if isinstance(document.value, dict) and "apiVersion" in document.value:
-        position = document.place(("apiVersion",), of_key=True)
+        position = document.locate(("apiVersion",), of_key=True)
         raise YamlError(position, f"this looks like a Kubernetes resource; {hint}")
 
 
-def _schedule_errors(document: Document) -> Iterator[Mistake]:
+def _schedule_errors(document: Document) -> Iterator[FileProblem]:
     for section, field, check in _SCHEDULE_CHECKS:
         fields = document.value.get(section) if isinstance(document.value, dict) else None
         expression = fields.get(field) if isinstance(fields, dict) else None
@@ -86,5 +86,5 @@ def _schedule_errors(document: Document) -> Iterator[Mistake]:
             try:
                 check(expression)
             except InvalidInputError as error:
-                position = document.place((section, field))
-                yield Mistake(position, f"{section}.{field}: {error.message}", error.hint, error.code)
+                position = document.locate((section, field))
+                yield FileProblem(position, f"{section}.{field}: {error.message}", error.hint, error.code)

@@ -23,9 +23,9 @@ def write_spec(folder: Path, spec: "ClusterSpec", *, replace: bool = False) -> N
     _write(folder, spec.id, spec_text(spec), replace=replace)
 
 
-def write_draft(folder: Path, cluster_id: str, fields: "Mapping[str, object]", lacks: str) -> None:
+def write_draft(folder: Path, cluster_id: str, fields: "Mapping[str, object]", missing: str) -> None:
     """Write an incomplete cluster file, with comments on what is missing. Raises the same errors as `write_spec`."""
-    comments = "".join(f"# {line}".rstrip() + "\n" for line in ("This file is incomplete.", *lacks.splitlines()))
+    comments = "".join(f"# {line}".rstrip() + "\n" for line in ("This file is incomplete.", *missing.splitlines()))
     _write(folder, cluster_id, comments + _yaml(dict(fields)))
 
 

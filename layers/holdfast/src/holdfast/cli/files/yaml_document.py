@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from holdfast.cli.files.yaml_text import plain_text
+from holdfast.cli.files.yaml_text import normalize_text
 
 _MAX_DEPTH = 20
 _ASTERISK_HINT = 'put values with * in quotes: "*/15 * * * *"'
@@ -25,7 +25,7 @@ _TYPES = (
 
 
 @dataclass(frozen=True, order=True)
-class Place:
+class Position:
     """Line and column, both counted from 1."""
 
     line: int
@@ -35,10 +35,10 @@ class Place:
 class YamlError(Exception):
     """A YAML error and its position. It never quotes the text, which may contain a pasted secret."""
 
-    def __init__(self, place: Place, what: str, hint: str = "") -> None:
-        super().__init__(what)
-        self.place = place
-        self.what = what
+    def __init__(self, position: Position, message: str, hint: str = "") -> None:
+        super().__init__(message)
+        self.position = position
+        self.message = message
         self.hint = hint
 
 
@@ -49,7 +49,7 @@ class Document:
         self.value = value
         self._root = root
 
-    def place(self, path: tuple[int | str, ...], *, of_key: bool = False) -> Place:
+    def locate(self, path: tuple[int | str, ...], *, of_key: bool = False) -> Position:
         """Return the position of the value at `path`, or of its nearest existing ancestor.
 
         Parts that match no key (pydantic's union branch names) are skipped. With `of_key`, return the position of the
@@ -82,15 +82,15 @@ def _construct_stripped_str(loader: _Loader, node: yaml.ScalarNode) -> str:
 _Loader.add_constructor("tag:yaml.org,2002:str", _construct_stripped_str)
 
 
-def read_document(text: str, one: str = "one file describes one cluster") -> Document:
-    """Parse the text's only document, or raise YamlError. `one` is the hint for a multi-document file."""
-    text = plain_text(text)
+def read_document(text: str, multi_document_hint: str = "one file describes one cluster") -> Document:
+    """Parse the text's only document, or raise YamlError. A second document gets `multi_document_hint`."""
+    text = normalize_text(text)
     try:
-        _check_shape(text, one)
+        _check_shape(text, multi_document_hint)
         loader = _Loader(text)
         root = _first_non_empty(loader)
         if root is None:
-            raise YamlError(Place(1, 1), "the file is empty")
+            raise YamlError(Position(1, 1), "the file is empty")
         _check_keys(root)
         return Document(loader.construct_document(root), root)
     except yaml.MarkedYAMLError as error:
@@ -100,7 +100,7 @@ def read_document(text: str, one: str = "one file describes one cluster") -> Doc
         ) from None
     except yaml.reader.ReaderError as error:
         before = text[: error.position]
-        position = Place(before.count("\n") + 1, len(before) - before.rfind("\n"))
+        position = Position(before.count("\n") + 1, len(before) - before.rfind("\n"))
         raise YamlError(position, "contains a character that YAML does not allow") from None
 
 
@@ -130,7 +130,7 @@ def _first_non_empty(loader: _Loader) -> yaml.Node | None:
 def _check_shape(text: str, multi_document_hint: str) -> None:
     """Check depth, anchors, tags and document count on the event stream, before any node is built."""
     depth = 0
-    first = current = Place(0, 0)
+    first = current = Position(0, 0)
     for event in yaml.parse(text, Loader=_Loader):
         position = _mark_position(event.start_mark)
         if isinstance(event, yaml.DocumentStartEvent):
@@ -163,7 +163,7 @@ def _check_keys(node: yaml.Node) -> None:
             _check_keys(each)
     if not isinstance(node, yaml.MappingNode):
         return
-    seen: dict[str, Place] = {}
+    seen: dict[str, Position] = {}
     for key, value in node.value:
         position = _node_position(key)
         if not isinstance(key, yaml.ScalarNode):
@@ -187,10 +187,10 @@ def _entry(node: yaml.Node, part: int | str) -> tuple[yaml.Node, yaml.Node] | No
     return None
 
 
-def _node_position(node: yaml.Node) -> Place:
+def _node_position(node: yaml.Node) -> Position:
     return _mark_position(node.start_mark)
 
 
-def _mark_position(mark: Any) -> Place:
+def _mark_position(mark: Any) -> Position:
     """Convert a zero-based PyYAML mark, defaulting to the start of the file."""
-    return Place(mark.line + 1, mark.column + 1) if mark else Place(1, 1)
+    return Position(mark.line + 1, mark.column + 1) if mark else Position(1, 1)

@@ -12,7 +12,7 @@ _INVISIBLE = dict.fromkeys((0xAD, 0x200B, 0x200E, 0x2060, 0xFEFF))
 _BETWEEN_WORDS = re.compile(r"(?<=\S)[ \t]+|^[ \t]+(?=#|$)", re.MULTILINE)
 
 
-def plain_text(text: str) -> str:
+def normalize_text(text: str) -> str:
     text = (
         unicodedata.normalize("NFC", text.translate(_UNICODE_SPACES | _INVISIBLE))
         .replace("\r\n", "\n")

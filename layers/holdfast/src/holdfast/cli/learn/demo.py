@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import console, facts, human_bytes, human_seconds, result
+from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
 from holdfast.errors import PermanentError
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution
 
@@ -46,8 +46,12 @@ def demo(
     session = session_of(context)
     with ConsoleView(console(stderr=session.as_json)) as view:
         demo_run = run_demo(view, load_cluster_spec, keep=keep, distribution=distribution)
-    kept = {"environment": demo_run.kept.environment, "home": str(demo_run.folder.home.path)} if demo_run.kept else None
-    result(
+    kept = (
+        {"environment": demo_run.running_stack.environment, "home": str(demo_run.folder.home.path)}
+        if demo_run.running_stack
+        else None
+    )
+    print_result(
         {"demo": demo_run.figures, "page": str(demo_run.page), "kept": kept},
         lambda: _summary(demo_run),
         as_json=session.as_json,
@@ -62,15 +66,15 @@ def demo(
 
 def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
     yield ""
-    yield facts(_lines(demo_run.figures))
+    yield key_value_table(_lines(demo_run.figures))
     yield ""
     yield f"Fleet report (open it in a browser): {demo_run.page.as_uri()}"
     yield ""
     yield "What to try next:"
     if shutil.which("holdfast") is None:
         yield f"  . {Path(sys.prefix) / 'bin' / 'activate'}"
-    if demo_run.kept:
-        yield f"  {demo_run.kept.export_line}"
+    if demo_run.running_stack:
+        yield f"  {demo_run.running_stack.export_line}"
         for command in ("backup list demo", "backup show demo latest", "backup verify demo latest", "run list demo"):
             yield f"  holdfast {command}"
         if demo_run.figures.restore:

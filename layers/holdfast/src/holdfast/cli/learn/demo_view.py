@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from holdfast.cli.output.render import facts, human_seconds, say, table
+from holdfast.cli.output.render import echo, human_seconds, key_value_table, table
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -70,7 +70,7 @@ class ConsoleView:
 
         self._stop_spinner()
         database = report.database
-        say(self._screen, backup_table(entries), indent=INDENT)
+        echo(self._screen, backup_table(entries), indent=INDENT)
         self.note(
             f"read back and checked in {human_seconds(report.seconds)}: revision {database.head.revision}, "
             f"{database.live_keys} live keys, {database.records} records, "
@@ -79,8 +79,8 @@ class ConsoleView:
 
     def plan(self, plan: "RestorePlan") -> None:
         self._stop_spinner()
-        for part in (facts(_header(plan)), "", table(("", "PHASE", "STEP", "NODES", "WHAT"), _steps(plan))):
-            say(self._screen, part, indent=INDENT)
+        for part in (key_value_table(_header(plan)), "", table(("", "PHASE", "STEP", "NODES", "WHAT"), _steps(plan))):
+            echo(self._screen, part, indent=INDENT)
 
     def change(self, observations: "Iterable[ObservedChange]") -> "ObservedChange":
         from holdfast.cli.restores.change_live import show_change

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.output.render import facts, result
+from holdfast.cli.output.render import key_value_table, print_result
 from holdfast.errors import InvalidInputError
 
 _PAGE = re.compile(r"docs/(?:[a-z-]+/)*([a-z0-9-]+)\.md|docs/examples/([a-z0-9.-]+\.(?:yaml|json))")
@@ -29,21 +29,21 @@ def explain(
         value = dict(
             zip(("code", "family", "meaning", "next"), (topic, *map(_strip_markdown, codes[topic])), strict=True)
         )
-        result({"explained": value}, lambda: [facts(value.items())], as_json=as_json)
+        print_result({"explained": value}, lambda: [key_value_table(value.items())], as_json=as_json)
     elif topic in pages:
         text = pages[topic].read_text("utf-8")
         if as_json:
-            result({"explained": {"page": topic, "text": text}}, lambda: (), as_json=True)
+            print_result({"explained": {"page": topic, "text": text}}, lambda: (), as_json=True)
         else:
             typer.echo(text, nl=False)
     elif topic:
         raise _unknown(topic, (*codes, *pages))
     else:
         titles = {name: _title(path) for name, path in sorted(pages.items())}
-        result({"explained": {"pages": titles}}, lambda: [facts(titles.items())], as_json=as_json)
+        print_result({"explained": {"pages": titles}}, lambda: [key_value_table(titles.items())], as_json=as_json)
 
 
-def as_command(text: str) -> str:
+def replace_doc_paths(text: str) -> str:
     """Replace docs/ paths with the command that shows the page, for users without a clone."""
     return _PAGE.sub(lambda match: f"`holdfast explain {match[1] or match[2]}`", text)
 
@@ -51,7 +51,7 @@ def as_command(text: str) -> str:
 def _pages() -> Mapping[str, Path]:
     from holdfast.local import project
 
-    root = project.own_clone(project.PACKAGE) or project.CARRIED
+    root = project.editable_clone(project.PACKAGE) or project.BUNDLED
     return dict(_pages_in(root / "docs"))
 
 

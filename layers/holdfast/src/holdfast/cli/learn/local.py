@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import facts, moment, result
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import key_value_table, moment, print_result
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 app = typer.Typer(help="Run Holdfast on a local AWS emulator.", no_args_is_help=True)
 
 
-def steps_on_stderr() -> Callable[[str], None]:
+def progress_printer() -> Callable[[str], None]:
     return lambda text: typer.echo(f"{datetime.now(UTC):%H:%M:%S} {text}", err=True)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def up(
     context: typer.Context,
     port: Annotated[
@@ -36,39 +36,39 @@ def up(
     from holdfast.local import stack
     from holdfast.local.home import find
 
-    running = stack.up(find(), steps_on_stderr(), port=port, parameters={"HttpApi": "yes"})
-    result({"stack": as_value(running)}, lambda: _view(running), as_json=session_of(context).as_json)
+    running = stack.up(find(), progress_printer(), port=port, parameters={"HttpApi": "yes"})
+    print_result({"stack": stack_json(running)}, lambda: _view(running), as_json=session_of(context).as_json)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def down(context: typer.Context) -> None:
     """Stop the embedded stack and discard its data, including backups."""
     from holdfast.local import stack
     from holdfast.local.home import find
 
     stopped = stack.down(find())
-    result(
+    print_result(
         {"stopped": stopped},
         lambda: ["the stack is stopped" if stopped else "no stack was running"],
         as_json=session_of(context).as_json,
     )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def status(context: typer.Context) -> None:
     """Show whether the embedded stack is running, and its addresses."""
     from holdfast.local import stack
     from holdfast.local.home import find
 
     running = stack.status(find())
-    result(
-        {"stack": as_value(running) if running else None},
+    print_result(
+        {"stack": stack_json(running) if running else None},
         lambda: _view(running) if running else ["no stack is running; to start one: holdfast local up"],
         as_json=session_of(context).as_json,
     )
 
 
-def as_value(running: "StackInfo") -> dict[str, Any]:
+def stack_json(running: "StackInfo") -> dict[str, Any]:
     return {
         **running.model_dump(),
         "endpoint": running.endpoint,
@@ -84,4 +84,4 @@ def _view(running: "StackInfo") -> "list[RenderableType]":
         ("since", moment(running.started_at)),
         ("process", str(running.pid)),
     )
-    return [facts(pairs), "", "To use it in this shell:", f"  {running.export_line}"]
+    return [key_value_table(pairs), "", "To use it in this shell:", f"  {running.export_line}"]

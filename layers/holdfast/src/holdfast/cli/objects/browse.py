@@ -19,11 +19,11 @@ from holdfast.cli.objects.options import (
     NamespaceOption,
     ObjectArgument,
     SelectorOption,
-    opened_backup,
+    open_backup_snapshot,
     split_object,
 )
 from holdfast.cli.objects.views import print_comparison, print_listing, print_object
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 
 
 def list_objects(
@@ -45,7 +45,9 @@ def list_objects(
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
-    with opened_backup(session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config) as snapshot:
+    with open_backup_snapshot(
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+    ) as snapshot:
         objects = listing.list_objects(snapshot, object_filter, count_only=count)
     print_listing(objects, as_json=session.as_json)
 
@@ -71,12 +73,14 @@ def get_object(
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
     decrypt = decrypt or reveal
-    with opened_backup(session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config) as snapshot:
+    with open_backup_snapshot(
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+    ) as snapshot:
         stored = snapshot.get(kind, name, namespace)
     obj, unknown_fields = stored.decoded()
     if reveal:
         record = record_reveal(session.services, cluster, backup, stored.key)
-        say(console(stderr=True), f"note: this access is recorded in {record}")
+        echo(console(stderr=True), f"note: this access is recorded in {record}")
     print_object(obj, unknown_fields, reveal=reveal, managed_fields=show_managed_fields)
 
 
@@ -100,7 +104,7 @@ def diff(
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
-    open_backup = partial(opened_backup, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
+    open_backup = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
         from holdfast.engine.live.connection import connect
         from holdfast.engine.objects.live_diff import compare_live

@@ -9,7 +9,7 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.objects.options import ClusterArgument, KindOption, NamespaceOption, split_object
-from holdfast.cli.output.render import result, table
+from holdfast.cli.output.render import print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -40,7 +40,7 @@ def find(
     search = find_objects(
         session.services, cluster, name.strip(), namespace=namespace, kind=kind, deleted=deleted, limit=limit
     )
-    result(dict(search), lambda: _report(cluster, search), as_json=session.as_json)
+    print_result(dict(search), lambda: _report(cluster, search), as_json=session.as_json)
 
 
 def _report(cluster: str, search: "ObjectSearch") -> "Iterator[RenderableType]":

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.output.render import console, human_bytes, say
+from holdfast.cli.output.render import console, echo, human_bytes
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
@@ -60,7 +60,7 @@ def load_keyring(encryption_config: Path | None) -> "Keyring | None":
     return keyring_from_file(encryption_config)
 
 
-def opened_backup(
+def open_backup_snapshot(
     session: "Session",
     cluster: str,
     backup: str,
@@ -81,12 +81,12 @@ def opened_backup(
         return file_keyring or keyring_from_bundles(session.services.secrets_reader, manifest)
 
     def announce(manifest: "Manifest") -> None:
-        say(
+        echo(
             console(stderr=True),
             f"note: downloading {backup} ({human_bytes(manifest.snapshot.size)}), which has no object index."
             f" To create it: holdfast backup index {cluster}",
         )
 
     return open_backup(
-        session.services, cluster, backup, keys=keys if decrypt or file_keyring else None, on_unindexed=announce
+        session.services, cluster, backup, load_keys=keys if decrypt or file_keyring else None, on_unindexed=announce
     )

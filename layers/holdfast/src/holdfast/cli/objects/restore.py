@@ -17,18 +17,18 @@ from holdfast.cli.objects.options import (
     EncryptionConfigOption,
     KindOption,
     SelectorOption,
-    opened_backup,
+    open_backup_snapshot,
 )
-from holdfast.cli.output.render import result, table
+from holdfast.cli.output.render import print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.models.plan import Finding
-    from holdfast.planning.object_restore.export import Exported
+    from holdfast.planning.object_restore.export import ExportedObject
 
 
-class Allowed(StrEnum):
+class OverrideCode(StrEnum):
     backup_not_verified = "backup_not_verified"
     manifest_unsigned = "manifest_unsigned"
 
@@ -70,7 +70,7 @@ def extract(
     from holdfast.engine.object_restore.selection import select
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.planning.object_restore.export import export
-    from holdfast.planning.object_restore.summary import arguments, selection_warnings
+    from holdfast.planning.object_restore.summary import cli_arguments, selection_warnings
 
     request = object_request(
         names=names,
@@ -85,14 +85,16 @@ def extract(
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
     if reveal:
-        record_reveal(session.services, cluster, backup, f"the Secrets of {arguments(request)}")
-    with opened_backup(session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config) as snapshot:
+        record_reveal(session.services, cluster, backup, f"the Secrets of {cli_arguments(request)}")
+    with open_backup_snapshot(
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+    ) as snapshot:
         selected = select(snapshot, request)
-    exported = list(export(selected.candidates, request, secrets=reveal))
+    exported = list(export(selected.candidates, request, include_secrets=reveal))
     files = ((each.file, yaml_text(each.manifest)) for each in exported if each.file)
     write_files(folder, files, private=reveal or request.decrypt)
     warnings = list(selection_warnings(cluster, selected.candidates, selected.hidden))
-    result(
+    print_result(
         {"directory": str(folder), "objects": [each.entry for each in exported], "warnings": warnings},
         lambda: _extract_summary(folder, exported, warnings),
         as_json=session.as_json,
@@ -102,7 +104,7 @@ def extract(
 
 
 def _extract_summary(
-    folder: Path, exported: "Sequence[Exported]", warnings: "Sequence[Finding]"
+    folder: Path, exported: "Sequence[ExportedObject]", warnings: "Sequence[Finding]"
 ) -> "Iterator[RenderableType]":
     yield table(
         ("OBJECT", "FILE", "DETAILS"), ((each.item.label, each.file or "-", each.item.reason) for each in exported)
@@ -130,7 +132,7 @@ def restore(
     ] = False,
     allow_unknown_fields: UnknownFieldsOption = False,
     allow: Annotated[
-        list[Allowed] | None,
+        list[OverrideCode] | None,
         typer.Option("--allow", metavar="CODE", help="Override the check with this code; repeatable."),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the plan.")] = False,
@@ -142,7 +144,7 @@ def restore(
     """
     from holdfast.cli.restores.restore import show_preview, start_run
     from holdfast.engine.object_restore.request import object_request
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
 
     objects = object_request(
         names=names,
@@ -155,8 +157,8 @@ def restore(
     )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster) if dry_run else cluster
-    backup = resolve_backup(session, cluster, backup, changes=not dry_run)
-    request = request_of(cluster=cluster, backup=backup, objects=objects, allow=sorted(set(map(str, allow or ()))))
+    backup = resolve_backup(session, cluster, backup, mutating=not dry_run)
+    request = change_request(cluster=cluster, backup=backup, objects=objects, allow=sorted(set(map(str, allow or ()))))
     if dry_run:
         show_preview(session, request)
     else:

@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.as_yaml import yaml_text
-from holdfast.cli.output.render import console, human_bytes, result, say, table
+from holdfast.cli.output.render import console, echo, human_bytes, print_result, table
 from holdfast.cli.output.text import json_text
 from holdfast.objects.masking import masked
-from holdfast.planning.text.name_lists import first_of, summarize
+from holdfast.planning.text.name_lists import join_first, summarize
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.engine.objects.diff import Change, Comparison
-    from holdfast.engine.objects.listing import Listing, Unreadable
-    from holdfast.objects.stored import Listed
+    from holdfast.engine.objects.listing import Listing, UnreadableObject
+    from holdfast.objects.stored import ListingEntry
 
 # A table measures all its cells before it prints a line, so a long list is split into several tables.
 _MAX_TABLE_ROWS = 10_000
@@ -25,20 +25,20 @@ _MAX_SHOWN_FIELDS = 3
 _MAX_PATH_WIDTH = 28
 
 
-def print_object(found: dict[str, Any], unknown: list[str], *, reveal: bool, managed_fields: bool) -> None:
+def print_object(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool, managed_fields: bool) -> None:
     """Print an object as `kubectl get` would. Notes go to standard error."""
     if not managed_fields:
-        found["metadata"].pop("managedFields", None)
-    shown = found if reveal else masked(found)
+        obj["metadata"].pop("managedFields", None)
+    shown = obj if reveal else masked(obj)
     notes = console(stderr=True)
-    if unknown:
-        say(
+    if unknown_fields:
+        echo(
             notes,
-            f"warning: {len(unknown)} fields are unknown to this version of Holdfast, so their protobuf field numbers "
-            f"are shown instead of names: {summarize(unknown)}",
+            f"warning: {len(unknown_fields)} fields are unknown to this version of Holdfast, so their protobuf "
+            f"field numbers are shown instead of names: {summarize(unknown_fields)}",
         )
-    if shown != found:
-        say(notes, "note: the values of the Secret are masked; --reveal shows them")
+    if shown != obj:
+        echo(notes, "note: the values of the Secret are masked; --reveal shows them")
     if OUTPUT.get() is OutputFormat.json:
         sys.stdout.write(json_text(_sorted(shown), indent=2) + "\n")
     else:
@@ -52,15 +52,15 @@ def _sorted(value: Any) -> Any:
     return [_sorted(each) for each in value] if isinstance(value, list) else value
 
 
-def print_listing(found: "Listing", *, as_json: bool) -> None:
+def print_listing(listing: "Listing", *, as_json: bool) -> None:
     values = {
-        "objects": found.objects,
-        "counts": dict(sorted(found.counts.items())),
-        "unreadable": found.unreadable,
-        "other_keys": found.other_keys,
-        "hidden": found.hidden,
+        "objects": listing.objects,
+        "counts": dict(sorted(listing.counts.items())),
+        "unreadable": listing.unreadable,
+        "other_keys": listing.other_keys,
+        "hidden": listing.hidden,
     }
-    result(values, lambda: _listing(found), as_json=as_json)
+    print_result(values, lambda: _listing(listing), as_json=as_json)
 
 
 def _listing(listing: "Listing") -> "Iterator[RenderableType]":
@@ -88,14 +88,18 @@ def _listing(listing: "Listing") -> "Iterator[RenderableType]":
     yield from _warnings(listing.unreadable)
 
 
-def _object_row(obj: "Listed") -> tuple[str, ...]:
+def _object_row(obj: "ListingEntry") -> tuple[str, ...]:
     labels = ",".join(f"{name}={value}" for name, value in obj.labels.items())
     created = "encrypted" if obj.encryption else (obj.created_at or "-").replace("T", " ")
     return obj.namespace or "-", obj.kind, obj.name, created, human_bytes(obj.size), labels or "-"
 
 
-def print_comparison(found: "Comparison", *, as_json: bool) -> None:
-    result({"changes": found.changes, "unreadable": found.unreadable}, lambda: _comparison(found), as_json=as_json)
+def print_comparison(comparison: "Comparison", *, as_json: bool) -> None:
+    print_result(
+        {"changes": comparison.changes, "unreadable": comparison.unreadable},
+        lambda: _comparison(comparison),
+        as_json=as_json,
+    )
 
 
 def _comparison(comparison: "Comparison") -> "Iterator[RenderableType]":
@@ -109,7 +113,7 @@ def _comparison(comparison: "Comparison") -> "Iterator[RenderableType]":
 
 def _change_row(change: "Change") -> tuple[str, ...]:
     paths = ["(encrypted)"] if change.fields is None else [_shorten(each) for each in change.fields]
-    details = first_of(paths, _MAX_SHOWN_FIELDS)
+    details = join_first(paths, _MAX_SHOWN_FIELDS)
     if change.by:
         details += f" by {', '.join(dict.fromkeys(each.name for each in change.by))}"
     return change.change, change.namespace or "-", change.kind, change.name, details.strip() or "-"
@@ -122,5 +126,5 @@ def _shorten(path: str) -> str:
     return f"…{path[-_MAX_PATH_WIDTH:]}"
 
 
-def _warnings(unreadable: "Iterable[Unreadable]") -> Iterator[str]:
+def _warnings(unreadable: "Iterable[UnreadableObject]") -> Iterator[str]:
     return (f"warning: {each.key} cannot be read: {each.reason}" for each in unreadable)

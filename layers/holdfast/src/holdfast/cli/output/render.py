@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.text import json_text, one_line
 from holdfast.planning.text.figures import age as age
+from holdfast.planning.text.figures import format_elapsed as format_elapsed
 from holdfast.planning.text.figures import human_bytes as human_bytes
 from holdfast.planning.text.figures import human_seconds as human_seconds
 from holdfast.planning.text.figures import human_speed as human_speed
-from holdfast.planning.text.figures import lasted as lasted
 from holdfast.planning.text.figures import moment as moment
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ PIPE_WIDTH = 100_000
 RUN_STYLES = {"succeeded": "green", "failed": "bold red", "refused": "red", "running": "cyan", "waiting": "dim"}
 
 
-def stamp(value: datetime | None) -> str:
+def timestamp_prefix(value: datetime | None) -> str:
     """Return the timestamp for a line, or blank padding of the same width if the time is unknown."""
     return " " * len("2026-11-20 15:43:00Z") if value is None else moment(value)
 
@@ -66,7 +66,7 @@ def table(
     )
 
 
-def facts(pairs: Iterable[tuple[str, str]]) -> "FittedTable":
+def key_value_table(pairs: Iterable[tuple[str, str]]) -> "FittedTable":
     """Return a two-column table of names and values."""
     from rich.text import Text
 
@@ -75,7 +75,7 @@ def facts(pairs: Iterable[tuple[str, str]]) -> "FittedTable":
     return FittedTable((Column(), Column()), tuple((Text(name, style="dim"), as_cell(value)) for name, value in pairs))
 
 
-def result(value: Mapping[str, Any], human: Callable[[], Iterable["RenderableType"]], *, as_json: bool) -> None:
+def print_result(value: Mapping[str, Any], human: Callable[[], Iterable["RenderableType"]], *, as_json: bool) -> None:
     """Print the result of a command: `value` as JSON or YAML, or the parts that `human` renders."""
     if as_json:
         from pydantic_core import to_jsonable_python
@@ -90,17 +90,17 @@ def result(value: Mapping[str, Any], human: Callable[[], Iterable["RenderableTyp
         return
     screen = console()
     for part in human():
-        say(screen, part)
+        echo(screen, part)
 
 
-def working(text: str) -> "Status":
+def spinner(text: str) -> "Status":
     """Return a context manager that shows a spinner on standard error, if that is a terminal."""
     from rich.text import Text
 
     return console(stderr=True).status(Text(one_line(text)))
 
 
-def say(screen: "Console", part: "RenderableType", *, indent: int = 0) -> None:
+def echo(screen: "Console", part: "RenderableType", *, indent: int = 0) -> None:
     """Print text or a table without wrapping lines that users may copy. Redirected output has no trailing spaces.
 
     A string is always printed as one line; use a Text for several lines.

@@ -23,7 +23,7 @@ class Column:
     """A table column. On a narrow terminal, columns are dropped by ascending `drop_order`; 0 means never."""
 
     name: str = ""
-    right: bool = False
+    right_aligned: bool = False
     drop_order: int = 0
 
 
@@ -89,7 +89,9 @@ class FittedTable:
         return widths
 
     def _lines(self, row: tuple[Text, ...], widths: dict[int, int]) -> Iterator[Text]:
-        cells = [(_wrap_cell(row[index], width), width, self.columns[index].right) for index, width in widths.items()]
+        cells = [
+            (_wrap_cell(row[index], width), width, self.columns[index].right_aligned) for index, width in widths.items()
+        ]
         for number in range(max(len(lines) for lines, _, _ in cells)):
             line = Text()
             for lines, width, right in cells:
@@ -125,13 +127,13 @@ class Indented:
     """Indented text or an indented table. No line is cut off."""
 
     part: Text | FittedTable
-    by: int
+    indent: int
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         part = self.part
-        lines = part.split("\n") if isinstance(part, Text) else part.lines(options.max_width - self.by)
+        lines = part.split("\n") if isinstance(part, Text) else part.lines(options.max_width - self.indent)
         for line in lines or (Text(),):
-            yield _no_wrap(Text(" " * self.by) + line)
+            yield _no_wrap(Text(" " * self.indent) + line)
 
 
 def as_cell(value: str | Text) -> Text:

@@ -7,7 +7,7 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import GroupOption, selected_clusters
-from holdfast.cli.output.render import age, moment, result, table
+from holdfast.cli.output.render import age, moment, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -24,7 +24,7 @@ STYLES: "dict[FreshnessState, str]" = {
 }
 _LEVEL_PREFIXES = {"refuse": "", "warn": "warning: ", "info": "note: "}
 FAILED = 1
-NONE = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
+NO_CLUSTERS_MESSAGE = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
 
 
 def freshness(
@@ -41,7 +41,7 @@ def freshness(
     session = session_of(context)
     cluster_ids = selected_clusters(context, session, cluster, group)
     report = check_freshness(session.services, cluster_ids, copies=True)
-    result(
+    print_result(
         {"checked_at": report.checked_at, "clusters": report.clusters}, lambda: _view(report), as_json=session.as_json
     )
     if any(each.needs_attention for each in report.clusters):
@@ -50,11 +50,11 @@ def freshness(
 
 def _view(report: "FreshnessReport") -> "Iterator[RenderableType]":
     if not report.clusters:
-        yield NONE
+        yield NO_CLUSTERS_MESSAGE
         return
     from rich.text import Text
 
-    from holdfast.planning.text.status_text import expected, last_restored
+    from holdfast.planning.text.status_text import expected_age, last_restored
 
     wide = ("TAKEN", "MISSED", "RESTORED BACKUP")
     columns = ("CLUSTER", "LAST VERIFIED", "AGE", "EXPECTED", "STATE", "FINDINGS", "LAST RESTORED", *wide)
@@ -63,26 +63,26 @@ def _view(report: "FreshnessReport") -> "Iterator[RenderableType]":
             each.cluster_id,
             each.backup_id or "-",
             age(each.age_s),
-            expected(each),
+            expected_age(each),
             Text(each.state, style=STYLES[each.state]),
             ", ".join(sorted({finding.code for finding in each.findings})) or "-",
             last_restored(each),
             moment(each.at) if each.at else "-",
             str(each.missed),
-            restored_id(each),
+            last_restored_id(each),
         )
         for each in report.clusters
     )
     yield table(columns, rows, right=("AGE", "EXPECTED", "MISSED"), drop=("EXPECTED", "FINDINGS"), wide=wide)
     for each in report.clusters:
-        yield from findings_of(each)
+        yield from finding_lines(each)
 
 
-def restored_id(cluster: "Freshness") -> str:
+def last_restored_id(cluster: "Freshness") -> str:
     return cluster.last_restored.backup_id if cluster.last_restored else "-"
 
 
-def findings_of(cluster: "Freshness") -> Iterator[str]:
+def finding_lines(cluster: "Freshness") -> Iterator[str]:
     """Yield each finding with its hint, after an empty line."""
     for finding in cluster.findings:
         yield ""

@@ -8,7 +8,7 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import GroupOption, resolve_cluster, selected_clusters
-from holdfast.cli.output.render import human_bytes, result, working
+from holdfast.cli.output.render import human_bytes, print_result, spinner
 
 
 def report(
@@ -23,14 +23,14 @@ def report(
     from holdfast.cli.files.atomic_write import write_atomically
     from holdfast.engine.overview.report import fleet_report
     from holdfast.pages.fleet import fleet_page
-    from holdfast.planning.text.status_text import database_only, restorable, tested
+    from holdfast.planning.text.status_text import database_only_summary, restorable_summary, tested_summary
 
     session = session_of(context)
     if html.is_dir() or not html.parent.is_dir():
         context.fail(f"--html {html} is not a file in an existing directory")
     if clusters and group:
         context.fail("pass either cluster ids or --group")
-    with working("checking every cluster"):
+    with spinner("checking every cluster"):
         cluster_ids = [resolve_cluster(session, each) for each in clusters or ()]
         fleet = fleet_report(session.services, cluster_ids or selected_clusters(context, session, None, group))
         page = fleet_page(fleet)
@@ -47,10 +47,12 @@ def report(
         "tested": fleet.tested,
         "database_only": fleet.database_only,
     }
-    tested_line = tested(fleet) if fleet.clusters else ""
+    tested_line = tested_summary(fleet) if fleet.clusters else ""
     written = f"wrote {html} ({human_bytes(size)}): open it in a browser"
-    result(
+    print_result(
         {"page": value},
-        lambda: [line for line in (restorable(fleet), tested_line, database_only(fleet), written) if line],
+        lambda: [
+            line for line in (restorable_summary(fleet), tested_line, database_only_summary(fleet), written) if line
+        ],
         as_json=session.as_json,
     )

@@ -7,8 +7,8 @@ import typer
 
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import GroupOption, selected_clusters
-from holdfast.cli.output.render import result, table
-from holdfast.cli.overview.freshness import FAILED, NONE, STYLES, findings_of, restored_id
+from holdfast.cli.output.render import print_result, table
+from holdfast.cli.overview.freshness import FAILED, NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -31,14 +31,14 @@ def status(
     session = session_of(context)
     cluster_ids = selected_clusters(context, session, cluster, group)
     fleet = fleet_status(session.services, cluster_ids)
-    result(fleet.model_dump(), lambda: _view(fleet), as_json=session.as_json)
-    if fleet.in_trouble:
+    print_result(fleet.model_dump(), lambda: _view(fleet), as_json=session.as_json)
+    if fleet.needing_attention:
         raise typer.Exit(FAILED)
 
 
 def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     if not fleet.clusters:
-        yield NONE
+        yield NO_CLUSTERS_MESSAGE
         return
     from holdfast.planning.text.status_text import COLUMNS, headline
 
@@ -46,10 +46,10 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     yield ""
     drop = ("EXPECTED", "DRIVER", "NEXT BACKUP")
     wide = ("BACKUP", "MISSED", "RESTORED BACKUP")
-    rows = ((*_row(each), each.backup_id or "-", str(each.missed), restored_id(each)) for each in fleet.clusters)
+    rows = ((*_row(each), each.backup_id or "-", str(each.missed), last_restored_id(each)) for each in fleet.clusters)
     yield table((*COLUMNS, *wide), rows, right=("LAST VERIFIED", "MISSED"), drop=drop, wide=wide)
     for each in fleet.clusters:
-        yield from findings_of(each)
+        yield from finding_lines(each)
         for run in each.runs:
             if run.job != "backup":
                 yield ""

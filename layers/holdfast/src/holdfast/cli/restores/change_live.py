@@ -16,7 +16,7 @@ from rich.spinner import Spinner
 from rich.table import Column, Table
 from rich.text import Text
 
-from holdfast.cli.output.render import human_seconds, moment, say
+from holdfast.cli.output.render import echo, human_seconds, moment
 from holdfast.engine.restore.approval import approval_hint, deadline_text
 from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
@@ -41,13 +41,17 @@ MARKS: dict[State, tuple[str, str]] = {
 }
 
 
-type Recorded = Callable[[ObservedChange], Sequence[StepRecord]]
+type RecordReader = Callable[[ObservedChange], Sequence[StepRecord]]
 
 
 def show_change(
-    screen: Console, observations: Iterable[ObservedChange], *, indent: int = 0, recorded: Recorded = lambda _: ()
+    screen: Console,
+    observations: Iterable[ObservedChange],
+    *,
+    indent: int = 0,
+    read_records: RecordReader = lambda _: (),
 ) -> ObservedChange:
-    """Show every observation, and return the last one. `recorded` supplies the times of earlier steps."""
+    """Show every observation, and return the last one. `read_records` supplies the times of earlier steps."""
     last: ObservedChange | None = None
     if screen.is_terminal:
         view = _ChangeTable()
@@ -56,7 +60,7 @@ def show_change(
             for last in observations:
                 if last.record and last.question and last.question != announced:
                     # Print this above the table, so that the command in it is not wrapped and can be copied.
-                    say(screen, approval_hint(last.record.run_id, last.question), indent=indent)
+                    echo(screen, approval_hint(last.record.run_id, last.question), indent=indent)
                     announced = last.question
                 view.show(last)
     else:
@@ -65,18 +69,18 @@ def show_change(
             now = datetime.now(UTC)
             new_lines = [
                 (at or now, line)
-                for at, line in _timed_lines(last, () if printed else recorded(last))
+                for at, line in _timed_lines(last, () if printed else read_records(last))
                 if line not in printed
             ]
             for at, line in sorted(new_lines, key=itemgetter(0)):
                 printed.add(line)
-                say(screen, f"{moment(at)} {line}", indent=indent)
+                echo(screen, f"{moment(at)} {line}", indent=indent)
     if last is None:
         raise ValueError("the run was never observed")
     return last
 
 
-def lines_of(observation: ObservedChange) -> Iterator[str]:
+def progress_lines(observation: ObservedChange) -> Iterator[str]:
     """Yield all lines for the current state. The caller skips any that it has already printed."""
     return (line for _, line in _timed_lines(observation, ()))
 
@@ -85,8 +89,8 @@ def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -
     """Yield each line with its time, which is None if it was not recorded."""
     execution = observation.execution
     for phase in PHASES:
-        if phase == observation.phase or (execution and execution.entered(phase)):
-            yield execution.entered(phase) if execution else None, phase
+        if phase == observation.phase or (execution and execution.entered_at(phase)):
+            yield execution.entered_at(phase) if execution else None, phase
     if observation.phase and observation.phase not in PHASES:
         yield None, observation.phase
     if observation.question is not None and observation.record is not None:
@@ -103,7 +107,7 @@ def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -
             began = min((record.started_at for record in step_records), default=None)
             yield began, f"{name}: {state.step.title} ({', '.join(state.nodes)})"
         if state.state not in ("open", "at work", "going back"):
-            failed = state.of("failed", "not taken back")
+            failed = state.nodes_in("failed", "not taken back")
             ended = max((record.at for record in step_records), default=None)
             yield (
                 ended,
@@ -128,10 +132,10 @@ def states_of(observation: ObservedChange) -> tuple[StepState, ...]:
 
 def running_text(state: StepState, unreachable: Collection[str] = ()) -> str:
     """Describe where a step is running, or return "". Unreachable nodes are reported by `unreachable_lines`."""
-    undoing = [node for node in state.of("going back") if node not in unreachable]
+    undoing = [node for node in state.nodes_in("going back") if node not in unreachable]
     if undoing:
         return f"rolling back on {', '.join(undoing)}"
-    running = [node for node in state.of("at work") if node not in unreachable]
+    running = [node for node in state.nodes_in("at work") if node not in unreachable]
     return f"running on {', '.join(running)}: {state.step.title}" if running else ""
 
 
@@ -144,7 +148,7 @@ def node_messages(state: StepState, progress: "Progress") -> dict[str, str]:
     """Return each node's latest message for a running step."""
     if progress.step != state.step.name:
         return {}
-    busy = state.of("at work", "going back")
+    busy = state.nodes_in("at work", "going back")
     return {node: message for node, message in progress.said.items() if node in busy}
 
 
@@ -202,7 +206,7 @@ class _ChangeTable:
         if is_current and outcome is None:
             return self._spinner, Text(phase, style="bold"), self._note(phase, observation)
         if is_current and outcome and outcome.status != "succeeded":
-            return Text("✗", style="red"), Text(phase, style="red"), outcome.error.shown if outcome.error else ""
+            return Text("✗", style="red"), Text(phase, style="red"), outcome.error.display_code if outcome.error else ""
         reached = phases.index(observation.phase) if observation.phase in phases else -1
         # A rollback can start in any phase, so the run may not have entered all the phases that are listed before it.
         entered = phases.index(phase) <= reached if observation.phase != "Rollback" else phase in self._phase_starts

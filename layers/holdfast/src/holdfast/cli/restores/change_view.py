@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from holdfast.cli.output.render import facts, human_seconds, lasted, moment, table
+from holdfast.cli.output.render import format_elapsed, human_seconds, key_value_table, moment, table
 from holdfast.cli.restores.change_live import (
     MARKS,
     node_messages,
@@ -15,7 +15,7 @@ from holdfast.cli.restores.change_live import (
 )
 from holdfast.cli.restores.object_view import restored_objects
 from holdfast.engine.restore.commands import next_steps
-from holdfast.engine.restore.step_states import StepState, lasting_failures, step_states
+from holdfast.engine.restore.step_states import StepState, step_states, unresolved_failures
 from holdfast.planning.text.step_labels import STATE_LABELS
 
 if TYPE_CHECKING:
@@ -25,19 +25,19 @@ if TYPE_CHECKING:
     from holdfast.models.restore import StepRecord
 
 
-def status_view(found: "ChangeStatus") -> "Iterator[RenderableType]":
-    states = step_states(found.plan, found.records) if found.plan else ()
-    yield facts(_header(found, states))
-    if found.plan:
+def status_view(status: "ChangeStatus") -> "Iterator[RenderableType]":
+    states = step_states(status.plan, status.records) if status.plan else ()
+    yield key_value_table(_header(status, states))
+    if status.plan:
         yield ""
-        yield table(("", "STEP", "PHASE", "NODES", "TOOK"), _rows(found, states), right=("TOOK",), drop=("PHASE",))
-    if found.plan and found.plan.objects:
-        yield from restored_objects(found.records)
-    for record in lasting_failures(found.records):
+        yield table(("", "STEP", "PHASE", "NODES", "TOOK"), _rows(status, states), right=("TOOK",), drop=("PHASE",))
+    if status.plan and status.plan.objects:
+        yield from restored_objects(status.records)
+    for record in unresolved_failures(status.records):
         yield ""
         yield from _failure(record)
     yield ""
-    yield from next_steps(found)
+    yield from next_steps(status)
 
 
 def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[tuple[str, str]]:
@@ -51,7 +51,7 @@ def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[t
     yield "started", moment(record.started_at)
     outcome = record.outcome
     if outcome:
-        took = lasted(outcome.started_at, outcome.finished_at)
+        took = format_elapsed(outcome.started_at, outcome.finished_at)
         yield "status", f"{outcome.status} in {took}, phase {outcome.phase}"
     else:
         yield "status", f"{record.status}, phase {record.progress.phase}{_progress_count(status)}"
@@ -76,7 +76,7 @@ def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[t
             for node, message in node_messages(state, record.progress).items():
                 yield "", f"{node}: {message}"
     if outcome and outcome.error:
-        yield "error", f"[{outcome.error.shown}] {outcome.error.message}"
+        yield "error", f"[{outcome.error.display_code}] {outcome.error.message}"
     for warning in outcome.warnings if outcome else ():
         yield "warning", warning
 

@@ -8,8 +8,8 @@ import typer
 
 from holdfast.cli.backups.run_commands import report_outcome, run_details
 from holdfast.cli.context import Session
-from holdfast.cli.output.render import console, result
-from holdfast.cli.restores.approving import may_approve, offer_approval
+from holdfast.cli.output.render import console, print_result
+from holdfast.cli.restores.approval import may_approve, offer_approval
 
 if TYPE_CHECKING:
     from holdfast.engine.restore.follow import ObservedChange
@@ -24,11 +24,11 @@ def watch_change(
     *,
     execution: str = "",
     just_started: bool = False,
-    approves: bool = False,
+    prompt_for_approval: bool = False,
 ) -> None:
     """Follow a run and exit with its result: 1 if it failed, 3 if it was refused.
 
-    With `approves`, a user who may approve the run is prompted as soon as it needs approval.
+    With `prompt_for_approval`, a user who may approve the run is prompted as soon as it needs approval.
     """
     from holdfast.cli.restores.change_live import show_change
     from holdfast.cli.restores.object_view import restored_objects
@@ -49,15 +49,15 @@ def watch_change(
             else ()
         )
 
-    screen, should_prompt = console(stderr=True), approves and may_approve(session)
+    screen, should_prompt = console(stderr=True), prompt_for_approval and may_approve(session)
     try:
         observation: ObservedChange = show_change(
-            screen, _until_approval(observations) if should_prompt else observations, recorded=read_records
+            screen, _until_approval(observations) if should_prompt else observations, read_records=read_records
         )
         if not observation.ended:
             offer_approval(session, cluster, run)
             observation = show_change(
-                screen, _without_question(observations, observation.question), recorded=read_records
+                screen, _without_question(observations, observation.question), read_records=read_records
             )
     except (KeyboardInterrupt, typer.Abort):
         typer.echo(f"the run continues; to follow it again: holdfast run watch {run}", err=True)
@@ -67,7 +67,7 @@ def watch_change(
         raise ValueError("the run ended without an outcome")
     records = read_records(observation) if record.job == "restore-objects" else ()
     objects = {"objects": list(results_of(records).values())} if records else {}
-    result(
+    print_result(
         {"run": public_record(record), **objects},
         lambda: (*run_details(record, with_error=False), *restored_objects(records)),
         as_json=session.as_json,

@@ -8,8 +8,8 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import result
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import print_result
 from holdfast.cli.restores.restore import WaitOption, start_run
 
 app = typer.Typer(help="Approve kubelet certificate requests (OpenShift).", no_args_is_help=True)
@@ -24,10 +24,10 @@ NodeOption = Annotated[
 ]
 
 
-@app.command("list", epilog=NOTE)
+@app.command("list", epilog=GLOBAL_OPTIONS_HELP)
 def list_(context: typer.Context, cluster: ClusterArgument, node: NodeOption = None) -> None:
     """List pending certificate requests, and which of them would be approved."""
-    from holdfast.cli.clusters.check_view import waiting_line
+    from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.csr_view import csr_view
     from holdfast.engine.nodes.csrs import inspect_csrs
 
@@ -35,12 +35,14 @@ def list_(context: typer.Context, cluster: ClusterArgument, node: NodeOption = N
     cluster = resolve_cluster(session, cluster)
     spec = session.services.clusters.get(cluster)
     new_nodes = frozenset(node or ())
-    with waiting_line() as wait:
-        report = inspect_csrs(session.services, spec, f"csrs-{secrets.token_hex(6)}", named=new_nodes, wait=wait)
-    result({"csrs": report}, lambda: csr_view(cluster, report), as_json=session.as_json)
+    with wait_indicator() as wait:
+        report = inspect_csrs(
+            session.services, spec, f"csrs-{secrets.token_hex(6)}", expected_nodes=new_nodes, wait=wait
+        )
+    print_result({"csrs": report}, lambda: csr_view(cluster, report), as_json=session.as_json)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def approve(
     context: typer.Context, cluster: ClusterArgument, node: NodeOption = None, wait: WaitOption = False
 ) -> None:
@@ -50,9 +52,9 @@ def approve(
     run's plan is approved.
     """
     from holdfast.engine.nodes.csrs import require_csr_support
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
 
     session = session_of(context)
-    request = request_of(cluster=cluster, csrs=True, nodes=tuple(node or ()))
+    request = change_request(cluster=cluster, csrs=True, nodes=tuple(node or ()))
     require_csr_support(session.services.clusters.get(cluster))
     start_run(session, request, wait=wait)

@@ -13,15 +13,15 @@ if TYPE_CHECKING:
     from holdfast.models.csr import CsrReport, Verdict
 
 
-def csr_view(cluster: str, found: "CsrReport") -> "Iterator[RenderableType]":
-    if found.requests:
-        yield table(("VERDICT", "REQUEST", "FOR", "NODE", "WHY"), map(_row, found.requests))
+def csr_view(cluster: str, report: "CsrReport") -> "Iterator[RenderableType]":
+    if report.requests:
+        yield table(("VERDICT", "REQUEST", "FOR", "NODE", "WHY"), map(_row, report.requests))
         yield ""
-    approvable = sum(1 for each in found.requests if each.action == "approve")
-    yield f"{approvable} of {len(found.requests)} requests would be approved, according to {found.host}"
-    if found.not_ready_count:
-        more = found.not_ready_count - len(found.not_ready)
-        yield f"not Ready: {', '.join(found.not_ready)}" + (f" and {more} more" if more else "")
+    approvable = sum(1 for each in report.requests if each.action == "approve")
+    yield f"{approvable} of {len(report.requests)} requests would be approved, according to {report.host}"
+    if report.not_ready_count:
+        more = report.not_ready_count - len(report.not_ready)
+        yield f"not Ready: {', '.join(report.not_ready)}" + (f" and {more} more" if more else "")
     if approvable:
         yield f"To approve them and any follow-up requests: holdfast csr approve {cluster}"
 

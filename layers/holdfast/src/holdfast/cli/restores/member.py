@@ -8,29 +8,29 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import result
-from holdfast.cli.restores.restore import AllowOption, WaitOption, allowances, start_run
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import print_result
+from holdfast.cli.restores.restore import AllowOption, WaitOption, override_codes, start_run
 
 app = typer.Typer(help="Show and replace etcd members.", no_args_is_help=True)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def status(context: typer.Context, cluster: ClusterArgument) -> None:
     """Show the etcd members, the quorum and which members can be replaced."""
-    from holdfast.cli.clusters.check_view import waiting_line
+    from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.member_view import member_view
     from holdfast.engine.nodes.members import inspect_members
 
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     spec = session.services.clusters.get(cluster)
-    with waiting_line() as wait:
+    with wait_indicator() as wait:
         report = inspect_members(session.services, spec, f"members-{secrets.token_hex(6)}", wait=wait)
-    result({"members": report}, lambda: member_view(report), as_json=session.as_json)
+    print_result({"members": report}, lambda: member_view(report), as_json=session.as_json)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def replace(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -42,8 +42,8 @@ def replace(
 
     Nothing changes until the plan is approved. Refused if the cluster could lose its quorum.
     """
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
 
     session = session_of(context)
-    request = request_of(cluster=cluster, replace=node, allow=allowances(allow))
+    request = change_request(cluster=cluster, replace=node, allow=override_codes(allow))
     start_run(session, request, wait=wait)

@@ -13,18 +13,18 @@ if TYPE_CHECKING:
     from holdfast.models.members import MemberReport, MemberRow, Replacement
 
 
-def member_view(found: "MemberReport") -> "Iterator[RenderableType]":
+def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
     yield table(
         ("MEMBER", "ID", "NODE", "HEALTH", "ROLE", "VERSION", "SIZE", "REVISION", "WHY"),
-        map(_row, found.members),
+        map(_row, report.members),
         right=("SIZE", "REVISION"),
         drop=("REVISION", "SIZE", "VERSION", "NODE"),
     )
     yield ""
-    yield quorum_line(found)
-    for note in found.notes:
+    yield quorum_line(report)
+    for note in report.notes:
         yield f"note: {note}"
-    for replacement in found.replacements:
+    for replacement in report.replacements:
         yield ""
         yield from _replacement(replacement)
 
@@ -44,16 +44,16 @@ def _row(row: "MemberRow") -> tuple[str | Text, ...]:
     )
 
 
-def quorum_line(found: "MemberReport") -> str:
-    if not found.voters:
+def quorum_line(report: "MemberReport") -> str:
+    if not report.voters:
         return "quorum: unknown, no member responds"
-    counts = f"{found.healthy} of {found.voters} voters are healthy, {found.needed} are needed"
-    if found.may_fail < 0:
-        missing = -found.may_fail
+    counts = f"{report.healthy} of {report.voters} voters are healthy, {report.needed} are needed"
+    if report.may_fail < 0:
+        missing = -report.may_fail
         return f"quorum: lost: {counts}; bring back {missing} more, or restore the cluster from a backup"
-    if found.may_fail == 0:
+    if report.may_fail == 0:
         return f"quorum: {counts}; one more failure would lose the quorum"
-    return f"quorum: {counts}; {found.may_fail} more may fail"
+    return f"quorum: {counts}; {report.may_fail} more may fail"
 
 
 def _replacement(replacement: "Replacement") -> "Iterator[RenderableType]":

@@ -8,18 +8,18 @@ from rich.text import Text
 
 from holdfast import node
 from holdfast.cli.clusters.check_view import finding_row
-from holdfast.cli.output.render import facts, moment, table
+from holdfast.cli.output.render import key_value_table, moment, table
 from holdfast.cli.restores.object_view import planned_objects
 from holdfast.cli.restores.verdict import is_in_summary
 from holdfast.models.restore import CHANGE_PHASES
-from holdfast.planning.restores.restore_end import rerun_command
+from holdfast.planning.restores.restore_advice import rerun_command
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.models.restore import RestorePlan, RestoreStep
 
-NO_RETURN = "━━━ point of no return: from here on a failed run can be resumed, but not rolled back ━━━"
+NO_RETURN_BANNER = "━━━ point of no return: from here on a failed run can be resumed, but not rolled back ━━━"
 # Secret variables: URLs that are presigned when the step starts.
 _GRANT_VARIABLES = {"snapshot": "snapshot_url", "bundle": "bundle_url"}
 _URL_PLACEHOLDER = "<presigned when the step starts, passed as a secret>"
@@ -30,7 +30,7 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
 
     `commands` adds each script's source. `brief` omits script arguments and any findings that the summary shows.
     """
-    yield facts(_header(plan))
+    yield key_value_table(_header(plan))
     findings = [each for each in plan.findings if not (brief and is_in_summary(each))]
     if findings:
         yield ""
@@ -51,7 +51,7 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
         for step in steps:
             if step.no_return and not past_no_return:
                 past_no_return = True
-                yield Text(NO_RETURN, style="bold red")
+                yield Text(NO_RETURN_BANNER, style="bold red")
             if brief:
                 yield _indented(_title(numbers[step.name], step), 2)
             else:
@@ -152,7 +152,7 @@ def _assignments(values: "Mapping[str, str]") -> list[str]:
 def _shared_functions(plan: "RestorePlan") -> "Iterator[RenderableType]":
     yield ""
     yield Text("Functions that the scripts share", style="bold")
-    for name in (*SHARED, *node.functions_of(plan.driver)):
+    for name in (*SHARED_LIBRARIES, *node.function_files(plan.driver)):
         yield _script(node.script(name))
 
 
@@ -161,7 +161,7 @@ def _script(text: str) -> Text:
 
 
 # The libraries that node.restore_script prepends to every script. Distributions add their own.
-SHARED = ("common", "containers", "restore", "download")
+SHARED_LIBRARIES = ("common", "containers", "restore", "download")
 
 
 def scripts_of(plan: "RestorePlan") -> dict[str, str]:

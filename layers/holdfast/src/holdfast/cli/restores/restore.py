@@ -8,12 +8,12 @@ import typer
 
 from holdfast.cli.backups.run_commands import ClusterOption, RunArgument
 from holdfast.cli.clusters.cluster import ClusterArgument
-from holdfast.cli.confirming import ConfirmOption
+from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import session_of
 from holdfast.cli.errors import REFUSED
 from holdfast.cli.ids import resolve_backup, resolve_cluster, resolve_run
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import result, working
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import print_result, spinner
 from holdfast.models.restore_options import Allowance, RestoreMode
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 app = typer.Typer(help="Plan, start, approve and resume restores.", no_args_is_help=True)
 
 # Typer accepts a list of enum members, but not a list of literals.
-Allowed = StrEnum("Allowed", get_args(Allowance))  # type: ignore[misc]
+OverrideCode = StrEnum("Allowed", get_args(Allowance))  # type: ignore[misc]
 
 
 ModeOption = Annotated[
@@ -39,7 +39,7 @@ ModeOption = Annotated[
 ]
 NewHostsOption = Annotated[bool, typer.Option("--new-hosts", help="Same as --mode new-hosts.")]
 AllowOption = Annotated[
-    list[Allowed] | None,
+    list[OverrideCode] | None,
     typer.Option("--allow", metavar="CODE", help="Code of a check to override; repeatable."),
 ]
 OptionalBackup = Annotated[
@@ -56,7 +56,7 @@ VerboseOption = Annotated[
 WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")]
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def plan(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -84,7 +84,7 @@ def show_preview(
     session: "Session", request: "ChangeRequest", *, verbose: bool = False, commands: bool = False
 ) -> None:
     """Print the plan without starting a run. Exit with code 3 if it would be refused."""
-    from holdfast.cli.clusters.check_view import waiting_line
+    from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.restores.plan_view import plan_view, preview_note, scripts_of
     from holdfast.cli.restores.verdict import verdict
     from holdfast.engine.restore.started import preview
@@ -93,10 +93,10 @@ def show_preview(
     cluster = request.cluster
     spec = session.services.clusters.get(cluster)
     name = run_id(cluster, backup_id(session.services.clock(), "manual", secrets.token_hex(8)))
-    with waiting_line() as wait:
-        planned = preview(session.services, spec, request, name, wait=lambda pending: wait(pending.waits_for))
+    with wait_indicator() as wait:
+        planned = preview(session.services, spec, request, name, wait=lambda pending: wait(pending.pending))
     refused = any(finding.level == "refuse" for finding in planned.findings)
-    result(
+    print_result(
         {
             "plan": planned,
             "digest": planned.digest,
@@ -116,7 +116,7 @@ def show_preview(
         raise typer.Exit(REFUSED)
 
 
-def allowances(codes: list[Allowed] | None) -> tuple[str, ...]:
+def override_codes(codes: list[OverrideCode] | None) -> tuple[str, ...]:
     """Return the codes without duplicates, preserving their order."""
     return tuple(dict.fromkeys(code.value for code in codes or ()))
 
@@ -126,7 +126,7 @@ def _restore_request(
     cluster: str,
     backup: str | None,
     mode: str,
-    allow: list[Allowed] | None,
+    allow: list[OverrideCode] | None,
     *,
     quorum: bool,
     changes: bool = False,
@@ -135,7 +135,7 @@ def _restore_request(
 
     Raises InvalidInputError `input_invalid` unless exactly one of BACKUP and --quorum is given.
     """
-    from holdfast.engine.restore.commands import request_of
+    from holdfast.engine.restore.commands import change_request
     from holdfast.errors import InvalidInputError
 
     if (backup is None) != quorum:
@@ -143,10 +143,10 @@ def _restore_request(
         raise InvalidInputError(
             "input_invalid", problem, hint='pass a backup id or "latest"; with --quorum, omit the backup'
         )
-    fields = {"cluster": cluster, "allow": allowances(allow)}
+    fields = {"cluster": cluster, "allow": override_codes(allow)}
     if backup is None:
-        return request_of(**fields, quorum=True)
-    return request_of(**fields, backup=resolve_backup(session, cluster, backup, changes=changes), mode=mode)
+        return change_request(**fields, quorum=True)
+    return change_request(**fields, backup=resolve_backup(session, cluster, backup, mutating=changes), mode=mode)
 
 
 def _mode(context: typer.Context, mode: RestoreMode, *, new_hosts: bool) -> RestoreMode:
@@ -157,7 +157,7 @@ def _mode(context: typer.Context, mode: RestoreMode, *, new_hosts: bool) -> Rest
     return "new-hosts" if new_hosts else mode
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def run(
     context: typer.Context,
     cluster: ClusterArgument,
@@ -184,12 +184,12 @@ def start_run(session: "Session", request: "ChangeRequest", *, wait: bool) -> No
     cluster = request.cluster
     started = start_change(session.services, request, secrets.token_hex(8))
     if wait:
-        watch_change(session, cluster, started.run_id, just_started=True, approves=True)
+        watch_change(session, cluster, started.run_id, just_started=True, prompt_for_approval=True)
         return
     # `latest` does not refer to this run until the run has a record.
     if not session.as_json:
         wait_for_record(session.services, cluster, started.run_id, sleep=session.sleep)
-    result({"started": started}, lambda: started_lines(started), as_json=session.as_json)
+    print_result({"started": started}, lambda: started_lines(started), as_json=session.as_json)
 
 
 def started_lines(started: "StartedRun") -> "Iterator[str]":
@@ -197,18 +197,18 @@ def started_lines(started: "StartedRun") -> "Iterator[str]":
     yield f"to review and approve the plan: holdfast restore approve {started.run_id} --wait"
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def status(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Show the steps and errors of a run, and what to do next."""
     from holdfast.cli.restores.change_view import status_view
     from holdfast.engine.restore.run_state import change_status, public_status
 
     session = session_of(context)
-    run_status = change_status(session.services, *resolve_run(session, run, cluster, restores=True))
-    result({"status": public_status(run_status)}, lambda: status_view(run_status), as_json=session.as_json)
+    run_status = change_status(session.services, *resolve_run(session, run, cluster, skip_backups=True))
+    print_result({"status": public_status(run_status)}, lambda: status_view(run_status), as_json=session.as_json)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def approve(
     context: typer.Context,
     run: RunArgument,
@@ -221,37 +221,39 @@ def approve(
 
     Shows the plan first, and asks for the cluster id to confirm.
     """
-    from holdfast.cli.restores.approving import ask_and_approve
+    from holdfast.cli.restores.approval import ask_and_approve
     from holdfast.cli.restores.change_watch import watch_change
     from holdfast.engine.restore.commands import steps_after_approval
 
     session = session_of(context)
-    cluster, run = resolve_run(session, run, cluster, restores=True, changes=True)
+    cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
     plan, approval = ask_and_approve(session, cluster, run, confirm, verbose=verbose)
     if wait:
         watch_change(session, cluster, run)
         return
     next_steps = steps_after_approval(plan)
-    result(
+    print_result(
         {"approval": approval, "next": next_steps},
         lambda: (f"approved by {approval.approved_by}", *next_steps),
         as_json=session.as_json,
     )
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def abort(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
     """Stop a run and roll back its changes. Not possible after the point of no return."""
     from holdfast.engine.restore.commands import abort_change
 
     session = session_of(context)
     services = session.services
-    cluster, run = resolve_run(session, run, cluster, restores=True, changes=True)
+    cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
     caller = services.identity.caller()
-    with working(f"stopping {run}"):
+    with spinner(f"stopping {run}"):
         rollback = abort_change(services, cluster, run, aborted_by=caller, sleep=session.sleep)
     value = {"run_id": run, "aborted_by": caller, "execution": rollback.execution if rollback else None}
-    result({"aborted": value}, lambda: _abort_lines(run, rolling_back=rollback is not None), as_json=session.as_json)
+    print_result(
+        {"aborted": value}, lambda: _abort_lines(run, rolling_back=rollback is not None), as_json=session.as_json
+    )
 
 
 def _abort_lines(run: str, *, rolling_back: bool) -> "Iterator[str]":
@@ -262,20 +264,20 @@ def _abort_lines(run: str, *, rolling_back: bool) -> "Iterator[str]":
     yield f"to follow it: holdfast run watch {run}"
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def resume(context: typer.Context, run: RunArgument, cluster: ClusterOption = None, wait: WaitOption = False) -> None:
     """Resume a failed run from where it stopped."""
     from holdfast.cli.restores.change_watch import watch_change
     from holdfast.engine.restore.commands import resume_change
 
     session = session_of(context)
-    cluster, run = resolve_run(session, run, cluster, restores=True, changes=True)
-    with working(f"resuming {run}"):
+    cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
+    with spinner(f"resuming {run}"):
         started = resume_change(session.services, cluster, run, sleep=session.sleep)
     if wait:
         watch_change(session, cluster, run, execution=started.execution, just_started=True)
         return
-    result(
+    print_result(
         {"started": started},
         lambda: (
             f"run {run} is resumed; its approval stays valid",

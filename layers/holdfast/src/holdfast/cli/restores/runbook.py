@@ -8,7 +8,7 @@ from holdfast.cli.backups.backup import BackupArgument
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
-from holdfast.cli.output.render import result
+from holdfast.cli.output.render import print_result
 from holdfast.planning.text.safe_text import printable
 
 
@@ -23,7 +23,7 @@ def runbook(context: typer.Context, cluster: ClusterArgument, backup: BackupArgu
     cluster = resolve_cluster(session, cluster)
     text = load_runbook(session.services.reader, cluster, resolve_backup(session, cluster, backup))
     if session.as_json:
-        result({"runbook": text}, tuple, as_json=True)
+        print_result({"runbook": text}, tuple, as_json=True)
     else:
         # Do not wrap: this is Markdown, and users copy its commands.
         sys.stdout.write("\t".join(map(printable, text.split("\t"))))

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from rich.text import Text
 
-from holdfast.cli.output.render import facts
+from holdfast.cli.output.render import key_value_table
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.planning.restores.restore_loss import WRITTEN_SINCE
 
@@ -24,7 +24,7 @@ def verdict(plan: "RestorePlan") -> "Iterator[RenderableType]":
     else:
         yield Text.assemble(("possible", "bold green"), ": no check blocks it")
     reasons = (f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text for finding in refusals)
-    yield facts([*(("why", text) for text in reasons), *estimate_impact(plan)])
+    yield key_value_table([*(("why", text) for text in reasons), *estimate_impact(plan)])
 
 
 def is_in_summary(finding: "Finding") -> bool:

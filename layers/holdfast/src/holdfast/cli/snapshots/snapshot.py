@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.options import NOTE
-from holdfast.cli.output.render import facts, human_bytes, result, table
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
+from holdfast.cli.output.render import human_bytes, key_value_table, print_result, table
 from holdfast.cli.snapshots import snapshot_objects
 from holdfast.cli.snapshots.snapshot_file import FileArgument, standard_input
 
@@ -21,16 +21,16 @@ if TYPE_CHECKING:
 
 app = typer.Typer(help="Inspect snapshot files.", no_args_is_help=True)
 
-SHOWN_RESOURCES = 15
+MAX_SHOWN_RESOURCES = 15
 _STYLES = {"sound": "bold green", "unproven": "bold yellow", "damaged": "bold red", "no_snapshot": "bold red"}
 
 
-app.command("list", epilog=NOTE)(snapshot_objects.list_objects)
-app.command("get", epilog=NOTE)(snapshot_objects.get_object)
-app.command("diff", epilog=NOTE)(snapshot_objects.diff)
+app.command("list", epilog=GLOBAL_OPTIONS_HELP)(snapshot_objects.list_objects)
+app.command("get", epilog=GLOBAL_OPTIONS_HELP)(snapshot_objects.get_object)
+app.command("diff", epilog=GLOBAL_OPTIONS_HELP)(snapshot_objects.diff)
 
 
-@app.command(epilog=NOTE)
+@app.command(epilog=GLOBAL_OPTIONS_HELP)
 def inspect(
     context: typer.Context,
     file: FileArgument,
@@ -43,14 +43,14 @@ def inspect(
 
     Exit codes: 0 intact, 1 damaged or without a checksum, 2 file missing or not a snapshot.
     """
-    from holdfast.engine.backups.inspect import UnprovenError
+    from holdfast.engine.backups.inspect import MissingHashError
     from holdfast.errors import DamagedError, InvalidInputError
 
     session = session_of(context)
 
     def show(verdict: str, error: "HoldfastError | None", database: "DatabaseSummary | None") -> None:
         reason = {"code": error.code, "message": error.message} if error else None
-        result(
+        print_result(
             {"file": str(file), "verdict": verdict, "reason": reason, "database": database},
             lambda: _report(file, verdict, database, show_all=show_all),
             as_json=session.as_json,
@@ -58,7 +58,7 @@ def inspect(
 
     try:
         show("sound", None, _read(session, file, work_dir))
-    except UnprovenError as error:
+    except MissingHashError as error:
         show("unproven", error, error.database)
         raise
     except DamagedError as error:
@@ -86,10 +86,10 @@ def _report(
     yield Text.assemble((verdict.replace("_", " "), _STYLES[verdict]), f": {file}")
     if database is None:
         return
-    yield facts(_lines(database))
+    yield key_value_table(_lines(database))
     yield ""
     ranked = sorted(database.resources.items(), key=lambda item: (-item[1].bytes, item[0]))
-    shown = ranked if show_all else ranked[:SHOWN_RESOURCES]
+    shown = ranked if show_all else ranked[:MAX_SHOWN_RESOURCES]
     rows = ((name, str(count.count), human_bytes(count.bytes)) for name, count in shown)
     yield table(("RESOURCE", "KEYS", "BYTES"), rows, right=("KEYS", "BYTES"))
     if len(shown) < len(ranked):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, BinaryIO
 
 import typer
 
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.errors import InvalidInputError
 
 if TYPE_CHECKING:
@@ -25,20 +25,20 @@ FileArgument = Annotated[
 
 
 @contextmanager
-def opened(session: "Session", file: Path) -> "Iterator[OpenSnapshot]":
+def open_snapshot(session: "Session", file: Path) -> "Iterator[OpenSnapshot]":
     """Open a snapshot, with a warning if it has no trailing hash. Raises the same errors as `open_file`."""
     from holdfast.engine.backups.inspect import open_file, open_stream
 
     with open_stream(standard_input(session)) if str(file) == "-" else open_file(file) as snapshot:
-        if not snapshot.proven:
+        if not snapshot.hash_verified:
             text = f"{file} has no trailing SHA-256, so its integrity cannot be verified"
-            say(console(stderr=True), f"warning: {text}")
+            echo(console(stderr=True), f"warning: {text}")
         yield snapshot
 
 
 def standard_input(session: "Session") -> BinaryIO:
     """Return stdin. Raises InvalidInputError `file_unreadable` if it is a terminal."""
-    if session.attended():
+    if session.is_interactive():
         hint = "Redirect a file: `holdfast snapshot inspect - < FILE`."
         raise InvalidInputError("file_unreadable", "standard input is a terminal", hint=hint)
     return sys.stdin.buffer

@@ -21,7 +21,7 @@ from holdfast.cli.objects.options import (
     split_object,
 )
 from holdfast.cli.objects.views import print_comparison, print_listing, print_object
-from holdfast.cli.snapshots.snapshot_file import FileArgument, opened
+from holdfast.cli.snapshots.snapshot_file import FileArgument, open_snapshot
 
 if TYPE_CHECKING:
     from holdfast.engine.objects.snapshot import Snapshot
@@ -90,5 +90,5 @@ def diff(
 def _snapshot(session: Session, file: Path, keyring: "Keyring | None") -> "Iterator[Snapshot]":
     from holdfast.engine.objects.snapshot import Snapshot
 
-    with opened(session, file) as database:
-        yield Snapshot(database.source, keys=(lambda: keyring) if keyring else None)
+    with open_snapshot(session, file) as database:
+        yield Snapshot(database.source, load_keys=(lambda: keyring) if keyring else None)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import typer
 
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.usage.completion_cache import cached
+from holdfast.cli.usage.completion_cache import cached_ids
 
 if TYPE_CHECKING:
     from holdfast.engine.services import Services
@@ -43,7 +43,7 @@ def complete_ids(command: Any) -> None:
             parameter.shell_complete = partial(_complete, source)
 
 
-def silence() -> None:
+def detach_from_terminal() -> None:
     """Detach from the terminal, so that an AWS profile cannot prompt for an MFA code during completion."""
     with suppress(PermissionError):  # already a process group leader, as when run manually
         os.setsid()
@@ -60,7 +60,7 @@ def _complete(source: IdSource, context: typer.Context, typed: str) -> list[Comp
         # The prefix determines which clusters' runs are listed, so it is part of the cache key.
         prefix = typed if source is _runs else ""
         key = (source.__name__, session.options, context.params.get("cluster"), prefix)
-        candidates = cached(key, lambda: list(source(session, context, typed)), session.detach)
+        candidates = cached_ids(key, lambda: list(source(session, context, typed)), session.detach)
     return [Completion(each) for each in candidates if each.startswith(typed) and _SAFE.fullmatch(each)]
 
 

@@ -18,7 +18,7 @@ _REFRESH_TIMEOUT_S = 20
 _POLL_S = 0.02
 
 
-def cached(
+def cached_ids(
     key: Sequence[object], fetch: Callable[[], list[str]], detach: Callable[[Callable[[], None]], None]
 ) -> list[str]:
     """Return the cached ids for `key`. `fetch` refreshes them in the background and may outlive this command."""
@@ -38,7 +38,7 @@ def cached(
         return []
 
 
-def detached(work: Callable[[], None]) -> None:
+def run_detached(work: Callable[[], None]) -> None:
     """Run `work` in a detached process that the shell does not wait for."""
     if os.fork():
         return

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from holdfast import node
-from holdfast.distributions.base import Distribution, Managed, new_kubeconfig_hint
-from holdfast.distributions.gke.releases import KEEPS_ALL, read_release
+from holdfast.distributions.base import DiscoveredCluster, Distribution, new_kubeconfig_hint
+from holdfast.distributions.gke.releases import KEEP_ALL_SINCE, read_release
 from holdfast.distributions.gke.restore import (
+    GKECTL_VERSION,
     KUBECONFIG,
-    PROGRAM,
     READABLE,
     GkectlPlanner,
     gkectl_findings,
@@ -25,7 +25,7 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.facts.host_files import read_disks
 from holdfast.facts.host_survey import host_fields
 from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import checked
+from holdfast.facts.unreadable import build_model
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.command import Command, CommandResult
@@ -35,8 +35,8 @@ from holdfast.models.plan import Finding, info
 from holdfast.models.restore import RestorePlan
 from holdfast.models.restore_reports import FetchReport, ReadyReport
 from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups.node_requirements import lacks_tools
-from holdfast.planning.node_failures import Meaning, meanings
+from holdfast.planning.backups.node_requirements import tools_problem
+from holdfast.planning.node_failures import FailureInfo, failures_by_code
 from holdfast.planning.timeouts import BUNDLE_S, SURVEY_S, snapshot_timeout_s
 
 FORMAT = "holdfast-gke-survey-1"
@@ -44,7 +44,7 @@ _USER_CLUSTER = "user_cluster"
 _FUNCTIONS = "gke/functions/gkectl"
 # The timeout for each gkectl call: diagnose, backup, and a retry with --use-disk.
 _GKECTL_S = 1800
-_FAILURES: Mapping[str, Meaning] = meanings(
+_FAILURES: Mapping[str, FailureInfo] = failures_by_code(
     {
         RefusedError: {
             "cluster_healthy": "To restore it anyway, start a run with --allow cluster_healthy.",
@@ -77,13 +77,13 @@ REPORTS: dict[str, type[StoredModel]] = {
 
 @dataclass(frozen=True)
 class GkeAdvanced(Distribution):
-    """The distribution for advanced clusters. `told` holds the cluster file's gkectl settings."""
+    """The distribution for advanced clusters. `gkectl` holds the settings from the cluster file."""
 
-    told: GkectlSpec | None = None
+    gkectl: GkectlSpec | None = None
 
     name = "gke-onprem-advanced"
-    from_outside = True
-    pairs = True
+    backs_up_externally = True
+    snapshot_includes_bundle = True
     failures = _FAILURES
     reports = REPORTS
     runbook = GkectlRunbookText()
@@ -97,22 +97,22 @@ class GkeAdvanced(Distribution):
 
     def survey(self) -> Command:
         values = {"tool_names": " ".join(TOOLS), KUBECONFIG: "", _USER_CLUSTER: ""}
-        if self.told is not None:
-            values |= {KUBECONFIG: self.told.kubeconfig, _USER_CLUSTER: self.told.user_cluster or ""}
+        if self.gkectl is not None:
+            values |= {KUBECONFIG: self.gkectl.kubeconfig, _USER_CLUSTER: self.gkectl.user_cluster or ""}
         return Command(node.survey("gke/gke_survey"), values, timeout_s=SURVEY_S)
 
-    def managed_question(self, spec: ClusterSpec) -> Command:
+    def discovery_command(self, spec: ClusterSpec) -> Command:
         if spec.gkectl is None or spec.gkectl.user_cluster is not None:
-            return super().managed_question(spec)
+            return super().discovery_command(spec)
         return list_command(spec.gkectl.kubeconfig)
 
-    def managed(
-        self, spec: ClusterSpec, host: str, told: CommandResult, id_of: Callable[[str], str]
-    ) -> tuple[Managed, ...]:
+    def read_managed_clusters(
+        self, spec: ClusterSpec, host: str, result: CommandResult, id_of: Callable[[str], str]
+    ) -> tuple[DiscoveredCluster, ...]:
         """Return the user clusters. They are backed up from the same workstation as the admin cluster."""
         kubeconfig = spec.gkectl.kubeconfig if spec.gkectl else ""
         return tuple(
-            Managed(
+            DiscoveredCluster(
                 cluster.name,
                 spec.model_copy(
                     update={
@@ -121,10 +121,10 @@ class GkeAdvanced(Distribution):
                     }
                 ),
             )
-            for cluster in read_user_clusters(host, kubeconfig, told)
+            for cluster in read_user_clusters(host, kubeconfig, result)
         )
 
-    def left_to_do(self, plan: RestorePlan) -> tuple[str, ...]:
+    def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
         """Tell the user to store the new kubeconfig and, for an admin cluster, to replace the one that backups use."""
         restore = next(command for step in plan.steps if step.no_return for command in step.commands)
         store_hint = new_kubeconfig_hint(
@@ -140,25 +140,25 @@ class GkeAdvanced(Distribution):
         output = sections(context, FORMAT, result)
         about = pairs(output.get("about", ""))
         disks = read_disks(context, output.get("disks", ""))
-        own = {name: about.get(name, "") for name in (KUBECONFIG, _USER_CLUSTER, PROGRAM, READABLE)}
+        own = {name: about.get(name, "") for name in (KUBECONFIG, _USER_CLUSTER, GKECTL_VERSION, READABLE)}
         fields = host_fields(node, output, disks, disks.work, asked_at, read_at)
-        return checked(context, NodeSurvey, node=node, **fields, topology="none", own=own)
+        return build_model(context, NodeSurvey, node=node, **fields, topology="none", own=own)
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del facts, now  # no member is queried
-        return checks.in_order(
-            (*checks.root(surveys), *gkectl_findings(surveys), *checks.clocks(surveys), _ARCHIVE_EXPIRES)
+        return checks.sort_findings(
+            (*checks.check_root(surveys), *gkectl_findings(surveys), *checks.check_clocks(surveys), _ARCHIVE_EXPIRES)
         )
 
     def why_unusable(self, survey: NodeSurvey, expected_bytes: int) -> str:
         del expected_bytes  # not known in advance
-        return gkectl_problem(survey) or lacks_tools(survey)
+        return gkectl_problem(survey) or tools_problem(survey)
 
     def snapshot(self, survey: NodeSurvey, *, member_id: str, expected_bytes: int, part_bytes: int) -> Command:
         del member_id
         values = {name: survey.own.get(name, "") for name in (KUBECONFIG, _USER_CLUSTER)}
-        release = read_release(survey.own.get(PROGRAM, ""))
-        values["keep_all"] = "1" if release is not None and release >= KEEPS_ALL else ""
+        release = read_release(survey.own.get(GKECTL_VERSION, ""))
+        values["keep_all"] = "1" if release is not None and release >= KEEP_ALL_SINCE else ""
         values |= {"expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes), "gkectl_s": str(_GKECTL_S)}
         program = node.program("gke/gke_backup", _FUNCTIONS, "sending")
         return Command(program, values, timeout_s=3 * _GKECTL_S + snapshot_timeout_s(expected_bytes))

@@ -8,8 +8,8 @@ from dataclasses import replace
 from datetime import datetime
 
 from holdfast import node
-from holdfast.distributions.base import Managed
-from holdfast.distributions.gke.upgrades import GkePlanner, upgrades_at_backup
+from holdfast.distributions.base import DiscoveredCluster
+from holdfast.distributions.gke.upgrades import GkePlanner, upgrade_warnings
 from holdfast.distributions.gke.user_clusters import UserCluster, list_command, read_user_clusters
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.models.cluster import ClusterSpec, KubernetesTransport, SshTransport
@@ -17,8 +17,8 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info
-from holdfast.planning.backups.node_findings import in_order
-from holdfast.planning.backups.oldest_release import outdated
+from holdfast.planning.backups.node_findings import sort_findings
+from holdfast.planning.backups.oldest_release import check_outdated
 
 _KUBECONFIG = "/etc/kubernetes/admin.conf"
 _MISSING_NODE_ACCESS = """The addresses of its control-plane nodes:
@@ -37,9 +37,9 @@ with driver gke-onprem-advanced, and run the discovery again."""
 
 class GkeUser(Kubeadm):
     name = "gke-onprem-user"
-    renewal = "Renew them with gkectl first."
+    renewal_hint = "Renew them with gkectl first."
     # The custom resource that describes the cluster, on the cluster's own API server.
-    own_kind = "onpremuserclusters"
+    cluster_resource = "onpremuserclusters"
 
     @property
     def planner(self) -> GkePlanner:
@@ -47,7 +47,7 @@ class GkeUser(Kubeadm):
 
     def survey(self) -> Command:
         command = super().survey()
-        values = {**command.values, "own_kind": self.own_kind}
+        values = {**command.values, "own_kind": self.cluster_resource}
         return replace(command, script=node.survey("survey", "gke/gke_state"), values=values)
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
@@ -56,29 +56,29 @@ class GkeUser(Kubeadm):
             "this kind of control plane belongs to GKE on-prem 1.33 or older, which is no longer supported",
             "Back up newer clusters with `gkectl backup`. A cluster whose upgrade has failed cannot be restored.",
         )
-        gke_findings = (*upgrades_at_backup(surveys), *outdated(surveys), end_of_life)
-        return in_order((*super().findings(surveys, facts, now), *gke_findings))
+        gke_findings = (*upgrade_warnings(surveys), *check_outdated(surveys), end_of_life)
+        return sort_findings((*super().findings(surveys, facts, now), *gke_findings))
 
 
 class GkeAdmin(GkeUser):
     name = "gke-onprem-admin"
-    own_kind = "onpremadminclusters"
+    cluster_resource = "onpremadminclusters"
 
-    def managed_question(self, spec: ClusterSpec) -> Command:
+    def discovery_command(self, spec: ClusterSpec) -> Command:
         del spec
         return list_command(_KUBECONFIG)
 
-    def managed(
-        self, spec: ClusterSpec, host: str, told: CommandResult, id_of: Callable[[str], str]
-    ) -> tuple[Managed, ...]:
+    def read_managed_clusters(
+        self, spec: ClusterSpec, host: str, result: CommandResult, id_of: Callable[[str], str]
+    ) -> tuple[DiscoveredCluster, ...]:
         return tuple(
-            _managed_cluster(spec, each, id_of(each.name)) for each in read_user_clusters(host, _KUBECONFIG, told)
+            _managed_cluster(spec, each, id_of(each.name)) for each in read_user_clusters(host, _KUBECONFIG, result)
         )
 
 
-def _managed_cluster(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) -> Managed:
+def _managed_cluster(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) -> DiscoveredCluster:
     if cluster.is_advanced:
-        return Managed(cluster.name, lacks=_ADVANCED)
+        return DiscoveredCluster(cluster.name, missing=_ADVANCED)
     if cluster.own_nodes == "true":
         return _draft_with_own_nodes(admin, cluster, cluster_id)
     api = admin.transport
@@ -90,10 +90,10 @@ def _managed_cluster(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) 
     )
     # User clusters do not inherit the settings for the admin cluster's nodes.
     overrides = {"driver": GkeUser.name, "transport": transport, "own_snapshots": None}
-    return Managed(cluster.name, admin.model_copy(update={"id": cluster_id, **overrides}))
+    return DiscoveredCluster(cluster.name, admin.model_copy(update={"id": cluster_id, **overrides}))
 
 
-def _draft_with_own_nodes(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) -> Managed:
+def _draft_with_own_nodes(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) -> DiscoveredCluster:
     """Return a draft spec for a cluster with its own control-plane nodes, whose SSH details are still unknown."""
     name = cluster.name
     secret = f"holdfast/{cluster_id}/ssh"
@@ -103,4 +103,4 @@ def _draft_with_own_nodes(admin: ClusterSpec, cluster: UserCluster, cluster_id: 
         transport["jump"] = {"user": admin.transport.user, "credentials": admin.transport.credentials} | jump
     draft = {"id": cluster_id, "driver": GkeUser.name, "transport": transport}
     caveat = _MAYBE_ADVANCED.format(release=cluster.release) if cluster.is_advanced is None else ""
-    return Managed(name, draft=draft, lacks=caveat + _MISSING_NODE_ACCESS.format(name=name, secret=secret))
+    return DiscoveredCluster(name, draft=draft, missing=caveat + _MISSING_NODE_ACCESS.format(name=name, secret=secret))

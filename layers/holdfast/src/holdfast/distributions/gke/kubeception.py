@@ -21,22 +21,22 @@ from holdfast.models.node import TOOLS, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
 from holdfast.models.restore import RestoreFacts
 from holdfast.models.restore_reports import (
-    BackReport,
     EtcdReadyReport,
     ForgetReport,
-    KeptReport,
+    OldDataReport,
+    PutBackReport,
     RebuildReport,
     StartedPods,
     StoppedPods,
 )
 from holdfast.planning.backups import node_findings as checks
 from holdfast.planning.backups import node_requirements
-from holdfast.planning.etcd_versions import can_bump
-from holdfast.planning.node_failures import Meaning, meanings
+from holdfast.planning.etcd_versions import can_bump_revision
+from holdfast.planning.node_failures import FailureInfo, failures_by_code
 from holdfast.planning.timeouts import BUNDLE_S, RESTORE_FACTS_S, SURVEY_S, snapshot_timeout_s
 
 _RESUME = "then resume the run."
-_FAILURES: dict[str, Meaning] = meanings(
+_FAILURES: dict[str, FailureInfo] = failures_by_code(
     {
         RefusedError: {
             "workload_changed": "Make a new plan: the workload was scaled after this plan was made.",
@@ -59,10 +59,10 @@ _REPORTS: dict[str, type[StoredModel]] = {
     "gke/member_facts": RestoreFacts,
     "gke/stop_workloads": StoppedPods,
     "gke/start_workloads": StartedPods,
-    "gke/put_workloads_back": BackReport,
+    "gke/put_workloads_back": PutBackReport,
     "gke/rebuild_members": RebuildReport,
     "gke/forget_members": ForgetReport,
-    "gke/swap_members": KeptReport,
+    "gke/swap_members": OldDataReport,
     "gke/members_ready": EtcdReadyReport,
 }
 # The admin cluster's objects that make up the control plane, including certificates, keys and encryption settings.
@@ -76,16 +76,16 @@ _END_OF_LIFE = info(
 
 @dataclass(frozen=True)
 class GkeKubeception(Distribution):
-    """The distribution for control planes that run as pods. `told` holds the cluster file's gkectl settings."""
+    """The distribution for control planes that run as pods. `gkectl` holds the cluster file's gkectl settings."""
 
-    told: GkectlSpec | None = None
+    gkectl: GkectlSpec | None = None
 
     name = "gke-onprem-kubeception"
     failures = _FAILURES
     reports = _REPORTS
     runbook = PodsRunbookText()
     # Measured with three members on one node and a small database (tests/cluster/test_control_plane_in_pods.py).
-    api_away = "about two minutes"
+    api_downtime = "about two minutes"
 
     @property
     def planner(self) -> PodsPlanner:
@@ -95,25 +95,25 @@ class GkeKubeception(Distribution):
         return GkeKubeception(spec.gkectl)
 
     def survey(self) -> Command:
-        values = {"tool_names": " ".join(TOOLS)} | kubectl_access(self.told)
+        values = {"tool_names": " ".join(TOOLS)} | kubectl_access(self.gkectl)
         return Command(node.survey("gke/pods_survey", "containers"), values, timeout_s=2 * SURVEY_S)
 
     def read_survey(self, node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
-        return read_survey(node, result, self.told, asked_at, read_at)
+        return read_survey(node, result, self.gkectl, asked_at, read_at)
 
     def access(self, layout: EtcdLayout) -> dict[str, str]:
-        return super().access(layout) | kubectl_access(self.told) | {"etcd_name": layout.name}
+        return super().access(layout) | kubectl_access(self.gkectl) | {"etcd_name": layout.name}
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del now
-        return checks.in_order(
+        return checks.sort_findings(
             (
-                *checks.root(surveys),
-                *checks.disks(surveys, facts, beside_data=False),
-                *checks.tools(surveys),
-                *checks.unqueryable_members(surveys),
-                *checks.clocks(surveys),
-                *checks.compressors(surveys),
+                *checks.check_root(surveys),
+                *checks.check_disks(surveys, facts, beside_data=False),
+                *checks.check_tools(surveys),
+                *checks.check_queryable(surveys),
+                *checks.check_clocks(surveys),
+                *checks.check_compressors(surveys),
                 _END_OF_LIFE,
             )
         )
@@ -121,7 +121,7 @@ class GkeKubeception(Distribution):
     def why_unusable(self, survey: NodeSurvey, expected_bytes: int) -> str:
         """Skip the etcdctl check: etcdctl runs through kubectl, which must work if the survey found a member."""
         return node_requirements.why_unusable(
-            survey, expected_bytes, lacks_etcdctl=lambda _survey: "", beside_data=False
+            survey, expected_bytes, etcdctl_check=lambda _survey: "", beside_data=False
         )
 
     def snapshot(self, survey: NodeSurvey, *, member_id: str, expected_bytes: int, part_bytes: int) -> Command:
@@ -138,7 +138,7 @@ class GkeKubeception(Distribution):
     def restore_facts(self, survey: NodeSurvey) -> Command:
         plane = control_plane_of(survey)
         running = " ".join(each.name for each in plane.members if each.running) if plane else ""
-        values = kubectl_access(self.told) | {"running": running, "volume": plane.data_dir if plane else ""}
+        values = kubectl_access(self.gkectl) | {"running": running, "volume": plane.data_dir if plane else ""}
         return Command(node.restore_script("gke/member_facts"), values, timeout_s=RESTORE_FACTS_S)
 
     def assumed_facts(self, survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
@@ -146,6 +146,6 @@ class GkeKubeception(Distribution):
             data_exists=survey.etcd is not None,
             data_free=survey.data_free,
             etcd_tool=etcd_version,
-            tool_bumps=can_bump(etcd_version),
+            tool_bumps=can_bump_revision(etcd_version),
             kubelet=False,
         )

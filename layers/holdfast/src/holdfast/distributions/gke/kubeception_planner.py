@@ -13,28 +13,28 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
 from holdfast.planning.backups.member_choice import quorum_lost
-from holdfast.planning.backups.node_requirements import lacks_tools
-from holdfast.planning.etcd_versions import can_bump
-from holdfast.planning.naming import token_of_run
+from holdfast.planning.backups.node_requirements import tools_problem
+from holdfast.planning.etcd_versions import can_bump_revision
+from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
 from holdfast.planning.restores import restore_version_checks as version_checks
-from holdfast.planning.restores.planner import RunDetails, no_plan
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import RunDetails, no_plan_error
+from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_restore
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restoring_planner import RestoringPlanner, describe_request
 
 
 @dataclass(frozen=True)
 class _Target:
     """The chosen workstation and the control plane that it reported.
 
-    `seen` is limited to that workstation, and includes the available restore tools. `image` is the image for the
+    `observed` is limited to that workstation, and includes the available restore tools. `image` is the image for the
     utility pods that mount the members' volumes, or "" if none is suitable. `inspected` means that the tools and free
     space were checked in a running member.
     """
 
-    seen: ObservedCluster
+    observed: ObservedCluster
     survey: NodeSurvey
     plane: ControlPlane
     gkectl: GkectlSpec
@@ -43,10 +43,10 @@ class _Target:
 
     @property
     def free_bytes(self) -> int:
-        return self.seen.facts[self.survey.node].data_free
+        return self.observed.facts[self.survey.node].data_free
 
 
-class PodsPlanner(RestoringPlanner):
+class PodsPlanner(RestoreOnlyPlanner):
     modes = ("etcd",)  # the control plane's files are objects in the admin cluster
 
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
@@ -58,16 +58,16 @@ class PodsPlanner(RestoringPlanner):
             "lost pods.",
         )
 
-    def against(
-        self, spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
+    def check_restore(
+        self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         del now
-        yield from backup_checks.state(backup)
-        yield from backup_checks.signature(backup)
-        yield from node_checks.root(seen)
-        target = _find_target(spec, seen)
+        yield from backup_checks.check_backup_state(backup)
+        yield from backup_checks.check_signature(backup)
+        yield from node_checks.check_root_access(observed)
+        target = _find_target(spec, observed)
         if target is None:
-            details = "; ".join(f"{survey.node}: {survey.etcd_problem}" for survey in seen.surveys)
+            details = "; ".join(f"{survey.node}: {survey.etcd_problem}" for survey in observed.surveys)
             yield refuse(
                 "user_cluster_missing",
                 details,
@@ -77,12 +77,12 @@ class PodsPlanner(RestoringPlanner):
             return
         yield from _check_state(target.plane)
         yield from _check_workstation(target, backup)
-        yield from version_checks.versions(target.seen, backup, request)
+        yield from version_checks.check_etcd_versions(target.observed, backup, request)
         yield from _check_disk_space(target, backup)
-        yield from _check_not_healthy(seen)
+        yield from _check_not_healthy(observed)
         yield from _check_member_count(target.plane, backup)
-        yield from backup_checks.kubernetes_versions(target.seen, backup)
-        yield from node_checks.revision_reuse(target.seen, target.seen.facts)
+        yield from backup_checks.check_kubernetes_versions(target.observed, backup)
+        yield from node_checks.check_revision_reuse(target.observed, target.observed.facts)
         if backup.verified and backup.verified.database.encryption_keys:
             yield warn(
                 "encryption_key_missing",
@@ -91,40 +91,40 @@ class PodsPlanner(RestoringPlanner):
                 "If the keys were changed since the backup, put the old ones back before you restore it.",
             )
 
-    def plan_of(
+    def build_plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Raises the first refusal if no workstation found the control plane."""
-        target = _find_target(spec, seen)
+        target = _find_target(spec, observed)
         if target is None:
-            raise no_plan(run["findings"], "user_cluster_missing", "no workstation found the control plane")
-        listed_urls = {member.name: member.peer_urls[0] for member in seen.member_list() if member.peer_urls}
+            raise no_plan_error(run["findings"], "user_cluster_missing", "no workstation found the control plane")
+        listed_urls = {member.name: member.peer_urls[0] for member in observed.member_list() if member.peer_urls}
         names = [member.name for member in target.plane.members]
         urls = {name: listed_urls.get(name) or peer_url(target.plane, name) for name in names}
         return plan_restore(
             PodsRestorer(target.gkectl, target.plane, target.image or target.plane.image, urls),
             spec,
-            target.seen,
+            target.observed,
             backup,
             request,
-            token=token_of_run(run["run_id"]),
+            token=initial_cluster_token(run["run_id"]),
             **run,
         )
 
 
-def _find_target(spec: ClusterSpec, seen: ObservedCluster) -> _Target | None:
-    for survey in seen.surveys:
+def _find_target(spec: ClusterSpec, observed: ObservedCluster) -> _Target | None:
+    for survey in observed.surveys:
         plane = control_plane_of(survey)
         if plane is None or spec.gkectl is None:
             continue
-        facts = seen.facts.get(survey.node, RestoreFacts())
+        facts = observed.facts.get(survey.node, RestoreFacts())
         image, tool_facts = _choose_image(plane, spec.gkectl.etcd_image or "", facts)
-        narrowed = replace(seen, surveys=(survey,), facts={survey.node: tool_facts})
+        narrowed = replace(observed, surveys=(survey,), facts={survey.node: tool_facts})
         return _Target(narrowed, survey, plane, spec.gkectl, image, inspected=facts.data_exists)
     return None
 
@@ -141,7 +141,7 @@ def _choose_image(plane: ControlPlane, configured_image: str, facts: RestoreFact
         return configured_image, facts
     version = version_in(plane.image.rpartition("/")[2])
     version = version if version.startswith("3.") else ""  # other tags are GKE on-prem releases
-    return plane.image, facts.model_copy(update={"etcd_tool": version, "tool_bumps": can_bump(version)})
+    return plane.image, facts.model_copy(update={"etcd_tool": version, "tool_bumps": can_bump_revision(version)})
 
 
 def _check_state(plane: ControlPlane) -> Iterator[Finding]:
@@ -177,7 +177,7 @@ def _check_state(plane: ControlPlane) -> Iterator[Finding]:
 
 def _check_workstation(target: _Target, backup: ChosenBackup) -> Iterator[Finding]:
     compression = backup.manifest.snapshot.compression
-    if problem := lacks_tools(target.survey) or (
+    if problem := tools_problem(target.survey) or (
         "" if compression in target.survey.tools else f"it has no {compression}"
     ):
         yield refuse("tool_missing", f"{target.survey.node}: {problem}", "Install the tool on the workstation.")
@@ -194,7 +194,7 @@ def _check_disk_space(target: _Target, backup: ChosenBackup) -> Iterator[Finding
 
     If no member is running, a full volume makes the rebuild step fail, and the run is rolled back.
     """
-    needed = node_checks.DISK_SPACE_FACTOR * backup.manifest.snapshot.raw_size + node_checks.LOG_BYTES
+    needed = node_checks.DISK_SPACE_FACTOR * backup.manifest.snapshot.raw_size + node_checks.WAL_BYTES
     if target.inspected and target.free_bytes < needed:
         yield refuse(
             "restore_disk_short",
@@ -204,9 +204,9 @@ def _check_disk_space(target: _Target, backup: ChosenBackup) -> Iterator[Finding
         )
 
 
-def _check_not_healthy(seen: ObservedCluster) -> Iterator[Finding]:
+def _check_not_healthy(observed: ObservedCluster) -> Iterator[Finding]:
     """Refuse a healthy cluster. Only one member is queried: if it has a leader, there is a quorum."""
-    if seen.etcd and seen.etcd.statuses and not quorum_lost(seen.etcd):
+    if observed.etcd and observed.etcd.statuses and not quorum_lost(observed.etcd):
         yield refuse(
             "cluster_healthy",
             "etcd has a leader and a quorum: a restore would discard everything written since the backup",

@@ -14,29 +14,29 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import NodeCommand, RestoreFacts, RestoreStep
 from holdfast.planning import etcdctl
 from holdfast.planning.restores import data_steps
-from holdfast.planning.restores.restore_task import RestoreTask, report
-from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, PODS_S, SLACK_S, snapshot_timeout_s
+from holdfast.planning.restores.restore_task import RestoreTask, report_step
+from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 # The timeout for a volume to detach from one node and attach to another.
 _VOLUME_S = 600
 
 
-def kubectl_access(told: GkectlSpec | None) -> dict[str, str]:
+def kubectl_access(gkectl: GkectlSpec | None) -> dict[str, str]:
     """Return the script variables that tell `kubectl` how to reach the control plane's pods."""
     values = {"clients": "kubectl", "pod_container": CONTAINER, "kubeconfig": "", "pod_namespace": ""}
-    return values | ({"kubeconfig": told.kubeconfig, "pod_namespace": told.user_cluster or ""} if told else {})
+    return values | ({"kubeconfig": gkectl.kubeconfig, "pod_namespace": gkectl.user_cluster or ""} if gkectl else {})
 
 
 @dataclass(frozen=True)
 class PodsRestorer:
     """A MemberRestorer for pods. `image` is the utility pods' image; `urls` are the members' peer URLs."""
 
-    told: GkectlSpec
+    gkectl: GkectlSpec
     plane: ControlPlane
     image: str
     urls: dict[str, str]
 
-    renewal = ""
+    renewal_hint = ""
 
     def certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
         """Return no certificates: the admin cluster keeps them in Secrets and renews them."""
@@ -49,12 +49,12 @@ class PodsRestorer:
 
     def restore_steps(self, task: RestoreTask) -> tuple[RestoreStep, ...]:
         # The snapshot is downloaded to the workstation, which has no etcd data directory.
-        workstation = replace(task.nodes[0], data_dir=f"/var/lib/holdfast-old/{self.told.user_cluster}")
+        workstation = replace(task.nodes[0], data_dir=f"/var/lib/holdfast-old/{self.gkectl.user_cluster}")
         steps = (
             data_steps.fetch(task, [workstation], phase="Shutdown"),
             *_Steps(self, task, data_steps.data_paths(task.run_id, workstation)["keep"]).build(),
             data_steps.tidy(task.run_id, [workstation]),
-            report(),
+            report_step(),
         )
         return tuple(step for step in steps if step is not None)
 
@@ -83,7 +83,7 @@ class _Steps:
         )
 
     def _commands(self, **extra: str) -> tuple[NodeCommand, ...]:
-        return (NodeCommand(node=self.task.nodes[0].node, values=kubectl_access(self.restorer.told) | extra),)
+        return (NodeCommand(node=self.task.nodes[0].node, values=kubectl_access(self.restorer.gkectl) | extra),)
 
     @property
     def _volume_values(self) -> dict[str, str]:
@@ -111,7 +111,7 @@ class _Steps:
             title=title,
             script="gke/stop_workloads",
             commands=self._commands(workloads=_format_workloads(workloads), limit_s=str(PODS_S)),
-            timeout_s=PODS_S + 2 * SLACK_S,
+            timeout_s=PODS_S + 2 * TIMEOUT_MARGIN_S,
             done_when="their pods are gone",
             undo="gke/put_workloads_back",
         )
@@ -126,7 +126,7 @@ class _Steps:
             commands=self._commands(
                 workloads=_format_workloads(workloads), ready="1" if ready else "", limit_s=str(limit)
             ),
-            timeout_s=limit + 2 * SLACK_S,
+            timeout_s=limit + 2 * TIMEOUT_MARGIN_S,
             done_when=f"there are as many pods as before, and all are {'ready' if ready else 'running'}",
         )
 
@@ -164,7 +164,7 @@ class _Steps:
             title=f"Wait until all members ({len(self.restorer.urls)}) are healthy, and compare their data",
             script="gke/members_ready",
             commands=self._etcdctl_commands(revision, initial_cluster=self._initial_cluster, limit_s=str(ETCD_READY_S)),
-            timeout_s=ETCD_READY_S + SLACK_S,
+            timeout_s=ETCD_READY_S + TIMEOUT_MARGIN_S,
             done_when="every member is healthy, follows the same leader, and has the same HashKV",
             agree=("one-leader", "same-hash"),
         )
@@ -184,7 +184,7 @@ class _Steps:
     def _etcdctl_commands(self, revision: int, **extra: str) -> tuple[NodeCommand, ...]:
         """Return commands that run etcdctl in the members' pods."""
         member = self.task.nodes[0].member
-        return self._commands(**(etcdctl.access(member) if member else {}) | extra, at=str(revision))
+        return self._commands(**(etcdctl.connection_variables(member) if member else {}) | extra, at=str(revision))
 
 
 def is_api(workload: str) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks, code
+from holdfast.planning.runbooks.runbook_blocks import blocks, shell_code_block
 
 # Keep the new data too: the operator may still need either copy.
 _SWAP_BACK = """back='
@@ -60,7 +60,7 @@ class PodsRunbookText(RunbookText):
         yield from blocks(plan.step("swap").commands, _SWAP_BACK)
         yield "3. Start everything: run the steps whose names begin with `start-`."
 
-    def second_time(self, plan: RestorePlan) -> Iterable[str]:
+    def restoring_again(self, plan: RestorePlan) -> Iterable[str]:
         yield "## Restoring again"
         yield (
             "Use this section only if the cluster has been restored, by any method, since this page was generated. "
@@ -68,6 +68,6 @@ class PodsRunbookText(RunbookText):
             "`bump` has a value, replace it with the output of this command, so that no revision is reused. The step "
             "then reports that number as `bumped`."
         )
-        yield code("(\necho $(($(date +%s) * 10000))\n)")
+        yield shell_code_block("(\necho $(($(date +%s) * 10000))\n)")
         yield "After step `stop-etcd`, rename the data that the earlier restore kept in the volumes:"
         yield from blocks(plan.step("swap").commands, _RENAME_KEPT_DATA)

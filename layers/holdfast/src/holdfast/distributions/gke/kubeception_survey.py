@@ -11,7 +11,7 @@ from pydantic import Field
 from holdfast.facts.host_files import read_disks
 from holdfast.facts.host_survey import host_fields
 from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import checked, unreadable
+from holdfast.facts.unreadable import build_model, unreadable
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import GkectlSpec
 from holdfast.models.command import CommandResult
@@ -97,7 +97,7 @@ def gkectl_settings(survey: NodeSurvey) -> GkectlSpec | None:
 
 
 def read_survey(
-    node: str, result: CommandResult, told: GkectlSpec | None, asked_at: datetime, read_at: datetime
+    node: str, result: CommandResult, gkectl: GkectlSpec | None, asked_at: datetime, read_at: datetime
 ) -> NodeSurvey:
     """Parse a survey. Raises the same errors as `sections` in facts/sections.py."""
     context = f"{node}: survey"
@@ -107,17 +107,17 @@ def read_survey(
     plane = _control_plane(context, pairs(output.get("etcd", "")), objects, output.get("places", ""))
     servers = [" ".join(each.images) for each in objects if each.name == API]
     release = _RELEASE.search(" ".join(servers))
-    own = {_GKECTL: told.model_dump_json()} if told else {}
-    return checked(
+    own = {_GKECTL: gkectl.model_dump_json()} if gkectl else {}
+    return build_model(
         context,
         NodeSurvey,
         node=node,
         **host_fields(node, output, disks, disks.work, asked_at, read_at),
         topology="stacked" if plane else "none",
         etcd=_etcd_layout(context, plane) if plane else None,
-        etcd_problem="" if plane else _why_no_control_plane(output, told),
+        etcd_problem="" if plane else _why_no_control_plane(output, gkectl),
         kubernetes_version=release[1] if release else "",
-        bundle_paths=(f"/api/v1/namespaces/{told.user_cluster}/secrets",) if plane and told else (),
+        bundle_paths=(f"/api/v1/namespaces/{gkectl.user_cluster}/secrets",) if plane and gkectl else (),
         own=own | ({_PLANE: plane.model_dump_json()} if plane else {}),
     )
 
@@ -135,7 +135,7 @@ def _why_no_control_plane(output: Mapping[str, str], gkectl: GkectlSpec | None) 
 def _etcd_layout(context: str, plane: ControlPlane) -> EtcdLayout:
     """Choose the member to query: a ready one, or else a running one."""
     best = max(plane.members, key=lambda each: (each.ready, each.running))
-    return checked(
+    return build_model(
         context,
         EtcdLayout,
         name=best.name,
@@ -173,7 +173,7 @@ def _control_plane(
     to_stop = {name: each for name, each in workloads.items() if name == ETCD or each.name in _CONTROL_PLANE}
     changing = {each.owner for each in pods if each.owner in to_stop and to_stop[each.owner].images - each.images}
     names = [f"{CONTAINER}-{number}" for number in range(count)]
-    return checked(
+    return build_model(
         context,
         ControlPlane,
         members=tuple(_member_pod(name, pods, _volume_problem(name, claims, placement_text)) for name in names),

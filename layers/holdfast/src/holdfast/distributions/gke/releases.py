@@ -5,9 +5,9 @@ import re
 _RELEASE = re.compile(r"\b(\d{1,3})\.(\d{1,3})(?:\.(\d{1,5}))?", re.ASCII)
 type Release = tuple[int, int, int]
 
-OLDEST: Release = (1, 32, 0)  # the first release with `gkectl backup` and `restore` of advanced clusters
-KEEPS_ALL: Release = (1, 32, 100)  # the first release with --keep-all-backups
-ALL_ADVANCED: Release = (1, 34, 0)
+MIN_RELEASE: Release = (1, 32, 0)  # the first release with `gkectl backup` and `restore` of advanced clusters
+KEEP_ALL_SINCE: Release = (1, 32, 100)  # the first release with --keep-all-backups
+ALL_ADVANCED_SINCE: Release = (1, 34, 0)
 
 
 def read_release(text: str) -> Release | None:

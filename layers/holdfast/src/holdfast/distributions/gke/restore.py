@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Unpack
 
-from holdfast.distributions.gke.releases import OLDEST, read_release
-from holdfast.distributions.gke.runbook import quorum_restore
+from holdfast.distributions.gke.releases import MIN_RELEASE, read_release
+from holdfast.distributions.gke.runbook import quorum_restore_command
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec, GkectlSpec
 from holdfast.models.node import NodeSurvey
@@ -20,15 +20,15 @@ from holdfast.models.restore import ChangeRequest, NodeCommand, RestorePlan, Res
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.planner import RunDetails, no_plan, refused
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import RunDetails, no_plan_error, refusal_error
+from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner
 from holdfast.planning.restores.restore_plan import plan_from_backup
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
-from holdfast.planning.restores.restore_task import report
-from holdfast.planning.restores.restoring_planner import RestoringPlanner
-from holdfast.planning.timeouts import SLACK_S, snapshot_timeout_s
+from holdfast.planning.restores.restore_task import report_step
+from holdfast.planning.timeouts import TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 # Keys in a workstation's NodeSurvey.own: gkectl's version, the kubeconfig's path, and whether that file is readable.
-PROGRAM, KUBECONFIG, READABLE = "gkectl", "kubeconfig", "readable"
+GKECTL_VERSION, KUBECONFIG, READABLE = "gkectl", "kubeconfig", "readable"
 ARCHIVE_LIFETIME = timedelta(days=365)
 _DIAGNOSE_S, _RESTORE_S, _HEALTHY_S = 900, 7200, 3600
 _MANUAL_FETCH = """make_keep
@@ -40,18 +40,18 @@ result "{\\"bytes\\":$(wc -c <"$keep/files/backup.tar.gz")}"
 
 def gkectl_problem(survey: NodeSurvey) -> str:
     """Return why gkectl cannot run on this machine, or "" if it can."""
-    if not survey.own.get(PROGRAM):
+    if not survey.own.get(GKECTL_VERSION):
         return "gkectl is not installed"
     if _is_outdated(survey):
-        return f"it has {survey.own[PROGRAM]}"
+        return f"it has {survey.own[GKECTL_VERSION]}"
     if survey.own.get(READABLE) != "yes":
         return f"{survey.own.get(KUBECONFIG)} is missing or unreadable"
     return ""
 
 
 def _is_outdated(survey: NodeSurvey) -> bool:
-    release = read_release(survey.own.get(PROGRAM, ""))
-    return release is not None and release < OLDEST
+    release = read_release(survey.own.get(GKECTL_VERSION, ""))
+    return release is not None and release < MIN_RELEASE
 
 
 def gkectl_findings(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
@@ -76,11 +76,11 @@ def gkectl_findings(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
 
 def _quorum_restore_command(spec: ClusterSpec) -> str:
     gkectl = spec.gkectl
-    return quorum_restore(gkectl.kubeconfig, gkectl.user_cluster or "", gkectl.config or "") if gkectl else ""
+    return quorum_restore_command(gkectl.kubeconfig, gkectl.user_cluster or "", gkectl.config or "") if gkectl else ""
 
 
 @dataclass(frozen=True)
-class GkectlPlanner(RestoringPlanner):
+class GkectlPlanner(RestoreOnlyPlanner):
     modes = ("etcd",)  # gkectl's restore already includes the files
 
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
@@ -97,14 +97,14 @@ class GkectlPlanner(RestoringPlanner):
             f"three have failed: {_quorum_restore_command(spec)}",
         )
 
-    def against(
-        self, spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
+    def check_restore(
+        self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         del request
-        yield from backup_checks.state(backup)
-        yield from backup_checks.signature(backup)
-        yield from node_checks.root(seen)
-        yield from gkectl_findings(seen.surveys)
+        yield from backup_checks.check_backup_state(backup)
+        yield from backup_checks.check_signature(backup)
+        yield from node_checks.check_root_access(observed)
+        yield from gkectl_findings(observed.surveys)
         if _archive(backup) is None:
             yield refuse(
                 "bundle_missing",
@@ -123,7 +123,7 @@ class GkectlPlanner(RestoringPlanner):
                 "gkectl needs the admin cluster's configuration file, but the cluster file does not specify it",
                 "Set gkectl.config to the path of admin-cluster.yaml on the workstation.",
             )
-        yield from _check_gkectl_version(seen, backup)
+        yield from _check_gkectl_version(observed, backup)
         yield warn(
             "quorum_restore_instead",
             "if one of three control-plane nodes still works, gkectl can rebuild the others from it without data loss",
@@ -137,21 +137,21 @@ class GkectlPlanner(RestoringPlanner):
             "must be valid: if the SSH key was rotated, add the old one back first.",
         )
 
-    def plan_of(
+    def build_plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Raises the first refusal if no machine can run gkectl."""
         if spec.gkectl is None:
-            raise refused(self.unsupported(spec, request))
-        workstation = next((survey.node for survey in seen.surveys if not gkectl_problem(survey)), "")
+            raise refusal_error(self.unsupported(spec, request))
+        workstation = next((survey.node for survey in observed.surveys if not gkectl_problem(survey)), "")
         archive = _archive(backup)
         if not workstation or archive is None:
-            raise no_plan(run["findings"], "gkectl_missing", "no machine can run gkectl")
+            raise no_plan_error(run["findings"], "gkectl_missing", "no machine can run gkectl")
         return plan_from_backup(
             spec,
             backup,
@@ -176,9 +176,9 @@ def _machines(backup: ChosenBackup) -> str:
     return f" ({', '.join(names)})" if names else ""
 
 
-def _check_gkectl_version(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    at_backup = {survey.own.get(PROGRAM) for survey in (backup.plan.surveys if backup.plan else ())} - {None, ""}
-    current = {survey.own.get(PROGRAM) for survey in seen.surveys} - {None, ""}
+def _check_gkectl_version(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    at_backup = {survey.own.get(GKECTL_VERSION) for survey in (backup.plan.surveys if backup.plan else ())} - {None, ""}
+    current = {survey.own.get(GKECTL_VERSION) for survey in observed.surveys} - {None, ""}
     if at_backup and current and not at_backup & current:
         yield warn(
             "gkectl_version_differs",
@@ -215,7 +215,7 @@ def _steps(
             title="Check that the control plane has failed",
             script="gke/check_lost",
             commands=commands(access, gkectl_s=str(_DIAGNOSE_S), allowed="1" if allow_healthy else ""),
-            timeout_s=_DIAGNOSE_S + SLACK_S,
+            timeout_s=_DIAGNOSE_S + TIMEOUT_MARGIN_S,
             done_when="gkectl diagnose does not report a healthy cluster, or this check was overridden",
         ),
         RestoreStep(
@@ -224,7 +224,7 @@ def _steps(
             title="Reset the control-plane machines and restore the archive with gkectl",
             script="gke/restore_cluster",
             commands=commands(access, gkectl_s=str(_RESTORE_S), config=gkectl.config or ""),
-            timeout_s=_RESTORE_S + SLACK_S,
+            timeout_s=_RESTORE_S + TIMEOUT_MARGIN_S,
             done_when="gkectl restore has succeeded",
             no_return=True,
         ),
@@ -234,7 +234,7 @@ def _steps(
             title="Wait until gkectl reports a healthy cluster",
             script="gke/wait_healthy",
             commands=commands(access, gkectl_s=str(_DIAGNOSE_S), limit_s=str(_HEALTHY_S), every_s="30"),
-            timeout_s=_HEALTHY_S + _DIAGNOSE_S + SLACK_S,
+            timeout_s=_HEALTHY_S + _DIAGNOSE_S + TIMEOUT_MARGIN_S,
             done_when="gkectl diagnose reports a healthy cluster",
         ),
         RestoreStep(
@@ -243,8 +243,8 @@ def _steps(
             title="Remove the archive, which contains keys, from the workstation",
             script="forget_new",
             commands=commands(folders),
-            timeout_s=2 * SLACK_S,
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the archive is gone; gkectl's log and other output are kept",
         ),
-        report(),
+        report_step(),
     )

@@ -5,14 +5,14 @@ from collections.abc import Iterable
 
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks, code
+from holdfast.planning.runbooks.runbook_blocks import blocks, shell_code_block
 
 _RENAME_KEPT_DATA = """[ ! -e "$keep" ] || mv "$keep" "$keep.until-$(date +%Y%m%d%H%M%S)"
 result "{\\"aside\\":true}"
 """
 
 
-def quorum_restore(kubeconfig: str, user_cluster: str, config: str) -> str:
+def quorum_restore_command(kubeconfig: str, user_cluster: str, config: str) -> str:
     """Return the command that rebuilds the control plane from its one surviving node."""
     argv = ["gkectl", "restore", "cluster" if user_cluster else "admin"]
     if user_cluster:
@@ -34,7 +34,7 @@ class GkectlRunbookText(RunbookText):
             "loss. Run this on the admin workstation, with the working node's address and the nodes' SSH key. If it "
             "succeeds, you are done."
         )
-        yield code(quorum_restore(values["kubeconfig"], values["user_cluster"], values["config"]))
+        yield shell_code_block(quorum_restore_command(values["kubeconfig"], values["user_cluster"], values["config"]))
         yield "## What gkectl restore needs"
         yield (
             "- All control-plane machines in the backup are running and accept SSH from the workstation. Do not delete "
@@ -52,7 +52,7 @@ class GkectlRunbookText(RunbookText):
             "the problem, and run the block again. If it fails at the same point, send its log to Google support."
         )
 
-    def second_time(self, plan: RestorePlan) -> Iterable[str]:
+    def restoring_again(self, plan: RestorePlan) -> Iterable[str]:
         yield "## Restoring again"
         yield "If you have used this runbook before, first rename the files that the earlier restore left:"
         yield from blocks(plan.step("tidy").commands, _RENAME_KEPT_DATA)

@@ -12,8 +12,8 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.member_planner import MemberPlanner
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_findings import override_and_sort
 
 # An upgrade that takes longer than expected also shows as ERROR, even though it is still running.
 _UNFINISHED = {
@@ -27,7 +27,7 @@ _CHANGING = _UNFINISHED | {"UPDATING": "UPDATING"}
 _CHECK_EVENTS = "Check the events with `gkectl describe admin` or `gkectl describe clusters`."
 
 
-def upgrades_at_backup(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
+def upgrade_warnings(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
     if state := _describe_state(surveys):
         yield warn(
             "upgrade_unfinished",
@@ -43,20 +43,20 @@ class GkePlanner(MemberPlanner):
     def findings(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
-        findings = super().findings(spec, seen, backup, request, now)
+        findings = super().findings(spec, observed, backup, request, now)
         if backup is None or not request.backup:
             return findings
-        return ordered(request.allow, (*findings, *_check_upgrades(seen, backup)))
+        return override_and_sort(request.allow, (*findings, *_check_upgrades(observed, backup)))
 
 
-def _check_upgrades(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def _check_upgrades(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     allow = "If this was not an upgrade: --allow upgrade_unfinished."
-    if state := _describe_state(seen.surveys, _CHANGING):
+    if state := _describe_state(observed.surveys, _CHANGING):
         yield refuse(
             "upgrade_unfinished",
             f"the cluster is in state {state}, and a restore cannot undo an upgrade",

@@ -5,11 +5,11 @@ from typing import Annotated
 from pydantic import StringConstraints
 
 from holdfast import node
-from holdfast.distributions.gke.releases import ALL_ADVANCED, read_release
+from holdfast.distributions.gke.releases import ALL_ADVANCED_SINCE, read_release
 from holdfast.errors import PermanentError
 from holdfast.facts.etcdctl import last_error_line
 from holdfast.facts.sections import sections
-from holdfast.facts.unreadable import checked
+from holdfast.facts.unreadable import build_model
 from holdfast.models.base import Model
 from holdfast.models.cluster import NodeName
 from holdfast.models.command import Command, CommandResult
@@ -31,7 +31,7 @@ class UserCluster(Model):
     def is_advanced(self) -> bool | None:
         """Whether it is advanced, or None if unknown: 1.31 and 1.32 have both kinds, and may omit the field."""
         release = read_release(self.release)
-        if self.advanced == "true" or (release is not None and release >= ALL_ADVANCED):
+        if self.advanced == "true" or (release is not None and release >= ALL_ADVANCED_SINCE):
             return True
         if self.advanced == "false" or release is None or release < (1, 31, 0):
             return False
@@ -42,10 +42,10 @@ def list_command(kubeconfig: str) -> Command:
     return Command(node.query_script("gke/gke_user_clusters"), {"kubeconfig": kubeconfig}, timeout_s=SURVEY_S)
 
 
-def read_user_clusters(host: str, kubeconfig: str, told: CommandResult) -> tuple[UserCluster, ...]:
+def read_user_clusters(host: str, kubeconfig: str, result: CommandResult) -> tuple[UserCluster, ...]:
     """Parse the list. Raises PermanentError `managed_clusters_unknown`, or any error from `sections`."""
     context = f"{host}: the user clusters"
-    output = sections(context, FORMAT, told)
+    output = sections(context, FORMAT, result)
     if output.get("code", "").strip() != "0":
         error = last_error_line(output.get("said", "")) or "no output"
         raise PermanentError(
@@ -55,5 +55,5 @@ def read_user_clusters(host: str, kubeconfig: str, told: CommandResult) -> tuple
         )
     rows = [line.split("|") for line in output.get("clusters", "").splitlines() if line.strip()]
     return tuple(
-        checked(context, UserCluster, **dict(zip(UserCluster.model_fields, row, strict=False))) for row in rows
+        build_model(context, UserCluster, **dict(zip(UserCluster.model_fields, row, strict=False))) for row in rows
     )

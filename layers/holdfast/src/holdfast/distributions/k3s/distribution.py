@@ -7,12 +7,12 @@ from holdfast import node
 from holdfast.distributions.base import Distribution, layout_of
 from holdfast.distributions.k3s.failures import FAILURES
 from holdfast.distributions.k3s.planner import K3sPlanner
-from holdfast.distributions.k3s.runbook import K3sRunbookText, pods_to_restart
+from holdfast.distributions.k3s.runbook import K3sRunbookText, pod_restart_hint
 from holdfast.distributions.k3s.survey import (
-    FOLDER,
+    SNAPSHOT_DIR,
     data_disk_problem,
-    data_of,
     node_findings,
+    product_data_dir,
     read_survey,
 )
 from holdfast.distributions.k3s.token import token_bundle, token_key
@@ -23,7 +23,7 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import RestorePlan
-from holdfast.models.restore_reports import BundleFilesReport, EtcdReadyReport, KeptReport, ReadyReport
+from holdfast.models.restore_reports import BundleFilesReport, EtcdReadyReport, OldDataReport, ReadyReport
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
 
@@ -33,7 +33,7 @@ _SETTINGS = ("k3s/k3s_yaml", "k3s/k3s_service", "k3s/k3s_settings")
 REPORTS: dict[str, type[StoredModel]] = {
     "k3s/check_server": ReadyReport,
     "k3s/etcd_gone": ReadyReport,
-    "k3s/put_aside": KeptReport,
+    "k3s/put_aside": OldDataReport,
     "k3s/put_files": BundleFilesReport,
     "k3s/reset": ReadyReport,
     "k3s/start_server": EtcdReadyReport,
@@ -46,7 +46,7 @@ class K3s(Distribution):
     admin_kubeconfig = "/etc/rancher/k3s/k3s.yaml"
     bundle_needed = True  # the bundle has the server token, which new servers need to read a snapshot
     failures = FAILURES
-    against_exec = (
+    exec_refusals = (
         refuse(
             "native_snapshot_needs_hosts",
             "the snapshot command must run on the server's host, but this transport only runs programs in containers",
@@ -70,13 +70,13 @@ class K3s(Distribution):
         return read_survey(node, result, asked_at=asked_at, read_at=read_at)
 
     def access(self, layout: EtcdLayout) -> dict[str, str]:
-        return {"product": self.name, "data": data_of(layout)}
+        return {"product": self.name, "data": product_data_dir(layout)}
 
     def etcd_facts(self, layout: EtcdLayout) -> Command:
         """Query etcd over HTTP, because these nodes have no etcdctl."""
         return Command(node.survey("k3s/k3s_etcd_facts", _FUNCTIONS), self.access(layout), timeout_s=ETCD_FACTS_S)
 
-    def rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
+    def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         return server_rows(surveys)
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
@@ -87,12 +87,12 @@ class K3s(Distribution):
         return why_unusable(
             survey,
             expected_bytes,
-            lacks_etcdctl=lambda each: data_disk_problem(each, expected_bytes),
+            etcdctl_check=lambda each: data_disk_problem(each, expected_bytes),
             beside_data=False,
         )
 
-    def left_to_do(self, plan: RestorePlan) -> tuple[str, ...]:
-        return (pods_to_restart(plan.driver),)
+    def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
+        return (pod_restart_hint(plan.driver),)
 
     def token_key(self, token: str) -> str:
         return token_key(token)
@@ -108,15 +108,15 @@ class K3s(Distribution):
             "expected_bytes": str(expected_bytes),
             "part_bytes": str(part_bytes),
             "native_s": str(seconds),
-            "folder": survey.own.get(FOLDER, ""),
+            "folder": survey.own.get(SNAPSHOT_DIR, ""),
         }
         return Command(
             node.program("k3s/k3s_backup", _FUNCTIONS, _CHECK_SCRIPT, "sending"), values, timeout_s=2 * seconds
         )
 
-    def send_own(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
+    def upload_own_snapshot(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
         """Also check that the server token matches the snapshot."""
-        command = super().send_own(survey, path, expected_bytes=expected_bytes, part_bytes=part_bytes)
+        command = super().upload_own_snapshot(survey, path, expected_bytes=expected_bytes, part_bytes=part_bytes)
         tokens = [each for each in survey.bundle_paths if each.endswith("/server/token")]
         values = dict(command.values) | {"product": self.name, "data": "", "token_file": tokens[0] if tokens else ""}
         script = node.program("own_snapshot", _FUNCTIONS, _CHECK_SCRIPT, "sending")

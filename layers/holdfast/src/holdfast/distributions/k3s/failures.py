@@ -1,9 +1,9 @@
 """Error codes of the K3s and RKE2 scripts."""
 
 from holdfast.errors import PermanentError, RefusedError, TransientError
-from holdfast.planning.node_failures import meanings
+from holdfast.planning.node_failures import failures_by_code
 
-FAILURES = meanings(
+FAILURES = failures_by_code(
     {
         TransientError: {
             "native_snapshot_busy": "Wait for the other snapshot to finish: a server saves one at a time.",

@@ -6,26 +6,26 @@ from datetime import datetime
 from typing import Unpack
 
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
-from holdfast.distributions.k3s.roles import Roles, configured
-from holdfast.distributions.k3s.survey import DATASTORE, RANCHER, RANCHER_URL, data_of, rancher_of
+from holdfast.distributions.k3s.roles import Roles, settings_after_restore
+from holdfast.distributions.k3s.survey import DATASTORE, RANCHER, RANCHER_URL, describe_rancher, product_data_dir
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.backups.node_requirements import lacks_tools
+from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.naming import TOKEN_BUNDLE
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.planner import RunDetails, no_plan
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.planner import RunDetails, no_plan_error
+from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_from_backup
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
-from holdfast.planning.restores.restoring_planner import RestoringPlanner, describe_request
 
 
 @dataclass(frozen=True)
-class K3sPlanner(RestoringPlanner):
+class K3sPlanner(RestoreOnlyPlanner):
     """The planner for K3s and RKE2. `unit` is the systemd service."""
 
     product: str
@@ -40,25 +40,25 @@ class K3sPlanner(RestoringPlanner):
             "cluster, use --mode etcd on its existing servers, or --mode new-hosts on new ones.",
         )
 
-    def against(
-        self, spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
+    def check_restore(
+        self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         del now
-        yield from backup_checks.state(backup)
-        yield from backup_checks.signature(backup)
-        yield from node_checks.unreachable(spec, seen, backup)
-        yield from node_checks.root(seen)
-        yield from _check_rancher(spec, seen, backup, request)
-        yield from _check_layout(spec, seen, request)
-        yield from _check_roles(_etcd_servers(spec, seen), backup, request)
+        yield from backup_checks.check_backup_state(backup)
+        yield from backup_checks.check_signature(backup)
+        yield from node_checks.check_reachability(spec, observed, backup)
+        yield from node_checks.check_root_access(observed)
+        yield from _check_rancher(spec, observed, backup, request)
+        yield from _check_layout(spec, observed, request)
+        yield from _check_roles(_etcd_servers(spec, observed), backup, request)
         yield from _check_bundles(
-            _etcd_servers(spec, seen), _api_only_servers(spec, seen, backup, request), backup, request
+            _etcd_servers(spec, observed), _api_only_servers(spec, observed, backup, request), backup, request
         )
-        yield from _check_tools(_etcd_servers(spec, seen), backup)
-        yield from node_checks.disks(seen, backup, request)
-        yield from node_checks.healthy(seen)
-        yield from node_checks.unlisted_members(seen)
-        yield from backup_checks.kubernetes_versions(seen, backup)
+        yield from _check_tools(_etcd_servers(spec, observed), backup)
+        yield from node_checks.check_disk_space(observed, backup, request)
+        yield from node_checks.check_cluster_health(observed)
+        yield from node_checks.check_unlisted_members(observed)
+        yield from backup_checks.check_kubernetes_versions(observed, backup)
         yield warn(
             "revisions_repeat",
             "this restore cannot bump the revision, so the watches of agents and controllers may miss changes",
@@ -71,26 +71,26 @@ class K3sPlanner(RestoringPlanner):
                 "Give them the old names and addresses. Remove nodes that are gone for good with kubectl delete node.",
             )
 
-    def plan_of(
+    def build_plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Raises the first refusal if the snapshot cannot be restored on any server."""
-        servers = _etcd_servers(spec, seen)
+        servers = _etcd_servers(spec, observed)
         first = Roles.of(servers, backup, request).first
         if first is None or first.etcd is None or _bundle(backup, first, request) is None:
-            raise no_plan(run["findings"], "layout_unknown", "no server has an etcd member")
+            raise no_plan_error(run["findings"], "layout_unknown", "no server has an etcd member")
         manifest, new_hosts = backup.manifest, request.mode == "new-hosts"
         nodes = tuple(
             self._node(each, backup, request) for each in (first, *(each for each in servers if each != first))
         )
         without_etcd = tuple(
             replace(self._node(each, backup, request), data_dir=first.etcd.host_data_dir)
-            for each in _api_only_servers(spec, seen, backup, request)
+            for each in _api_only_servers(spec, observed, backup, request)
         )
         task = ServerTask(
             restore=RestoreTask(
@@ -105,11 +105,11 @@ class K3sPlanner(RestoringPlanner):
                 bump=0,
             ),
             product=self.product,
-            data=data_of(first.etcd),
+            data=product_data_dir(first.etcd),
             release=_backup_release(backup, first),
             first=nodes[0],
             others=nodes[1:],
-            new=new_hosts,
+            new_hosts=new_hosts,
             without_etcd=without_etcd,
         )
         bundle_nodes = task.servers if new_hosts else nodes[:1]
@@ -141,21 +141,21 @@ def _bundle(backup: ChosenBackup, server: NodeSurvey, request: ChangeRequest) ->
     return backup.bundle_of(server.node) or token
 
 
-def _etcd_servers(spec: ClusterSpec, seen: ObservedCluster) -> tuple[NodeSurvey, ...]:
+def _etcd_servers(spec: ClusterSpec, observed: ObservedCluster) -> tuple[NodeSurvey, ...]:
     """Return the servers that have an etcd member, in cluster file order."""
-    surveys = (seen.survey_of(name) for name in node_names(spec, seen))
+    surveys = (observed.survey_of(name) for name in node_names(spec, observed))
     return tuple(survey for survey in surveys if survey and survey.etcd)
 
 
 def _api_only_servers(
-    spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> tuple[NodeSurvey, ...]:
     """Return the API-only servers, which must restart to drop their cached data."""
-    surveys = (seen.survey_of(name) for name in node_names(spec, seen))
+    surveys = (observed.survey_of(name) for name in node_names(spec, observed))
     return tuple(
         survey
         for survey in surveys
-        if survey and not survey.etcd and configured(survey, backup, request).get(DATASTORE) == "elsewhere"
+        if survey and not survey.etcd and settings_after_restore(survey, backup, request).get(DATASTORE) == "elsewhere"
     )
 
 
@@ -165,26 +165,26 @@ def _backup_release(backup: ChosenBackup, server: NodeSurvey) -> str:
 
 
 def _check_rancher(
-    spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> Iterator[Finding]:
     """Check for Rancher's agent, which would rewrite the configuration and start servers during the restore."""
-    managed = [each.node for each in seen.surveys if each.own.get(RANCHER) == "runs"]
+    managed = [each.node for each in observed.surveys if each.own.get(RANCHER) == "runs"]
     if managed:
-        url = next((each.own[RANCHER_URL] for each in seen.surveys if each.own.get(RANCHER_URL)), "")
+        url = next((each.own[RANCHER_URL] for each in observed.surveys if each.own.get(RANCHER_URL)), "")
         yield refuse(
             "rancher_manages_nodes",
-            f"{rancher_of(seen.surveys)} manages {', '.join(managed)}, and would undo the restore",
+            f"{describe_rancher(observed.surveys)} manages {', '.join(managed)}, and would undo the restore",
             f"Restore through Rancher: holdfast rancher restore {spec.id} --rancher {url or 'URL'}. If Rancher is "
             "gone for good, stop its agent on all nodes, including those without etcd (systemctl disable --now "
             "rancher-system-agent), and plan again.",
         )
         return
     backup_surveys = (
-        tuple(each for each in (backup.survey_of(survey.node) for survey in seen.surveys) if each)
+        tuple(each for each in (backup.survey_of(survey.node) for survey in observed.surveys) if each)
         if request.mode != "etcd"
         else ()
     )
-    if rancher := rancher_of(seen.surveys) or rancher_of(backup_surveys):
+    if rancher := describe_rancher(observed.surveys) or describe_rancher(backup_surveys):
         yield warn(
             "rancher_may_return",
             f"{rancher} created this cluster, and is unaware of this restore",
@@ -193,11 +193,11 @@ def _check_rancher(
         )
 
 
-def _check_layout(spec: ClusterSpec, seen: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
-    if not _etcd_servers(spec, seen):
-        reasons = "; ".join(f"{each.node}: {each.etcd_problem or 'it has no etcd'}" for each in seen.surveys)
+def _check_layout(spec: ClusterSpec, observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
+    if not _etcd_servers(spec, observed):
+        reasons = "; ".join(f"{each.node}: {each.etcd_problem or 'it has no etcd'}" for each in observed.surveys)
         yield refuse("layout_unknown", reasons, "List the servers in the cluster file, not the agents.")
-    unconfigured = [survey.node for survey in _etcd_servers(spec, seen) if not survey.own]
+    unconfigured = [survey.node for survey in _etcd_servers(spec, observed) if not survey.own]
     if unconfigured and request.mode == "etcd":
         yield refuse(
             "layout_unknown",
@@ -209,7 +209,7 @@ def _check_layout(spec: ClusterSpec, seen: ObservedCluster, request: ChangeReque
 def _check_roles(servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     installed = tuple(each for each in servers if each.own or request.mode == "new-hosts")
     roles = Roles.of(installed, backup, request)
-    standalone = [each.node for each in roles.alone]
+    standalone = [each.node for each in roles.standalone]
     if roles.first and roles.guessed:
         yield warn(
             "server_roles_unknown",
@@ -252,7 +252,7 @@ def _check_bundles(
 
 def _check_tools(servers: tuple[NodeSurvey, ...], backup: ChosenBackup) -> Iterator[Finding]:
     compression = backup.manifest.snapshot.compression
-    reasons = {server.node: lacks_tools(server) for server in servers}
+    reasons = {server.node: tools_problem(server) for server in servers}
     for server in servers:
         if compression not in server.tools:
             reasons[server.node] = f"no {compression} to decompress the snapshot"

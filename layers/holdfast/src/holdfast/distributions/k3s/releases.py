@@ -9,7 +9,7 @@ import re
 _RELEASE = re.compile(r"v(\d{1,3})\.(\d{1,3})\.(\d{1,3})\b", re.ASCII)
 # The first supported patch of each minor release. Later minor releases are fully supported.
 _FIRST_PATCH = {22: 6, 23: 2}
-OLDEST = "v1.22.6 or v1.23.2"
+MIN_RELEASE = "v1.22.6 or v1.23.2"
 
 
 def is_too_old(release: str) -> bool:

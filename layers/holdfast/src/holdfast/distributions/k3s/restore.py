@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning.restores import data_steps
 from holdfast.planning.restores.data_steps import data_paths, node_command, unless_empty
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report
-from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, SLACK_S, UNIT_S, snapshot_timeout_s
+from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report_step
+from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, TIMEOUT_MARGIN_S, UNIT_S, snapshot_timeout_s
 
 # The timeout for k3s-killall.sh or rke2-killall.sh, which kills pods one by one and unmounts their volumes.
 ETCD_EXIT_S = 300
@@ -22,8 +22,8 @@ class ServerTask:
     """The input for a restore's steps.
 
     The snapshot is restored on `first`, and `others` join in order. `without_etcd` are API-only servers. `product` is
-    "k3s" or "rke2", `data` is its data directory, and `release` is its version at the time of the backup. `new` means
-    that the servers are new hosts with only the binary installed.
+    "k3s" or "rke2", `data` is its data directory, and `release` is its version at the time of the backup. `new_hosts`
+    means that the servers are new hosts with only the binary installed.
     """
 
     restore: RestoreTask
@@ -32,15 +32,17 @@ class ServerTask:
     release: str
     first: TaskNode
     others: tuple[TaskNode, ...]
-    new: bool
+    new_hosts: bool
     without_etcd: tuple[TaskNode, ...] = ()
 
     @property
     def servers(self) -> tuple[TaskNode, ...]:
         return (self.first, *self.others, *self.without_etcd)
 
-    def on(self, node: TaskNode, **more: str) -> NodeCommand:
-        common = {"product": self.product, "data": self.data, "unit": node.unit} | ({"new": "1"} if self.new else {})
+    def command(self, node: TaskNode, **more: str) -> NodeCommand:
+        common = {"product": self.product, "data": self.data, "unit": node.unit} | (
+            {"new": "1"} if self.new_hosts else {}
+        )
         return node_command(node, common, data_paths(self.restore.run_id, node), more)
 
 
@@ -49,19 +51,19 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
     steps = [
         # Download and check while the servers are still running, to shorten the outage.
         data_steps.fetch(task.restore, (task.first,), phase="Shutdown"),
-        data_steps.fetch_bundle(run_id, task.servers if task.new else (task.first,), phase="Shutdown"),
+        data_steps.fetch_bundle(run_id, task.servers if task.new_hosts else (task.first,), phase="Shutdown"),
         _check_servers(task),
         _stop(task.servers),
         _wait_for_etcd_exit(task),
         _put_aside(task),
-        _put_files(task) if task.new else None,
+        _put_files(task) if task.new_hosts else None,
         _reset(task),
         _start(task, task.first, voters=1, at=task.restore.revision),
         *(_start(task, node, voters=number) for number, node in enumerate(task.others, start=2)),
         _start_without_etcd(task.without_etcd),
         _api_ready(task),
         data_steps.tidy(run_id, task.servers),
-        report(),
+        report_step(),
     ]
     return tuple(step for step in steps if step is not None)
 
@@ -73,10 +75,12 @@ def _check_servers(task: ServerTask) -> RestoreStep:
         title="Check the installed release, etcd's data directory, and that the server token matches the snapshot",
         script="k3s/check_server",
         commands=tuple(
-            task.on(node, release=task.release, **({"joins": "1"} if task.new and node != task.first else {}))
+            task.command(
+                node, release=task.release, **({"joins": "1"} if task.new_hosts and node != task.first else {})
+            )
             for node in task.servers
         ),
-        timeout_s=SLACK_S + snapshot_timeout_s(task.restore.raw_size),
+        timeout_s=TIMEOUT_MARGIN_S + snapshot_timeout_s(task.restore.raw_size),
         done_when="every server passes the checks",
     )
 
@@ -89,7 +93,7 @@ def _stop(nodes: Sequence[TaskNode]) -> RestoreStep | None:
             title="Stop all servers",
             script="stop_unit",
             commands=tuple(node_command(node, {"unit": node.unit, "limit_s": str(UNIT_S)}) for node in nodes),
-            timeout_s=UNIT_S + SLACK_S,
+            timeout_s=UNIT_S + TIMEOUT_MARGIN_S,
             done_when="the systemd service is inactive",
             undo="put_unit_back",
         )
@@ -102,7 +106,7 @@ def _wait_for_etcd_exit(task: ServerTask) -> RestoreStep:
         phase="Shutdown",
         title="Make sure that the old etcd has stopped; on RKE2 this kills all pods on the servers",
         script="k3s/etcd_gone",
-        commands=tuple(task.on(node, limit_s=str(ETCD_EXIT_S)) for node in task.servers),
+        commands=tuple(task.command(node, limit_s=str(ETCD_EXIT_S)) for node in task.servers),
         timeout_s=2 * ETCD_EXIT_S,
         done_when="no process holds the database lock",
     )
@@ -115,8 +119,8 @@ def _put_aside(task: ServerTask) -> RestoreStep:
         phase="Restore",
         title="Move etcd's data aside, and backdate the key files so that the restored keys replace them",
         script="k3s/put_aside",
-        commands=tuple(task.on(node) for node in task.servers),
-        timeout_s=2 * SLACK_S,
+        commands=tuple(task.command(node) for node in task.servers),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the old data and keys are kept next to their original paths",
         no_return=True,
     )
@@ -128,8 +132,8 @@ def _put_files(task: ServerTask) -> RestoreStep:
         phase="Restore",
         title="Install the server token, configuration, service files and manifests on the new servers",
         script="k3s/put_files",
-        commands=tuple(task.on(node) for node in task.servers),
-        timeout_s=2 * SLACK_S,
+        commands=tuple(task.command(node) for node in task.servers),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the bundle's files are in place",
     )
 
@@ -141,8 +145,8 @@ def _reset(task: ServerTask) -> RestoreStep:
         phase="Restore",
         title="Restore the snapshot as a one-member cluster with --cluster-reset",
         script="k3s/reset",
-        commands=(task.on(task.first, limit_s=str(seconds)),),
-        timeout_s=seconds + SLACK_S,
+        commands=(task.command(task.first, limit_s=str(seconds)),),
+        timeout_s=seconds + TIMEOUT_MARGIN_S,
         done_when="the server reports that the membership was reset",
         no_return=True,
     )
@@ -157,8 +161,8 @@ def _start(task: ServerTask, node: TaskNode, *, voters: int, at: int = 0) -> Res
         phase="RestartCluster",
         title=f"Start {node.name}" if first else f"Start {node.name}, which joins with an empty database",
         script="k3s/start_server",
-        commands=(task.on(node, **values),),
-        timeout_s=seconds + SLACK_S,
+        commands=(task.command(node, **values),),
+        timeout_s=seconds + TIMEOUT_MARGIN_S,
         done_when=f"etcd has {voters} voting member{'' if first else 's'}",
         agree=("same-hash",) if first else (),
     )
@@ -172,7 +176,7 @@ def _start_without_etcd(nodes: Sequence[TaskNode]) -> RestoreStep | None:
             title="Start the servers that do not run etcd",
             script="start_unit",
             commands=tuple(node_command(node, {"unit": node.unit, "limit_s": str(API_READY_S)}) for node in nodes),
-            timeout_s=API_READY_S + SLACK_S,
+            timeout_s=API_READY_S + TIMEOUT_MARGIN_S,
             done_when="the systemd service is active",
         )
     )
@@ -186,7 +190,7 @@ def _api_ready(task: ServerTask) -> RestoreStep:
         phase="RestartCluster",
         title="Wait until the API is ready",
         script="k3s/api_ready",
-        commands=(task.on(node, limit_s=str(API_READY_S)),),
-        timeout_s=API_READY_S + SLACK_S,
+        commands=(task.command(node, limit_s=str(API_READY_S)),),
+        timeout_s=API_READY_S + TIMEOUT_MARGIN_S,
         done_when="/readyz returns ok",
     )

@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from holdfast.distributions.k3s.survey import CLUSTER_INIT, JOINED, JOINS, TOKEN
+from holdfast.distributions.k3s.survey import CLUSTER_INIT, JOIN_URL, JOINS, TOKEN_ORIGIN
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.restores.restore_seen import ChosenBackup
+from holdfast.planning.restores.observed_cluster import ChosenBackup
 
 
-def configured(server: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
+def settings_after_restore(server: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
     """Return the settings that the server will have after the restore. A new host gets them from the backup."""
     at_backup = backup.survey_of(server.node) if request.mode == "new-hosts" else None
     return (at_backup or server).own
@@ -19,7 +19,7 @@ def configured(server: NodeSurvey, backup: ChosenBackup, request: ChangeRequest)
 class Roles:
     """The servers' roles in a restore.
 
-    `first` is None if there are no servers. `alone` are the servers that do not join another one.
+    `first` is None if there are no servers. `standalone` are the servers that do not join another one.
 
     `guessed` means that `first` may be wrong, because the backup was made by an older Holdfast release that did not
     always detect which servers join. The planner cannot check this, because its IAM role cannot read the secrets
@@ -27,17 +27,17 @@ class Roles:
     """
 
     first: NodeSurvey | None
-    alone: tuple[NodeSurvey, ...]
+    standalone: tuple[NodeSurvey, ...]
     guessed: bool
 
     @classmethod
     def of(cls, servers: tuple[NodeSurvey, ...], backup: ChosenBackup, request: ChangeRequest) -> "Roles":
-        settings = {each.node: configured(each, backup, request) for each in servers}
+        settings = {each.node: settings_after_restore(each, backup, request) for each in servers}
         standalone = tuple(each for each in servers if settings[each.node].get(JOINS) != "yes")
-        is_old_survey = all(JOINED not in settings[each.node] for each in standalone)
+        is_old_survey = all(JOIN_URL not in settings[each.node] for each in standalone)
         guessed = request.mode == "new-hosts" and len(standalone) > 1 and is_old_survey
         if guessed:  # the first server generated the token that the others were given
-            generated = (each for each in standalone if settings[each.node].get(TOKEN) == "generated")
+            generated = (each for each in standalone if settings[each.node].get(TOKEN_ORIGIN) == "generated")
             return cls(next(generated, standalone[0]), standalone, guessed)
         return cls(standalone[0] if standalone else _best_first_server(servers, settings), standalone, guessed)
 
@@ -48,7 +48,7 @@ def _best_first_server(servers: tuple[NodeSurvey, ...], settings: dict[str, dict
     Prefer the server that initialized the cluster, then a server that others join. `--cluster-reset` is run without the
     chosen server's `server` setting.
     """
-    join_targets = {urlsplit(each.get(JOINED, "")).hostname for each in settings.values()}
+    join_targets = {urlsplit(each.get(JOIN_URL, "")).hostname for each in settings.values()}
 
     def rank(server: NodeSurvey) -> tuple[bool, bool]:
         urls = server.etcd.client_urls if server.etcd else ()

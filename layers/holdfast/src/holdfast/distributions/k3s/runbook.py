@@ -39,7 +39,7 @@ _DELETE_PODS = {
 }
 
 
-def pods_to_restart(product: str) -> str:
+def pod_restart_hint(product: str) -> str:
     return (
         "if pods cannot resolve names or reach each other, restart the DNS and network pods, which may still use "
         f"data from before the restore: {_DELETE_PODS[product]}"
@@ -65,7 +65,7 @@ class K3sRunbookText(RunbookText):
         units = {command.values["unit"] for command in plan.step("stop-servers").commands}
         yield f"3. On all servers at once: `systemctl start {' '.join(sorted(units))}`."
 
-    def second_time(self, plan: RestorePlan) -> Iterable[str]:
+    def restoring_again(self, plan: RestorePlan) -> Iterable[str]:
         yield "## Restoring again"
         yield (
             "Use this section only if you have used this runbook before. On every server, rename the data that the "

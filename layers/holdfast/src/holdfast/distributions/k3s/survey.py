@@ -5,36 +5,36 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Literal
 
-from holdfast.distributions.k3s.releases import OLDEST, is_too_old
+from holdfast.distributions.k3s.releases import MIN_RELEASE, is_too_old
 from holdfast.facts.etcd_config import read_etcd_config
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields
 from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import checked
+from holdfast.facts.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
 from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups.node_requirements import lacks_room
+from holdfast.planning.backups.node_requirements import disk_space_problem
 
 FORMAT = "holdfast-k3s-survey-1"
-ETCD = "/server/db/etcd"  # relative to the data directory
+ETCD_SUBDIR = "/server/db/etcd"  # relative to the data directory
 # Keys in NodeSurvey.own.
-TOKEN = "token"  # noqa: S105 - not a secret; the origin of the server token, "set" or "generated"
-IN_FILES = "token-in-files"  # "set" if config.yaml or config.yaml.d has the token
+TOKEN_ORIGIN = "token"  # noqa: S105 - not a secret; the origin of the server token, "set" or "generated"
+IN_CONFIG_FILES = "token-in-files"  # "set" if config.yaml or config.yaml.d has the token
 JOINS = "joins"  # whether the server joins another one, "yes" or "no"
-JOINED = "joined"  # the URL of the server that it joins; in older surveys that lack this key, JOINS may be wrong
+JOIN_URL = "joined"  # the URL of the server that it joins; in older surveys that lack this key, JOINS may be wrong
 CLUSTER_INIT = "cluster-init"  # "true" on the server that is configured to initialize the cluster
 DATASTORE = "datastore"  # "etcd", "sqlite", "other" for an external database, or "elsewhere" on an API-only server
-FOLDER = "folder"  # where the server keeps its snapshots
+SNAPSHOT_DIR = "folder"  # where the server keeps its snapshots
 # The server's own snapshots: the cron schedule or "off", how many exist, and the newest one's Unix time.
-SCHEDULE, KEPT, NEWEST = "schedule", "kept", "newest"
+SCHEDULE, SNAPSHOT_COUNT, NEWEST = "schedule", "kept", "newest"
 # If Rancher created the cluster: the agent's state ("runs" or "stopped"), and Rancher's URL.
 RANCHER, RANCHER_URL = "rancher", "rancher-url"
 _FACT_NAMES = (
-    *(TOKEN, IN_FILES, JOINS, JOINED, CLUSTER_INIT, DATASTORE, FOLDER),
-    *(SCHEDULE, KEPT, NEWEST, RANCHER, RANCHER_URL),
+    *(TOKEN_ORIGIN, IN_CONFIG_FILES, JOINS, JOIN_URL, CLUSTER_INIT, DATASTORE, SNAPSHOT_DIR),
+    *(SCHEDULE, SNAPSHOT_COUNT, NEWEST, RANCHER, RANCHER_URL),
 )
 _RELEASE = re.compile(r"v\d+\.\d+\.\d+[0-9A-Za-z.+-]{0,40}", re.ASCII)
 # The files that a new machine needs from the server's folder, besides the database.
@@ -54,9 +54,9 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     problem = _why_no_backup(datastore, data, release)
     etcd = _layout(context, data, output.get("etcd-config", "")) if datastore == "etcd" and not problem else None
     if datastore == "etcd" and not problem and etcd is None:
-        problem = f"{data}{ETCD}/config lacks the member name or a client URL"
-    data_disk = disks.of(f"{data}{ETCD}")
-    return checked(
+        problem = f"{data}{ETCD_SUBDIR}/config lacks the member name or a client URL"
+    data_disk = disks.of(f"{data}{ETCD_SUBDIR}")
+    return build_model(
         context,
         NodeSurvey,
         node=node,
@@ -84,13 +84,13 @@ def _why_no_backup(datastore: str, data: str, release: str) -> str:
     if datastore == "other":
         return "its data is in an external database: back that up instead"
     if datastore == "etcd" and is_too_old(release):
-        return f"{release} is too old for Holdfast, which needs at least {OLDEST}"
+        return f"{release} is too old for Holdfast, which needs at least {MIN_RELEASE}"
     return ""
 
 
-def data_of(layout: EtcdLayout) -> str:
+def product_data_dir(layout: EtcdLayout) -> str:
     """Return the product's data directory, such as "/var/lib/rancher/k3s"."""
-    return layout.data_dir.removesuffix(ETCD)
+    return layout.data_dir.removesuffix(ETCD_SUBDIR)
 
 
 def _layout(context: str, data: str, text: str) -> EtcdLayout | None:
@@ -100,12 +100,12 @@ def _layout(context: str, data: str, text: str) -> EtcdLayout | None:
     if not urls or "name" not in settings:
         return None
     certificates = f"{data}/server/tls/etcd"
-    return checked(
+    return build_model(
         context,
         EtcdLayout,
         name=settings["name"],
-        data_dir=f"{data}{ETCD}",
-        host_data_dir=f"{data}{ETCD}",
+        data_dir=f"{data}{ETCD_SUBDIR}",
+        host_data_dir=f"{data}{ETCD_SUBDIR}",
         client_urls=urls,
         ca=f"{certificates}/server-ca.crt",
         cert=f"{certificates}/client.crt",
@@ -153,29 +153,29 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
     largest = max((status.db_size for status in facts.statuses), default=0)
 
     def space_problem(survey: NodeSurvey) -> str:
-        return lacks_room(survey, largest, beside_data=False) or data_disk_problem(survey, largest)
+        return disk_space_problem(survey, largest, beside_data=False) or data_disk_problem(survey, largest)
 
     hint = "Free up space in /var/lib: a backup temporarily needs twice the database size."
     findings = (
-        *checks.root(surveys),
+        *checks.check_root(surveys),
         *checks.check_member_nodes(surveys, space_problem, "node_disk_short", hint),
-        *checks.tools(surveys),
-        *checks.unqueryable_members(surveys),
-        *checks.clocks(surveys),
-        *checks.unsurveyed(surveys, facts),
-        *checks.key_services(surveys),
-        *checks.compressors(surveys),
+        *checks.check_tools(surveys),
+        *checks.check_queryable(surveys),
+        *checks.check_clocks(surveys),
+        *checks.check_unsurveyed_members(surveys, facts),
+        *checks.check_kms(surveys),
+        *checks.check_compressors(surveys),
         *_check_token(surveys),
     )
-    return checks.in_order(findings)
+    return checks.sort_findings(findings)
 
 
 def token_is_generated(surveys: tuple[NodeSurvey, ...]) -> bool:
     """Return whether the first server generated the token. Joining servers are always given one."""
-    return any(each.own.get(TOKEN) == "generated" for each in surveys if each.own.get(JOINS) != "yes")
+    return any(each.own.get(TOKEN_ORIGIN) == "generated" for each in surveys if each.own.get(JOINS) != "yes")
 
 
-def rancher_of(surveys: tuple[NodeSurvey, ...]) -> str:
+def describe_rancher(surveys: tuple[NodeSurvey, ...]) -> str:
     """Return a display name for the Rancher that created the cluster, or ""."""
     managed = [survey.own for survey in surveys if survey.own.get(RANCHER)]
     return (

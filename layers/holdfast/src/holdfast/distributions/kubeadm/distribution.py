@@ -13,7 +13,7 @@ from holdfast.models.node import TOOLS, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.planning.restores.member_planner import MemberPlanner
-from holdfast.planning.restores.restore_nodes import WITH_FILES
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask
 from holdfast.planning.timeouts import SURVEY_S
 
@@ -23,9 +23,9 @@ class Kubeadm(Distribution):
     admin_kubeconfig = "/etc/kubernetes/admin.conf"
     # Measured from the approval until every API server is ready again, on three nodes over SSH with a small database
     # (`python -m bench.restore`, see bench/README.md).
-    api_away = "about a minute"
-    renewal = "Renew them first: kubeadm certs renew all, then restart the control plane's pods."
-    kubelet_certificate = "for example with kubeadm kubeconfig user --org system:nodes"
+    api_downtime = "about a minute"
+    renewal_hint = "Renew them first: kubeadm certs renew all, then restart the control plane's pods."
+    kubelet_certificate_hint = "for example with kubeadm kubeconfig user --org system:nodes"
 
     @property
     def planner(self) -> MemberPlanner:
@@ -53,8 +53,8 @@ class Kubeadm(Distribution):
     def restore_steps(self, task: RestoreTask) -> tuple[RestoreStep, ...]:
         return restore_steps(task)
 
-    def left_to_do(self, plan: RestorePlan) -> tuple[str, ...]:
-        if plan.mode not in WITH_FILES:
+    def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
+        if plan.mode not in FILE_RESTORING_MODES:
             return ()
         return (
             new_kubeconfig_hint(

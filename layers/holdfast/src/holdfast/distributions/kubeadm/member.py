@@ -14,7 +14,7 @@ from holdfast.facts.host_files import NodeFiles
 from holdfast.facts.process import etcd_settings
 from holdfast.facts.sections import pairs
 from holdfast.facts.static_pod import StaticPod
-from holdfast.facts.unreadable import checked
+from holdfast.facts.unreadable import build_model
 from holdfast.models.node import EtcdLayout
 
 
@@ -38,23 +38,23 @@ class EtcdProcess:
         return str(PurePosixPath(self.cwd or "/") / path)
 
 
-def read_processes(where: str, found: Mapping[str, str]) -> tuple[EtcdProcess, ...]:
+def read_processes(context: str, output: Mapping[str, str]) -> tuple[EtcdProcess, ...]:
     """Parse the etcd processes. Raises PermanentError `node_output_unreadable` for an invalid config file."""
     processes = []
-    for number in range(len(found)):
+    for number in range(len(output)):
         section = f"etcd {number}"
-        if section not in found:
+        if section not in output:
             break
-        about = pairs(found[section])
-        text = found.get(f"{section} config")
-        file = None if text is None else read_etcd_config(f"{where}: etcd's configuration file", text)
-        arguments = found.get(f"{section} argv", "").splitlines()[1:]
+        about = pairs(output[section])
+        text = output.get(f"{section} config")
+        file = None if text is None else read_etcd_config(f"{context}: etcd's configuration file", text)
+        arguments = output.get(f"{section} argv", "").splitlines()[1:]
         processes.append(
             EtcdProcess(
                 pod=about.get("pod") == "yes",
                 container=bool(about.get("container")),
                 cwd=about.get("cwd", ""),
-                settings=etcd_settings(arguments, pairs(found.get(f"{section} env", "")), file),
+                settings=etcd_settings(arguments, pairs(output.get(f"{section} env", "")), file),
             )
         )
     return tuple(processes)
@@ -67,7 +67,7 @@ _DEFAULT_URL = "http://localhost:2379"
 
 
 @dataclass(frozen=True)
-class FoundMember:
+class MemberLookup:
     """The result of `find_member`.
 
     `layout` is None if there is no member, or if it cannot be queried; in the second case, `problem` says why.
@@ -80,27 +80,29 @@ class FoundMember:
 
 
 def find_member(
-    where: str,
+    context: str,
     pods: tuple[StaticPod, ...],
     processes: tuple[EtcdProcess, ...],
     apiserver: StaticPod | None,
-    there: NodeFiles,
-) -> FoundMember:
+    node_files: NodeFiles,
+) -> MemberLookup:
     """Find the node's member. Raises PermanentError `node_output_unreadable` for invalid paths or names."""
     in_pods = [each for each in processes if each.pod]
     on_host = [each for each in processes if not each.pod and not each.container]
     if pods:
-        return _find_pod_member(where, pods, in_pods, apiserver, there)
+        return _find_pod_member(context, pods, in_pods, apiserver, node_files)
     if len(on_host) > 1:
-        return FoundMember(
+        return MemberLookup(
             problem=f"{len(on_host)} etcd processes are running; cannot determine which one is the cluster's"
         )
     if on_host:
         process = on_host[0]
-        return _MemberBuilder(where, process.settings, process.data_dir, lambda path: path, apiserver, there).build()
+        return _MemberBuilder(
+            context, process.settings, process.data_dir, lambda path: path, apiserver, node_files
+        ).build()
     if any(each.container and not each.pod for each in processes):
-        return FoundMember(problem="etcd runs in a container that is not a static pod, so its files cannot be located")
-    return FoundMember()
+        return MemberLookup(problem="etcd runs in a container that is not a static pod, so its files cannot be located")
+    return MemberLookup()
 
 
 def _find_pod_member(
@@ -109,7 +111,7 @@ def _find_pod_member(
     processes: list[EtcdProcess],
     apiserver: StaticPod | None,
     node_files: NodeFiles,
-) -> FoundMember:
+) -> MemberLookup:
     """Match manifests to processes by name and data directory, to skip other etcd pods, such as a virtual cluster's."""
     for pod in pods:
         declared = etcd_settings(pod.arguments, {})
@@ -121,7 +123,7 @@ def _find_pod_member(
     pod = pods[0]
     declared = etcd_settings(pod.arguments, {})
     if len(processes) == 1 and len(pods) == 1 and declared.get("name") == processes[0].settings.get("name"):
-        return FoundMember(
+        return MemberLookup(
             problem=(
                 f"the running etcd has its data in {processes[0].data_dir}, but {pod.manifest} specifies "
                 f"{declared.get('data-dir', 'nothing')}: kubelet has not applied the manifest"
@@ -148,20 +150,20 @@ class _MemberBuilder:
     apiserver: StaticPod | None
     node_files: NodeFiles
 
-    def build(self, pod: StaticPod | None = None) -> FoundMember:
+    def build(self, pod: StaticPod | None = None) -> MemberLookup:
         files = self._files()
         advertised = self.settings.get("advertise-client-urls", _DEFAULT_URL)
         urls = tuple(url for url in advertised.split(",") if _CLIENT_URL.fullmatch(url))
         host_data = self.host_path(self.data_dir)
         ca, pair = self._ca_file(), self._client_pair()
         if not urls:
-            return FoundMember(problem=f"it advertises no https client URL ({advertised[:200]})", files=files)
+            return MemberLookup(problem=f"it advertises no https client URL ({advertised[:200]})", files=files)
         if host_data is None:
-            return FoundMember(problem=f"its data directory {self.data_dir[:200]} is not on the host", files=files)
+            return MemberLookup(problem=f"its data directory {self.data_dir[:200]} is not on the host", files=files)
         if not ca or not pair:
             missing = "client certificate" if ca else "CA (--trusted-ca-file)"
-            return FoundMember(problem=f"no {missing} found for connecting to it", files=files)
-        layout = checked(
+            return MemberLookup(problem=f"no {missing} found for connecting to it", files=files)
+        layout = build_model(
             f"{self.context}: etcd's flags",
             EtcdLayout,
             name=self.settings.get("name", "default"),
@@ -176,7 +178,7 @@ class _MemberBuilder:
             peer_urls=self._peer_urls(),
             runs_as=pod.runs_as if pod else "",
         )
-        return FoundMember(layout=layout, files=files)
+        return MemberLookup(layout=layout, files=files)
 
     def _peer_urls(self) -> tuple[str, ...]:
         """Return the advertised peer URLs, ignoring etcd's default of localhost."""

@@ -13,22 +13,22 @@ from holdfast.distributions.kubeadm import steps, values
 from holdfast.models.restore import ChangePhase, RestoreStep
 from holdfast.planning.restores import data_steps, member_steps
 from holdfast.planning.restores.data_steps import data_paths, node_command
-from holdfast.planning.restores.member_steps import access, initial_cluster
-from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask, TaskNode, report
-from holdfast.planning.timeouts import ETCD_READY_S, SLACK_S
+from holdfast.planning.restores.member_steps import etcd_access_variables, initial_cluster
+from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask, TaskNode, report_step
+from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
 
 OptionalSteps = Iterable[RestoreStep | None]
 
 
 def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
     members = [node for node in task.nodes if node.member]
-    api_nodes = [node for node in task.nodes if node.apiserver or node.wanted]
+    api_nodes = [node for node in task.nodes if node.apiserver or node.desired_pods]
     if task.mode == "one-first":
         return _without_none(
             [
                 *_shutdown(task.run_id, task.nodes),
                 *_restore_data(task, members[:1], members[:1]),
-                data_steps.put_aside(task.run_id, members[1:]),
+                data_steps.move_data_aside(task.run_id, members[1:]),
                 *steps.start_etcd(task.run_id, members[:1]),
                 _ready(task, members[:1]),
                 *_join_others(task, members),
@@ -63,7 +63,7 @@ def _restore_data(task: RestoreTask, nodes: Sequence[TaskNode], members: Sequenc
 
 
 def _ready(task: RestoreTask, members: Sequence[TaskNode], name: str = "etcd-ready") -> RestoreStep | None:
-    return member_steps.etcd_ready(members, voters=len(members), at=task.revision + task.bump, name=name)
+    return member_steps.etcd_ready(members, voters=len(members), revision=task.revision + task.bump, name=name)
 
 
 def _join_others(task: RestoreTask, members: Sequence[TaskNode]) -> OptionalSteps:
@@ -85,7 +85,7 @@ def _restart_control_plane(
     task: RestoreTask, members: Sequence[TaskNode], api_nodes: Sequence[TaskNode]
 ) -> OptionalSteps:
     return [
-        member_steps.count_keys(members, at=task.revision + task.bump, size=task.raw_size),
+        member_steps.count_keys(members, revision=task.revision + task.bump, size=task.raw_size),
         steps.start_api(task.run_id, api_nodes),
         steps.start_controllers(task.run_id, api_nodes),
         steps.restart_kubelet(task.nodes),
@@ -93,7 +93,7 @@ def _restart_control_plane(
         data_steps.tidy(task.run_id, [node for node in task.nodes if node.member or node.bundle]),
         member_steps.node_ready(api_nodes),
         steps.write_watch(task.run_id, api_nodes),
-        report(),
+        report_step(),
     ]
 
 
@@ -111,19 +111,19 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             remove_member(task.helper, layout.name if layout else "", task.member_id, quorum_before)
             if task.member_id
             else None,
-            data_steps.put_aside(task.run_id, target),
+            data_steps.move_data_aside(task.run_id, target),
             steps.start_kubelet(bundle_nodes),
             add_learner(task.helper, task.node, quorum_after_removal, name="add-learner"),
             join_files(task.run_id, task.node, task.initial_cluster, name="join-files"),
             *steps.start_etcd(task.run_id, target),
             promote(task.helper, task.node, task.raw_size, quorum_after_promotion, name="promote"),
-            member_steps.etcd_ready([*task.others, task.node], voters=task.voters, at=0),
+            member_steps.etcd_ready([*task.others, task.node], voters=task.voters, revision=0),
             steps.start_api(task.run_id, target),
             steps.start_controllers(task.run_id, target),
             data_steps.tidy(task.run_id, target),
             member_steps.node_ready(target),
             steps.write_watch(task.run_id, target),
-            report(),
+            report_step(),
         ]
     )
 
@@ -139,8 +139,8 @@ def remove_member(helper: TaskNode, name: str, member_id: str, tally: str) -> Re
         phase="Restore",
         title=f"Remove {name or member_id} from the member list ({tally})",
         script="remove_member",
-        commands=(node_command(helper, access(helper), removal),),
-        timeout_s=ETCD_READY_S + SLACK_S,
+        commands=(node_command(helper, etcd_access_variables(helper), removal),),
+        timeout_s=ETCD_READY_S + TIMEOUT_MARGIN_S,
         done_when="the member is no longer listed",
         no_return=True,
     )
@@ -154,8 +154,12 @@ def add_learner(
         phase=phase,
         title=f"Add {new.name} to the member list as a learner ({tally})",
         script="add_learner",
-        commands=(node_command(helper, access(helper), values.joining(new), {"limit_s": str(ETCD_READY_S)}),),
-        timeout_s=ETCD_READY_S + SLACK_S,
+        commands=(
+            node_command(
+                helper, etcd_access_variables(helper), values.member_add_values(new), {"limit_s": str(ETCD_READY_S)}
+            ),
+        ),
+        timeout_s=ETCD_READY_S + TIMEOUT_MARGIN_S,
         done_when="the member is listed as a learner",
     )
 
@@ -168,19 +172,25 @@ def join_files(run_id: str, new: TaskNode, initial_cluster: str, *, name: str) -
         title=f"Edit the etcd manifest on {new.name} to join the existing cluster",
         script="join_files",
         commands=(node_command(new, paths, {"initial_cluster": initial_cluster}),),
-        timeout_s=SLACK_S,
+        timeout_s=TIMEOUT_MARGIN_S,
         done_when="the manifest lists all members and has --initial-cluster-state=existing",
     )
 
 
 def promote(helper: TaskNode, new: TaskNode, size: int, tally: str, *, name: str) -> RestoreStep:
-    limit = values.copy_s(size)
+    limit = values.learner_sync_timeout_s(size)
     return RestoreStep(
         name=name,
         phase="RestartCluster",
         title=f"Promote {new.name} once it has caught up ({tally})",
         script="promote",
-        commands=(node_command(helper, access(helper), {"name": values.joining(new)["name"], "limit_s": str(limit)}),),
-        timeout_s=limit + SLACK_S,
+        commands=(
+            node_command(
+                helper,
+                etcd_access_variables(helper),
+                {"name": values.member_add_values(new)["name"], "limit_s": str(limit)},
+            ),
+        ),
+        timeout_s=limit + TIMEOUT_MARGIN_S,
         done_when="the member is listed as a voter",
     )

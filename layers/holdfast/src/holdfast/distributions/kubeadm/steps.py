@@ -16,14 +16,18 @@ from holdfast.planning.restores.restore_task import TaskNode
 from holdfast.planning.timeouts import (
     API_READY_S,
     PODS_S,
-    SLACK_S,
+    TIMEOUT_MARGIN_S,
     UNIT_S,
 )
 
 
 def nodes_with(nodes: Nodes, containers: Iterable[str], *, wanted: bool = False) -> list[TaskNode]:
     names = set(containers)
-    return [node for node in nodes if names & {file.container for file in (node.wanted if wanted else node.running)}]
+    return [
+        node
+        for node in nodes
+        if names & {file.container for file in (node.desired_pods if wanted else node.current_pods)}
+    ]
 
 
 def stop_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
@@ -35,7 +39,7 @@ def stop_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Stop the API servers, controllers and schedulers, so that nothing writes",
             script="stop_pods",
             commands=tuple(node_command(each, values.pods(run_id, each, names)) for each in nodes_with(nodes, names)),
-            timeout_s=PODS_S + SLACK_S,
+            timeout_s=PODS_S + TIMEOUT_MARGIN_S,
             done_when="their containers have stopped on every node",
             undo="put_pods_back",
         )
@@ -50,7 +54,7 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
         title="Stop etcd and wait until it has exited",
         script="stop_pods",
         commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,))) for each in pods),
-        timeout_s=PODS_S + SLACK_S,
+        timeout_s=PODS_S + TIMEOUT_MARGIN_S,
         done_when="no etcd container is running",
         undo="put_pods_back",
     )
@@ -59,7 +63,7 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
             "name": "stop-etcd-units" if pods else "stop-etcd",
             "script": "stop_unit",
             "commands": tuple(node_command(each, values.unit(each)) for each in units),
-            "timeout_s": UNIT_S + SLACK_S,
+            "timeout_s": UNIT_S + TIMEOUT_MARGIN_S,
             "done_when": "the systemd unit is inactive",
             "undo": "put_unit_back",
         }
@@ -69,8 +73,8 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
 
 def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
     def command(node: TaskNode) -> NodeCommand:
-        pod_values = values.pods(run_id, node, {file.container for file in node.wanted}, wanted=True)
-        manifest_values = {"manifests": node.manifests, "aside": pod_values["aside"], "pods": pod_values["pods"]}
+        pod_values = values.pods(run_id, node, {file.container for file in node.desired_pods}, starting=True)
+        manifest_values = {"manifests": node.static_pod_dir, "aside": pod_values["aside"], "pods": pod_values["pods"]}
         return node_command(node, data_paths(run_id, node), manifest_values)
 
     return unless_empty(
@@ -80,7 +84,7 @@ def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Move certificates, keys and manifests into place; keep the old ones",
             script="swap_files",
             commands=tuple(command(node) for node in nodes if node.bundle),
-            timeout_s=2 * SLACK_S,
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when=(
                 "the bundle's files are in place, with the control plane's manifests next to the static pod folder"
             ),
@@ -97,8 +101,8 @@ def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[R
         phase="RestartCluster",
         title="Start etcd" if len(nodes) == 1 else "Start etcd on all nodes at once: it needs a quorum to become ready",
         script="start_pods",
-        commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,), wanted=True)) for each in pods),
-        timeout_s=PODS_S + SLACK_S,
+        commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,), starting=True)) for each in pods),
+        timeout_s=PODS_S + TIMEOUT_MARGIN_S,
         done_when="the etcd container is running",
     )
     unit = step.model_copy(
@@ -106,7 +110,7 @@ def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[R
             "name": f"{name}-units" if pods else name,
             "script": "start_unit",
             "commands": tuple(node_command(each, values.unit(each)) for each in units),
-            "timeout_s": UNIT_S + SLACK_S,
+            "timeout_s": UNIT_S + TIMEOUT_MARGIN_S,
             "done_when": "the systemd unit is active",
         }
     )
@@ -125,7 +129,7 @@ def start_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
                 for each in nodes_with(nodes, (API,), wanted=True)
             ),
             one_by_one=True,
-            timeout_s=PODS_S + API_READY_S + SLACK_S,
+            timeout_s=PODS_S + API_READY_S + TIMEOUT_MARGIN_S,
             done_when="/readyz returns ok",
         )
     )
@@ -139,10 +143,10 @@ def start_controllers(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Start the controllers and schedulers",
             script="start_pods",
             commands=tuple(
-                node_command(each, values.pods(run_id, each, CONTROLLERS, wanted=True))
+                node_command(each, values.pods(run_id, each, CONTROLLERS, starting=True))
                 for each in nodes_with(nodes, CONTROLLERS, wanted=True)
             ),
-            timeout_s=PODS_S + SLACK_S,
+            timeout_s=PODS_S + TIMEOUT_MARGIN_S,
             done_when="their containers are running",
         )
     )
@@ -155,8 +159,8 @@ def restart_kubelet(nodes: Nodes, *, name: str = "restart-kubelet", title: str =
             phase="RestartCluster",
             title=title or "Restart the kubelets: their watches are ahead of the restored data",
             script="restart_kubelet",
-            commands=tuple(node_command(each, {"limit_s": str(SLACK_S)}) for each in nodes if each.kubelet),
-            timeout_s=2 * SLACK_S,
+            commands=tuple(node_command(each, {"limit_s": str(TIMEOUT_MARGIN_S)}) for each in nodes if each.kubelet),
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the kubelet service is active",
         )
     )
@@ -171,11 +175,11 @@ def start_kubelet(nodes: Nodes) -> RestoreStep | None:
             title="Restart the kubelets with the restored files, and enable them at boot",
             script="start_kubelet",
             commands=tuple(
-                node_command(each, {"boot_units": "\n".join(each.boot_units), "limit_s": str(SLACK_S)})
+                node_command(each, {"boot_units": "\n".join(each.boot_units), "limit_s": str(TIMEOUT_MARGIN_S)})
                 for each in nodes
                 if each.kubelet
             ),
-            timeout_s=2 * SLACK_S,
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the kubelet service is active",
         )
     )
@@ -190,10 +194,10 @@ def write_watch(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Create a test object through the API, watch for it, and delete it",
             script="write_watch",
             commands=tuple(
-                node_command(each, member_steps.api(each), {"run": run_id, "limit_s": str(API_READY_S)})
+                node_command(each, member_steps.api_variables(each), {"run": run_id, "limit_s": str(API_READY_S)})
                 for each in api_nodes
             ),
-            timeout_s=API_READY_S + SLACK_S,
+            timeout_s=API_READY_S + TIMEOUT_MARGIN_S,
             done_when="the watch reports the object",
         )
     )

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from pathlib import PurePosixPath
 
-from holdfast.distributions.kubeadm.member import FoundMember, find_member, read_processes
+from holdfast.distributions.kubeadm.member import MemberLookup, find_member, read_processes
 from holdfast.errors import PermanentError
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
@@ -14,8 +14,8 @@ from holdfast.facts.kubelet import kubelet_version, static_pod_path
 from holdfast.facts.process import flags
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
-from holdfast.facts.unreadable import checked, unreadable
-from holdfast.facts.yaml_text import LARGEST_CHARACTERS, mapping, read_yaml, text_of
+from holdfast.facts.unreadable import build_model, unreadable
+from holdfast.facts.yaml_text import MAX_YAML_CHARS, mapping, read_yaml, text_of
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, NodeSurvey
@@ -48,14 +48,14 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     etcd_pods = _pods(output, "etcd")
     processes = read_processes(node, output)
     member = find_member(node, etcd_pods, processes, apiserver, paths)
-    if member == FoundMember() and any(process.pod for process in processes):
-        member = FoundMember(problem=_unreadable_manifest(output))
+    if member == MemberLookup() and any(process.pod for process in processes):
+        member = MemberLookup(problem=_unreadable_manifest(output))
     certificates_dir = read_certificates_dir(f"{node}: the ConfigMap kubeadm-config", output.get("kubeadm-config", ""))
     layout = api_layout(node, apiserver) if apiserver else None
     data_disk = disks.of(member.layout.host_data_dir) if member.layout else disks.work
     static_pod_folder = _static_pod_folder(node, about, output)
     kubelet_files = tuple(path for path in output.get("kubelet-client", "").splitlines() if path.startswith("/"))
-    return checked(
+    return build_model(
         f"{node}: survey",
         NodeSurvey,
         node=node,
@@ -129,7 +129,7 @@ def api_layout(node: str, apiserver: StaticPod) -> ApiServerLayout:
         path = api_flags.get(flag)
         return (apiserver.on_node(path) or path) if path else None
 
-    return checked(
+    return build_model(
         f"{node}: the API server's flags",
         ApiServerLayout,
         etcd_servers=tuple(url for url in api_flags.get("etcd-servers", "").split(",") if url),
@@ -161,7 +161,7 @@ def _bundle_paths(
     about: Mapping[str, str],
     certificates_dir: str,
     apiserver: StaticPod | None,
-    member: FoundMember,
+    member: MemberLookup,
     paths: NodeFiles,
 ) -> Iterator[str]:
     """Yield the paths that a restore needs besides the database. The caller drops those that do not exist."""
@@ -185,7 +185,7 @@ def _bundle_paths(
     yield from _KUBELET_FILES
 
 
-def read_certificates_dir(what: str, text: str) -> str:
+def read_certificates_dir(source: str, text: str) -> str:
     """Return `certificatesDir` from the ConfigMap's JSON.
 
     Returns "" if it is unset, or if `text` is empty because the API was unreachable. Raises PermanentError
@@ -193,34 +193,34 @@ def read_certificates_dir(what: str, text: str) -> str:
     """
     if not text.strip():
         return ""
-    if len(text) > LARGEST_CHARACTERS:
-        raise unreadable(what, f"it has more than {LARGEST_CHARACTERS} characters")
+    if len(text) > MAX_YAML_CHARS:
+        raise unreadable(source, f"it has more than {MAX_YAML_CHARS} characters")
     try:
         config_map = json.loads(text)
     except (ValueError, RecursionError):
-        raise unreadable(what, "it is not valid JSON") from None
+        raise unreadable(source, "it is not valid JSON") from None
     configuration = text_of(mapping(mapping(config_map).get("data")).get("ClusterConfiguration"))
     if not configuration:
-        raise unreadable(what, "it is not a ConfigMap with a ClusterConfiguration")
-    return text_of(read_yaml(what, configuration).get("certificatesDir"))
+        raise unreadable(source, "it is not a ConfigMap with a ClusterConfiguration")
+    return text_of(read_yaml(source, configuration).get("certificatesDir"))
 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:
     """Check the surveys, and sort the findings by level. A problem is only a warning if another node is usable."""
     findings = (
-        *checks.root(surveys),
-        *checks.disks(surveys, facts),
-        *checks.tools(surveys),
-        *checks.etcd_tools(surveys),
-        *checks.unqueryable_members(surveys),
-        *checks.clocks(surveys),
-        *checks.unsurveyed(surveys, facts),
+        *checks.check_root(surveys),
+        *checks.check_disks(surveys, facts),
+        *checks.check_tools(surveys),
+        *checks.check_etcd_tools(surveys),
+        *checks.check_queryable(surveys),
+        *checks.check_clocks(surveys),
+        *checks.check_unsurveyed_members(surveys, facts),
         *_topologies(surveys),
         *_encryption(surveys),
-        *checks.key_services(surveys),
-        *checks.compressors(surveys),
+        *checks.check_kms(surveys),
+        *checks.check_compressors(surveys),
     )
-    return checks.in_order(findings)
+    return checks.sort_findings(findings)
 
 
 def _topologies(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:

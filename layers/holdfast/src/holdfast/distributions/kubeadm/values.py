@@ -7,7 +7,7 @@ from holdfast import node
 from holdfast.models.command import Command
 from holdfast.models.node import NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts
-from holdfast.planning.etcd_versions import can_bump
+from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.restores import member_steps
 from holdfast.planning.restores.restore_task import TaskNode
@@ -77,27 +77,27 @@ def assumed_facts(survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
         data_exists=survey.etcd is not None,
         data_free=survey.data_free,
         etcd_tool=etcd_version,
-        tool_bumps=can_bump(etcd_version),
+        tool_bumps=can_bump_revision(etcd_version),
         kubelet=survey.static_pod_path is not None,
     )
 
 
 def aside(run_id: str, node: TaskNode) -> dict[str, str]:
     """Return where stopped manifests go: outside the static pod folder, because kubelet runs every file there."""
-    folder = PurePosixPath(node.manifests or _MANIFESTS)
+    folder = PurePosixPath(node.static_pod_dir or _MANIFESTS)
     return {"aside": str(folder.parent / f"holdfast-{run_id}")}
 
 
-def pods(run_id: str, node: TaskNode, containers: Iterable[str], *, wanted: bool = False) -> dict[str, str]:
-    """Return the variables for stopping pods or, with `wanted`, for starting them.
+def pods(run_id: str, node: TaskNode, containers: Iterable[str], *, starting: bool = False) -> dict[str, str]:
+    """Return the variables for stopping pods or, with `starting`, for starting them.
 
     The variable `pods` is empty if the node has none of `containers`. Stopping also needs the node name if it differs
     from the hostname, because pod sandboxes are named after the node.
     """
     names = tuple(containers)
-    files = node.wanted if wanted else node.running
+    files = node.desired_pods if starting else node.current_pods
     lines = [f"{file.container} {file.path}" for name in names for file in files if file.container == name]
-    name = {"node_name": node.odd_name} if node.odd_name and not wanted else {}
+    name = {"node_name": node.name_override} if node.name_override and not starting else {}
     return aside(run_id, node) | {"pods": "\n".join(lines), "limit_s": str(PODS_S)} | name
 
 
@@ -106,14 +106,18 @@ def unit(node: TaskNode) -> dict[str, str]:
 
 
 def api_start(run_id: str, node: TaskNode, container: str) -> dict[str, str]:
-    return pods(run_id, node, (container,), wanted=True) | member_steps.api(node) | {"limit_s": str(API_READY_S)}
+    return (
+        pods(run_id, node, (container,), starting=True)
+        | member_steps.api_variables(node)
+        | {"limit_s": str(API_READY_S)}
+    )
 
 
-def joining(node: TaskNode) -> dict[str, str]:
+def member_add_values(node: TaskNode) -> dict[str, str]:
     layout = node.member
     return {"name": layout.name if layout else "", "peer_urls": ",".join(layout.peer_urls) if layout else ""}
 
 
-def copy_s(size: int) -> int:
+def learner_sync_timeout_s(size: int) -> int:
     """Return the timeout for a learner to receive the whole database."""
     return snapshot_timeout_s(size)

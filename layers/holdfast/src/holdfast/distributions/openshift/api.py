@@ -105,20 +105,20 @@ _UNREACHABLE_TAINT = "node.kubernetes.io/unreachable"
 _MAX_ROWS = 64
 
 
-def api_error(found: Mapping[str, str]) -> str:
+def api_error(output: Mapping[str, str]) -> str:
     """Return the first query's error if all queries failed, else ""."""
-    if any(name.startswith(_SECTION_PREFIX) and not name.endswith(_FAILED_SUFFIX) for name in found):
+    if any(name.startswith(_SECTION_PREFIX) and not name.endswith(_FAILED_SUFFIX) for name in output):
         return ""
-    return next((_last_line(text) for name, text in found.items() if name.startswith(_SECTION_PREFIX)), "")
+    return next((_last_line(text) for name, text in output.items() if name.startswith(_SECTION_PREFIX)), "")
 
 
-def read_cluster(found: Mapping[str, str]) -> OpenShiftCluster | None:
+def read_cluster(output: Mapping[str, str]) -> OpenShiftCluster | None:
     """Parse the API sections, or return None if no query succeeded."""
-    if not any(name.startswith(_SECTION_PREFIX) and not name.endswith(_FAILED_SUFFIX) for name in found):
+    if not any(name.startswith(_SECTION_PREFIX) and not name.endswith(_FAILED_SUFFIX) for name in output):
         return None
-    version, progressing, created = _fields(_query_output(found, "version"), 3)
-    topology, platform, infrastructure = _fields(_query_output(found, "infrastructure"), 3)
-    guard, available, message = _lines(_query_output(found, "etcd"), 3)
+    version, progressing, created = _fields(_query_output(output, "version"), 3)
+    topology, platform, infrastructure = _fields(_query_output(output, "infrastructure"), 3)
+    guard, available, message = _lines(_query_output(output, "etcd"), 3)
     return OpenShiftCluster(
         version=version,
         progressing=progressing,
@@ -126,20 +126,20 @@ def read_cluster(found: Mapping[str, str]) -> OpenShiftCluster | None:
         topology=topology,
         platform=platform,
         infrastructure=infrastructure,
-        operators=tuple(_operators(found)),
-        encryption=tuple(_encryption(found)),
-        proxy=_query_output(found, "proxy").strip() == "yes",
+        operators=tuple(_operators(output)),
+        encryption=tuple(_encryption(output)),
+        proxy=_query_output(output, "proxy").strip() == "yes",
         members_available=available,
         members_message=message,
         guard_off=guard == "true",
-        nodes=tuple(_nodes(found)),
+        nodes=tuple(_nodes(output)),
         machines=tuple(
             Machine(name=name, node=node, phase=phase, state=state)
-            for name, node, phase, state in _rows(found, "machines", 4)
+            for name, node, phase, state in _rows(output, "machines", 4)
         ),
-        machine_set=_query_output(found, "machine-set").strip(),
-        etcd_pods=tuple(_pods(found)),
-        unanswered=tuple(_failed_queries(found)),
+        machine_set=_query_output(output, "machine-set").strip(),
+        etcd_pods=tuple(_pods(output)),
+        unanswered=tuple(_failed_queries(output)),
     )
 
 
@@ -231,8 +231,8 @@ def _timestamp(text: str) -> datetime | None:
 REPLACEABLE_TOPOLOGIES = ("HighlyAvailable", "HighlyAvailableArbiter")
 RESTORABLE_TOPOLOGIES = (*REPLACEABLE_TOPOLOGIES, "SingleReplica")
 # Two nodes with fencing (4.20 and later), where Pacemaker runs etcd instead of kubelet.
-FENCED = "DualReplica"
-TOPOLOGIES = ("", *RESTORABLE_TOPOLOGIES, FENCED)
+TWO_NODE_FENCING = "DualReplica"
+TOPOLOGIES = ("", *RESTORABLE_TOPOLOGIES, TWO_NODE_FENCING)
 
 
 def reported_cluster(surveys: tuple[NodeSurvey, ...]) -> OpenShiftCluster | None:
@@ -268,6 +268,6 @@ def reported_topology(surveys: tuple[NodeSurvey, ...]) -> str:
     return cluster.topology if cluster else ""
 
 
-def fenced(surveys: tuple[NodeSurvey, ...]) -> tuple[str, ...]:
+def pacemaker_hosts(surveys: tuple[NodeSurvey, ...]) -> tuple[str, ...]:
     """Return the hosts whose files show that Pacemaker runs etcd. This works without an API server."""
     return tuple(survey.node for survey in surveys if survey.openshift and survey.openshift.host.pacemaker)

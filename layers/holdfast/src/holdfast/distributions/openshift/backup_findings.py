@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from holdfast.distributions.openshift.api import FENCED, TOPOLOGIES, generation_of, reported_cluster
+from holdfast.distributions.openshift.api import TOPOLOGIES, TWO_NODE_FENCING, generation_of, reported_cluster
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import OPERATORS, OpenShiftCluster
@@ -25,24 +25,24 @@ _FORCE_HINT = "`holdfast backup run ID --force` skips that check; such a backup 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
     cluster = reported_cluster(surveys)
     findings = (
-        *checks.root(surveys),
-        *checks.disks(surveys, facts, beside_data=False),
-        *checks.tools(surveys),
-        *checks.etcd_tools(surveys),
-        *checks.check_member_nodes(surveys, lacks_scripts, "openshift_script_missing", _SCRIPT_MISSING_HINT),
-        *checks.unqueryable_members(surveys),
-        *checks.clocks(surveys),
-        *checks.unsurveyed(surveys, facts),
+        *checks.check_root(surveys),
+        *checks.check_disks(surveys, facts, beside_data=False),
+        *checks.check_tools(surveys),
+        *checks.check_etcd_tools(surveys),
+        *checks.check_member_nodes(surveys, backup_script_problem, "openshift_script_missing", _SCRIPT_MISSING_HINT),
+        *checks.check_queryable(surveys),
+        *checks.check_clocks(surveys),
+        *checks.check_unsurveyed_members(surveys, facts),
         *_generations(surveys),
         *(cluster_findings(cluster, now) if cluster else ()),
         *_unknown_operators(surveys, cluster),
-        *checks.key_services(surveys),
-        *checks.compressors(surveys),
+        *checks.check_kms(surveys),
+        *checks.check_compressors(surveys),
     )
-    return checks.in_order(findings)
+    return checks.sort_findings(findings)
 
 
-def lacks_scripts(survey: NodeSurvey) -> str:
+def backup_script_problem(survey: NodeSurvey) -> str:
     """Return why cluster-backup.sh cannot run on a host: the script or a static pod that it archives is missing."""
     if survey.openshift is None or survey.etcd is None:
         return ""
@@ -78,7 +78,7 @@ def _topology(cluster: OpenShiftCluster) -> Iterator[Finding]:
             ),
             "Back up the cluster that hosts it." if external else "See `oc get infrastructure cluster -o yaml`.",
         )
-    elif cluster.topology == FENCED:
+    elif cluster.topology == TWO_NODE_FENCING:
         yield info(
             "openshift_two_nodes",
             "this is a two-node cluster with fencing: Holdfast can back it up, but cannot restore it",
@@ -105,7 +105,7 @@ def _operators(cluster: OpenShiftCluster) -> Iterator[Finding]:
             "openshift_progressing",
             f"a rollout is in progress: {', '.join(progressing)}; a backup might mix two revisions",
             f"Check `oc get co {' '.join(progressing)}`, and retry when none is progressing. {_FORCE_HINT}",
-            passes=True,
+            transient=True,
         )
     degraded = [each.name for each in cluster.operators if each.degraded == "True" or each.available == "False"]
     if degraded:
@@ -145,7 +145,7 @@ def _encryption(cluster: OpenShiftCluster) -> Iterator[Finding]:
                 f"{status.server} is migrating its encryption ({status.reason}: {status.message[:200]}): a backup "
                 "would be partly encrypted",
                 f"Wait until its Encrypted condition is {_SETTLED[1]} or {_SETTLED[2]}.",
-                passes=True,
+                transient=True,
             )
         elif status.reason not in _SETTLED:
             yield warn(

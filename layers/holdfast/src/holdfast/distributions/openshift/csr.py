@@ -27,35 +27,35 @@ from holdfast.models.csr import (
     CLIENT_SIGNER,
     SERVING_SIGNER,
     Action,
+    CertificateUse,
     CsrMachine,
     CsrNode,
     CsrPage,
     SigningRequest,
-    Use,
     Verdict,
 )
 from holdfast.models.restore import StepRecord
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.planning.restores.rounds import Round
 
 BOOTSTRAPPER = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper"
 BOOTSTRAPPER_GROUPS = frozenset(
     {"system:serviceaccounts", "system:serviceaccounts:openshift-machine-config-operator", "system:authenticated"}
 )
-NODES, AUTHENTICATED = "system:nodes", "system:authenticated"
-NODE_USER = "system:node:"
+NODES_GROUP, AUTHENTICATED_GROUP = "system:nodes", "system:authenticated"
+NODE_USER_PREFIX = "system:node:"
 # A kubelet sends a new request after 15 minutes, or after an hour in older releases.
 MAX_REQUEST_AGE = timedelta(hours=1)
 # The tolerated clock skew within a cluster.
-SKEW = timedelta(minutes=5)
+MAX_CLOCK_SKEW = timedelta(minutes=5)
 # The value that the script reports if there are too many shared addresses to list.
-MANY = "*"
+TOO_MANY_SHARED = "*"
 _KEY_ENCIPHERMENT = "key encipherment"
-_USAGES: dict[Use, frozenset[str]] = {
+_USAGES: dict[CertificateUse, frozenset[str]] = {
     "client": frozenset({"digital signature", "client auth"}),
     "serving": frozenset({"digital signature", "server auth"}),
 }
-_SIGNERS: dict[str, Use] = {CLIENT_SIGNER: "client", SERVING_SIGNER: "serving"}
+_SIGNERS: dict[str, CertificateUse] = {CLIENT_SIGNER: "client", SERVING_SIGNER: "serving"}
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")
 _CSR_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _UID = re.compile(r"[0-9a-fA-F-]{1,64}")
@@ -69,15 +69,15 @@ _RESERVED_NAME = re.compile(
 class ClusterState:
     """The cluster state that requests are checked against.
 
-    `named` are the nodes that the user specified; they may not exist yet. `machines` is None if the cluster has no
-    Machines. `shared` are addresses that several nodes claim.
+    `expected_nodes` are the nodes that the user specified; they may not exist yet. `machines` is None if the cluster
+    has no Machines. `shared_addresses` are addresses that several nodes claim.
     """
 
     now: datetime
     nodes: tuple[CsrNode, ...] = ()
     machines: tuple[CsrMachine, ...] | None = None
-    shared: frozenset[str] = frozenset()
-    named: frozenset[str] = frozenset()
+    shared_addresses: frozenset[str] = frozenset()
+    expected_nodes: frozenset[str] = frozenset()
 
     def node(self, name: str) -> CsrNode | None:
         return next((each for each in self.nodes if each.name == name), None)
@@ -98,14 +98,14 @@ class _Rejected(Exception):  # noqa: N818 - a verdict, not an error
         self.code, self.reason = code, reason
 
 
-def judge(requests: Iterable[SigningRequest], ground: ClusterState) -> tuple[Verdict, ...]:
+def judge(requests: Iterable[SigningRequest], state: ClusterState) -> tuple[Verdict, ...]:
     """Return a verdict for each request, in order.
 
     Of several valid requests for one certificate, only the newest is approved: the kubelet has abandoned the others.
     """
     requests = tuple(requests)
-    verdicts = [_verdict(request, ground) for request in requests]
-    newest: dict[tuple[Use | None, str], SigningRequest] = {}
+    verdicts = [_verdict(request, state) for request in requests]
+    newest: dict[tuple[CertificateUse | None, str], SigningRequest] = {}
     for request, verdict in zip(requests, verdicts, strict=True):
         key = (verdict.use, verdict.node)
         if verdict.action == "approve" and (
@@ -120,7 +120,7 @@ def judge(requests: Iterable[SigningRequest], ground: ClusterState) -> tuple[Ver
     )
 
 
-def too_large(name: str) -> Verdict:
+def refuse_oversized(name: str) -> Verdict:
     return Verdict(
         name=name, action="refuse", code="request_too_large", why="it is far larger than a kubelet's request"
     )
@@ -154,11 +154,11 @@ def _verdict(request: SigningRequest, state: ClusterState) -> Verdict:
         requestor=request.username,
         action=action,
         code=code,
-        why=plain(reason, 300),
+        why=sanitize(reason, 300),
     )
 
 
-def use_of(request: SigningRequest) -> Use | None:
+def use_of(request: SigningRequest) -> CertificateUse | None:
     """Classify a request by its signer or, if the API is too old to have signers, by its usages."""
     if request.signer:
         return _SIGNERS.get(request.signer)
@@ -169,11 +169,11 @@ def use_of(request: SigningRequest) -> Use | None:
 def node_of(request: SigningRequest) -> str:
     """Return the node named in the subject, or "" if that is not a valid node name."""
     names = [value for kind, value in request.asked.subject if kind == "CN"]
-    name = names[0].removeprefix(NODE_USER) if len(names) == 1 and names[0].startswith(NODE_USER) else ""
+    name = names[0].removeprefix(NODE_USER_PREFIX) if len(names) == 1 and names[0].startswith(NODE_USER_PREFIX) else ""
     return name if len(name) < 254 and _NODE_NAME.fullmatch(name) else ""
 
 
-def _check(request: SigningRequest, use: Use | None, state: ClusterState) -> tuple[str, str]:
+def _check(request: SigningRequest, use: CertificateUse | None, state: ClusterState) -> tuple[str, str]:
     """Return the code and reason for approving the request, or raise _Rejected."""
     if request.decided:
         raise _Rejected("decided", f"it is already {', '.join(request.decided)}")
@@ -193,21 +193,26 @@ def _check_age(request: SigningRequest, now: datetime) -> None:
         raise _Rejected(
             "too_old", f"it was created at {request.created_at:%Y-%m-%d %H:%M}Z, and no kubelet waits that long"
         )
-    if request.created_at - now > SKEW:
+    if request.created_at - now > MAX_CLOCK_SKEW:
         raise _Rejected(
             "from_the_future", f"it was created at {request.created_at:%Y-%m-%d %H:%M}Z, which is in the future"
         )
 
 
-def _check_content(request: SigningRequest, use: Use) -> None:
+def _check_content(request: SigningRequest, use: CertificateUse) -> None:
     if request.asked.flaw:
         raise _Rejected("request_odd", request.asked.flaw)
     usages = frozenset(request.usages)
     if len(usages) != len(request.usages) or usages - {_KEY_ENCIPHERMENT} != _USAGES[use]:
         raise _Rejected("usages_differ", f"it has unexpected usages: {', '.join(request.usages) or '(none)'}")
-    if sorted(kind for kind, _ in request.asked.subject) != ["CN", "O"] or ("O", NODES) not in request.asked.subject:
+    if (
+        sorted(kind for kind, _ in request.asked.subject) != ["CN", "O"]
+        or ("O", NODES_GROUP) not in request.asked.subject
+    ):
         subject = ", ".join(f"{kind}={value}" for kind, value in request.asked.subject)
-        raise _Rejected("subject_differs", f"its subject is {subject or '(empty)'}; expected O={NODES} and one CN")
+        raise _Rejected(
+            "subject_differs", f"its subject is {subject or '(empty)'}; expected O={NODES_GROUP} and one CN"
+        )
     if not node_of(request):
         raise _Rejected("subject_differs", "its CN is not a node name")
 
@@ -216,7 +221,7 @@ def _check_client(request: SigningRequest, name: str, state: ClusterState) -> tu
     if request.asked.dns or request.asked.ips:
         raise _Rejected("names_unwanted", "a kubelet's client certificate must not have DNS names or addresses")
     node = state.node(name)
-    if request.username == NODE_USER + name:
+    if request.username == NODE_USER_PREFIX + name:
         _check_groups(request)
         if node is None:
             raise _Rejected("node_unknown", f"there is no node {name}")
@@ -225,7 +230,7 @@ def _check_client(request: SigningRequest, name: str, state: ClusterState) -> tu
         raise _Rejected("requestor_differs", "the requester is neither that node nor the node bootstrapper")
     if frozenset(request.groups) != BOOTSTRAPPER_GROUPS:
         raise _Rejected("groups_differ", f"unexpected groups for the node bootstrapper: {', '.join(request.groups)}")
-    if name in state.named and (node is None or node.ready != "True"):
+    if name in state.expected_nodes and (node is None or node.ready != "True"):
         return "named", f"{name} was specified with --node"
     if node is None:
         if state.is_awaited(name):
@@ -239,7 +244,7 @@ def _check_client(request: SigningRequest, name: str, state: ClusterState) -> tu
 
 
 def _check_serving(request: SigningRequest, name: str, state: ClusterState) -> tuple[str, str]:
-    if request.username != NODE_USER + name:
+    if request.username != NODE_USER_PREFIX + name:
         raise _Rejected("requestor_differs", "the requester is not that node")
     _check_groups(request)
     node = state.node(name)
@@ -255,9 +260,9 @@ def _check_serving(request: SigningRequest, name: str, state: ClusterState) -> t
     reserved = [each for each in requested if _is_reserved(each)]
     if reserved:
         raise _Rejected("names_differ", f"{', '.join(reserved[:5])}: does not identify a single host")
-    if MANY in state.shared:
+    if TOO_MANY_SHARED in state.shared_addresses:
         raise _Rejected("address_shared", "too many addresses are shared between nodes to check this request")
-    shared = {_canonical(each) for each in state.shared}
+    shared = {_canonical(each) for each in state.shared_addresses}
     if claimed := [each for each in requested if _canonical(each) in shared]:
         raise _Rejected("address_shared", f"another node also claims {', '.join(claimed[:5])}")
     machine_addresses = {_canonical(each) for each in state.addresses_of_machine(name)}
@@ -269,7 +274,7 @@ def _check_serving(request: SigningRequest, name: str, state: ClusterState) -> t
 
 
 def _check_groups(request: SigningRequest) -> None:
-    if frozenset(request.groups) != {NODES, AUTHENTICATED}:
+    if frozenset(request.groups) != {NODES_GROUP, AUTHENTICATED_GROUP}:
         raise _Rejected("groups_differ", f"unexpected groups for a node: {', '.join(request.groups) or '(none)'}")
 
 
@@ -300,16 +305,16 @@ MAX_ROUNDS = 400
 MAX_REPORTED = 10
 
 
-def verdicts_of(page: CsrPage, named: frozenset[str]) -> tuple[Verdict, ...]:
+def verdicts_of(page: CsrPage, expected_nodes: frozenset[str]) -> tuple[Verdict, ...]:
     """Return a verdict for each request of a page. Raises PermanentError `node_output_unreadable`."""
     state = ClusterState(
         now=datetime.fromtimestamp(page.now, UTC),
         nodes=page.nodes,
         machines=page.machines,
-        shared=frozenset(page.shared),
-        named=named,
+        shared_addresses=frozenset(page.shared),
+        expected_nodes=expected_nodes,
     )
-    return (*judge(read_requests(page.packed), state), *map(too_large, page.too_large))
+    return (*judge(read_requests(page.packed), state), *map(refuse_oversized, page.too_large))
 
 
 def after_round(name: str, values: Mapping[str, str], report: BaseModel) -> Round:

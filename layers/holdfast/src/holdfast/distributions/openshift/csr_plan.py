@@ -20,17 +20,17 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangePhase, ChangeRequest, NodeCommand, RestorePlan, RestoreStep
 from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.planner import refused
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_seen import ObservedCluster
-from holdfast.planning.timeouts import SLACK_S
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.planner import refusal_error
+from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 # API_TIMEOUT_S is how long a round waits for the API. A wave ends after QUIET_S without new requests, or after
 # QUIET_UNREADY_S if it is waiting for nodes. WAVE_S is the time limit for a whole wave.
 API_TIMEOUT_S = 300
 QUIET_S = 60
 QUIET_UNREADY_S = 300
-WAVE_S = 1200
+WAVE_TIMEOUT_S = 1200
 _MANUAL_APPROVAL = """ask_oc get csr
 echo "export KUBECONFIG=$oc_config"
 echo "Inspect each Pending request for $signers: oc describe csr NAME"
@@ -44,18 +44,18 @@ def csr_steps(
     host: str,
     *,
     phase: ChangePhase = "Finished",
-    named: Iterable[str] = (),
+    expected_nodes: Iterable[str] = (),
     wait: bool = True,
     prefix: str = "",
 ) -> tuple[RestoreStep, ...]:
     """Return both waves, which use the API server on `host`.
 
-    `named` are the nodes that the user expects; they may not exist yet. The first wave ends when every node is Ready,
-    or when no request has arrived for one minute (five minutes if `wait` or `named` is set). `prefix` keeps step names
-    unique if a plan has the waves twice.
+    `expected_nodes` are the nodes that the user expects; they may not exist yet. The first wave ends when every node is
+    Ready, or when no request has arrived for one minute (five minutes if `wait` or `expected_nodes` is set). `prefix`
+    keeps step names unique if a plan has the waves twice.
     """
-    awaited = " ".join(named)
-    common = {"awaited": awaited, "named": awaited, "limit_s": str(API_TIMEOUT_S), "most_s": str(WAVE_S)}
+    awaited = " ".join(expected_nodes)
+    common = {"awaited": awaited, "named": awaited, "limit_s": str(API_TIMEOUT_S), "most_s": str(WAVE_TIMEOUT_S)}
     quiet_s = QUIET_UNREADY_S if wait or awaited else QUIET_S
     return (
         _wave(
@@ -82,20 +82,20 @@ def _wave(host: str, name: str, certificates: str, phase: ChangePhase, values: d
         title=f"Approve the kubelet requests for {certificates} that pass the checks",
         script="openshift/csr_round",
         commands=(NodeCommand(node=host, values=values),),
-        timeout_s=4 * API_TIMEOUT_S + SLACK_S,
+        timeout_s=4 * API_TIMEOUT_S + TIMEOUT_MARGIN_S,
         done_when="no valid request is pending, and no more arrive",
         rounds="csrs",
         by_hand=_MANUAL_APPROVAL,
     )
 
 
-def csr_findings(seen: ObservedCluster, request: ChangeRequest) -> tuple[Finding, ...]:
-    return ordered(request.allow, _checks(seen, request))
+def csr_findings(observed: ObservedCluster, request: ChangeRequest) -> tuple[Finding, ...]:
+    return override_and_sort(request.allow, _checks(observed, request))
 
 
-def _checks(seen: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
-    yield from node_checks.root(seen)
-    host = api_host(seen)
+def _checks(observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
+    yield from node_checks.check_root_access(observed)
+    host = api_host(observed)
     if host is None:
         yield refuse(
             "openshift_api_silent",
@@ -119,11 +119,11 @@ def _control_plane_nodes(survey: NodeSurvey) -> set[str]:
     return {each.name for each in cluster.nodes} if cluster else set()
 
 
-def api_host(seen: ObservedCluster) -> NodeSurvey | None:
+def api_host(observed: ObservedCluster) -> NodeSurvey | None:
     """Return the host whose API server answered the most queries."""
     candidates = [
         (len(survey.openshift.cluster.unanswered), survey.node, survey)
-        for survey in hosts(seen)
+        for survey in hosts(observed)
         if survey.openshift and survey.openshift.cluster
     ]
     return min(candidates, default=(0, "", None), key=lambda each: each[:2])[2]
@@ -131,7 +131,7 @@ def api_host(seen: ObservedCluster) -> NodeSurvey | None:
 
 def plan_csrs(
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     request: ChangeRequest,
     *,
     run_id: str,
@@ -142,9 +142,9 @@ def plan_csrs(
 
     Raises RefusedError `openshift_api_silent`.
     """
-    host = api_host(seen)
+    host = api_host(observed)
     if host is None:
-        raise refused(next(each for each in findings if each.code == "openshift_api_silent"))
+        raise refusal_error(next(each for each in findings if each.code == "openshift_api_silent"))
     return RestorePlan(
         job="approve-csrs",
         cluster_id=spec.id,
@@ -154,7 +154,7 @@ def plan_csrs(
         transport=spec.transport.kind,
         allowed=request.allow,
         findings=findings,
-        steps=csr_steps(host.node, named=request.nodes, wait=False),
+        steps=csr_steps(host.node, expected_nodes=request.nodes, wait=False),
     )
 
 
@@ -169,5 +169,5 @@ class KubeletRequests:
             node.restore_script("openshift/csr_round"), {**_PAGE_VALUES, "after": after}, timeout_s=_PAGE_TIMEOUT_S
         )
 
-    def verdicts(self, page: CsrPage, named: frozenset[str]) -> tuple[Verdict, ...]:
-        return verdicts_of(page, named)
+    def verdicts(self, page: CsrPage, expected_nodes: frozenset[str]) -> tuple[Verdict, ...]:
+        return verdicts_of(page, expected_nodes)

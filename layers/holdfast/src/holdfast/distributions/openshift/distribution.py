@@ -6,9 +6,9 @@ from datetime import datetime
 from pydantic import BaseModel
 
 from holdfast import node
-from holdfast.distributions.base import Distribution, StepsDone, layout_of
+from holdfast.distributions.base import Distribution, StepJournal, layout_of
 from holdfast.distributions.openshift.api import reported_releases
-from holdfast.distributions.openshift.backup_findings import lacks_scripts, node_findings
+from holdfast.distributions.openshift.backup_findings import backup_script_problem, node_findings
 from holdfast.distributions.openshift.csr import after_round, describe_refusals
 from holdfast.distributions.openshift.csr_plan import KubeletRequests
 from holdfast.distributions.openshift.failures import FAILURES
@@ -44,9 +44,9 @@ SURVEY = ("openshift/openshift_survey", "openshift/functions/openshift")
 BACKUP = ("openshift/openshift_backup", "openshift/functions/openshift", "sending")
 BUNDLE = ("openshift/openshift_bundle", "certificates", "kept")
 # Refusals that a forced backup overrides, as the vendor's --force does.
-FORCED = frozenset({"openshift_progressing", "openshift_operators_unknown"})
+FORCE_OVERRIDES = frozenset({"openshift_progressing", "openshift_operators_unknown"})
 # How long to wait before retrying a backup, by error code. A rollout takes several minutes per node.
-PAUSES_S = {"openshift_progressing": 270}
+RETRY_DELAYS_S = {"openshift_progressing": 270}
 REPORTS: dict[str, type[StoredModel]] = {
     "openshift/csr_round": CsrPage,
     **MEMBER_REPORTS,
@@ -60,14 +60,14 @@ class OpenShift(Distribution):
         "/etc/kubernetes/static-pod-resources/kube-apiserver-certs/secrets/node-kubeconfigs/localhost.kubeconfig"
     )
     etcd_pods = (NAMESPACE, "app=etcd")  # cluster-etcd-operator: bindata/etcd/pod.yaml
-    pairs = True
-    forced = FORCED
-    rollouts = PAUSES_S
+    snapshot_includes_bundle = True
+    forceable_codes = FORCE_OVERRIDES
+    rollout_waits = RETRY_DELAYS_S
     csrs = KubeletRequests()
     failures = FAILURES
     reports = REPORTS
     runbook = OpenShiftRunbookText()
-    against_exec = (
+    exec_refusals = (
         refuse(
             "openshift_needs_hosts",
             "cluster-backup.sh must run on a host, but this transport only runs programs in containers",
@@ -92,7 +92,7 @@ class OpenShift(Distribution):
     def etcdctl(self, layout: EtcdLayout, *arguments: str) -> tuple[str, ...]:
         return argv(layout, *arguments)
 
-    def rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
+    def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         return openshift_rows(surveys)
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
@@ -100,7 +100,7 @@ class OpenShift(Distribution):
 
     def why_unusable(self, survey: NodeSurvey, expected_bytes: int) -> str:
         """Check the node. The vendor's script writes to the work directory, not next to etcd's data."""
-        return why_unusable(survey, expected_bytes, lacks_more=lacks_scripts, beside_data=False)
+        return why_unusable(survey, expected_bytes, extra_check=backup_script_problem, beside_data=False)
 
     def releases(self, surveys: Iterable[NodeSurvey]) -> tuple[Release, ...]:
         """Return the reported releases: a restore requires an exact match."""
@@ -153,10 +153,10 @@ class OpenShift(Distribution):
     def after_round(self, name: str, values: Mapping[str, str], report: BaseModel) -> Round:
         return after_round(name, values, report)
 
-    def left_by_rounds(self, records: Iterable[StepRecord]) -> tuple[str, ...]:
+    def unfinished_work(self, records: Iterable[StepRecord]) -> tuple[str, ...]:
         return describe_refusals(records)
 
-    def left_open(self, plan: RestorePlan, journal: StepsDone) -> tuple[str, ...]:
+    def unreverted_changes(self, plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
         return guard_left_off(plan, journal)
 
 

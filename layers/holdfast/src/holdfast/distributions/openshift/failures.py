@@ -6,7 +6,7 @@ does no damage and can be run again.
 """
 
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
-from holdfast.planning.node_failures import meanings
+from holdfast.planning.node_failures import failures_by_code
 
 _FORCE_HINT = "`holdfast backup run CLUSTER --force` skips that check; such a backup is never verified."
 _TRANSIENT: dict[str, str] = {
@@ -64,7 +64,7 @@ _CHANGE_FAILURES: dict[str, str] = {
     ),
 }
 
-FAILURES = meanings(
+FAILURES = failures_by_code(
     {
         TransientError: _TRANSIENT,
         RefusedError: _REFUSED,

@@ -7,20 +7,20 @@ release, as the vendor requires.
 from collections.abc import Iterator
 
 from holdfast.distributions.openshift.api import (
-    FENCED,
     TOPOLOGIES,
-    fenced,
+    TWO_NODE_FENCING,
+    pacemaker_hosts,
     reported_releases,
     reported_topology,
     same_z_stream,
 )
-from holdfast.distributions.openshift.hosts import cluster_of, generation_of_all, host_of, hosts, recovery_host
+from holdfast.distributions.openshift.hosts import cluster_of, common_generation, host_of, hosts, recovery_host
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse
-from holdfast.planning.backups.node_requirements import lacks_tools
+from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.backups.version_watch import reported_release
-from holdfast.planning.restores.restore_node_checks import DISK_SPACE_FACTOR, LOG_BYTES
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_node_checks import DISK_SPACE_FACTOR, WAL_BYTES
 
 # Expected entries in the data directory (revision.json from 4.18 on). Any others make the vendor's script fail.
 _EXPECTED_ENTRIES = ("member", "revision.json")
@@ -30,16 +30,19 @@ _RESTORE, _DISABLE = "cluster-restore.sh", "disable-etcd.sh"
 
 
 def topology(
-    seen: ObservedCluster, earlier: tuple[NodeSurvey, ...] = (), *, code: str = "topology_unsupported"
+    observed: ObservedCluster, backup_surveys: tuple[NodeSurvey, ...] = (), *, code: str = "topology_unsupported"
 ) -> Iterator[Finding]:
     """Refuse unsupported topologies.
 
     In a two-node cluster with fencing, the vendor's scripts have the usual names but make Pacemaker disable etcd on
     both nodes, so they must never run. Such a cluster is refused if either the API or a host's files show fencing. If
-    the API is down, the topology in the backup's surveys (`earlier`) is used.
+    the API is down, the topology in the backup's surveys (`backup_surveys`) is used.
     """
-    reported, fenced_hosts = reported_topology(seen.surveys) or reported_topology(earlier), fenced(seen.surveys)
-    if reported == FENCED or fenced_hosts:
+    reported, fenced_hosts = (
+        reported_topology(observed.surveys) or reported_topology(backup_surveys),
+        pacemaker_hosts(observed.surveys),
+    )
+    if reported == TWO_NODE_FENCING or fenced_hosts:
         evidence = f" (detected on {', '.join(fenced_hosts)})" if fenced_hosts else ""
         yield refuse(
             code,
@@ -63,13 +66,13 @@ def topology(
         )
 
 
-def scripts(seen: ObservedCluster) -> Iterator[Finding]:
+def scripts(observed: ObservedCluster) -> Iterator[Finding]:
     problems: dict[str, str] = {}
-    for survey in seen.surveys:
+    for survey in observed.surveys:
         host = host_of(survey)
         if host.generation is None or _RESTORE not in host.scripts:
             problems[survey.node] = f"it has no {_RESTORE}"
-        elif host.generation == "4.18" and len(seen.surveys) > 1 and _DISABLE not in host.scripts:
+        elif host.generation == "4.18" and len(observed.surveys) > 1 and _DISABLE not in host.scripts:
             problems[survey.node] = f"it has no {_DISABLE}"
     if problems:
         yield refuse(
@@ -79,8 +82,8 @@ def scripts(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def layout(seen: ObservedCluster) -> Iterator[Finding]:
-    unknown = {survey.node: survey.etcd_problem for survey in hosts(seen) if survey.etcd is None}
+def layout(observed: ObservedCluster) -> Iterator[Finding]:
+    unknown = {survey.node: survey.etcd_problem for survey in hosts(observed) if survey.etcd is None}
     if unknown:
         yield refuse(
             "layout_unknown",
@@ -89,7 +92,7 @@ def layout(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def strays(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def stray_files(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     """Check for stray files in the data directory of hosts that run cluster-restore.sh."""
     for survey in surveys:
         names = [each for each in host_of(survey).data_entries if not _is_expected(each)]
@@ -114,9 +117,9 @@ def _is_expected(name: str) -> bool:
     return name in _EXPECTED_ENTRIES or (name.startswith(_PERF_PREFIX) and not name.endswith("/"))
 
 
-def tools(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    reasons = {survey.node: "it has no crictl" for survey in hosts(seen) if "crictl" not in survey.tools}
-    recovery, compression = recovery_host(seen, backup), backup.manifest.snapshot.compression
+def tools(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    reasons = {survey.node: "it has no crictl" for survey in hosts(observed) if "crictl" not in survey.tools}
+    recovery, compression = recovery_host(observed, backup), backup.manifest.snapshot.compression
     if recovery and (missing := _missing_tool(recovery, compression)):
         reasons[recovery.node] = missing
     if reasons:
@@ -132,17 +135,17 @@ def _missing_tool(recovery: NodeSurvey, compression: str) -> str:
         return "it has no oc"
     if compression not in recovery.tools:
         return f"no {compression} to decompress the snapshot"
-    return lacks_tools(recovery)
+    return tools_problem(recovery)
 
 
-def disks(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    recovery = recovery_host(seen, backup)
+def disks(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    recovery = recovery_host(observed, backup)
     if recovery:
         yield from disk_space(recovery, backup.manifest.snapshot.raw_size)
 
 
 def disk_space(survey: NodeSurvey, size: int) -> Iterator[Finding]:
-    needed = DISK_SPACE_FACTOR * size + LOG_BYTES
+    needed = DISK_SPACE_FACTOR * size + WAL_BYTES
     if survey.data_free < needed:
         yield refuse(
             "restore_disk_short",
@@ -151,9 +154,9 @@ def disk_space(survey: NodeSurvey, size: int) -> Iterator[Finding]:
         )
 
 
-def generations(seen: ObservedCluster) -> Iterator[Finding]:
-    by_node = {survey.node: host_of(survey).generation for survey in hosts(seen)}
-    if by_node and generation_of_all(hosts(seen)) is None:
+def generations(observed: ObservedCluster) -> Iterator[Finding]:
+    by_node = {survey.node: host_of(survey).generation for survey in hosts(observed)}
+    if by_node and common_generation(hosts(observed)) is None:
         yield refuse(
             "openshift_hosts_differ",
             "the hosts have vendor scripts from different releases: "
@@ -162,14 +165,17 @@ def generations(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def versions(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def versions(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Check that the backup is from the cluster's release.
 
     If the API is down or an upgrade is running, compare the image digests of etcd and the API server instead: we assume
     that no two releases share both. Different digests do not prove a different release, so the user can override that
     refusal.
     """
-    backup_version, current = backup.manifest.source.platform_version, reported_release(reported_releases(seen.surveys))
+    backup_version, current = (
+        backup.manifest.source.platform_version,
+        reported_release(reported_releases(observed.surveys)),
+    )
     same = same_z_stream(backup_version, current)
     if same:
         return
@@ -179,26 +185,26 @@ def versions(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
             f"the backup is from OpenShift {backup_version}, but the cluster runs {current}",
             "Choose a backup from after the upgrade: holdfast backup list. A restore requires the exact same release.",
         )
-    elif not _same_images(seen, backup):
+    elif not _same_images(observed, backup):
         yield refuse(
             "openshift_version_unknown",
             f"the backup is from OpenShift {backup_version or '(unknown)'}, and the cluster's version is "
-            f"{current or _describe_unknown_version(seen)}; the images on the hosts do not confirm a match",
+            f"{current or _describe_unknown_version(observed)}; the images on the hosts do not confirm a match",
             "Check that both are exactly the same release, as a restore requires. If they are: --allow "
             "openshift_version_unknown.",
         )
 
 
-def _describe_unknown_version(seen: ObservedCluster) -> str:
-    cluster = cluster_of(seen.surveys)
+def _describe_unknown_version(observed: ObservedCluster) -> str:
+    cluster = cluster_of(observed.surveys)
     if cluster is None or not cluster.version:
         return "unknown: no API server responds"
     return f"unknown: it is upgrading to {cluster.version}"
 
 
-def _same_images(seen: ObservedCluster, backup: ChosenBackup) -> bool:
+def _same_images(observed: ObservedCluster, backup: ChosenBackup) -> bool:
     backup_images = _images(backup.plan.surveys if backup.plan else ())
-    return len(backup_images) == 1 and _images(hosts(seen)) == backup_images
+    return len(backup_images) == 1 and _images(hosts(observed)) == backup_images
 
 
 def _images(surveys: tuple[NodeSurvey, ...]) -> set[tuple[str, str]]:
@@ -207,8 +213,8 @@ def _images(surveys: tuple[NodeSurvey, ...]) -> set[tuple[str, str]]:
     return images if all("@sha256:" in image for pair in images for image in pair) else set()
 
 
-def same_cluster(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    current, backed_up = cluster_of(seen.surveys), cluster_of(backup.plan.surveys if backup.plan else ())
+def same_cluster(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    current, backed_up = cluster_of(observed.surveys), cluster_of(backup.plan.surveys if backup.plan else ())
     if (
         current
         and backed_up

@@ -16,16 +16,16 @@ from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.etcd import MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.openshift import ClusterNode, EtcdPod, Generation, Machine, OpenShiftCluster, OpenShiftHost
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.quorum import healthy_voters, tally
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import TaskNode
 
 QUORUM_RESTORE = "quorum-restore.sh"
 
 
-def hosts(seen: ObservedCluster) -> tuple[NodeSurvey, ...]:
+def hosts(observed: ObservedCluster) -> tuple[NodeSurvey, ...]:
     """Return the surveys of OpenShift control-plane hosts."""
-    return tuple(survey for survey in seen.surveys if survey.openshift and survey.openshift.host.generation)
+    return tuple(survey for survey in observed.surveys if survey.openshift and survey.openshift.host.generation)
 
 
 def host_of(survey: NodeSurvey) -> OpenShiftHost:
@@ -46,28 +46,28 @@ def task_host(survey: NodeSurvey) -> TaskNode:
     )
 
 
-def generation_of_all(surveys: tuple[NodeSurvey, ...]) -> Generation | None:
+def common_generation(surveys: tuple[NodeSurvey, ...]) -> Generation | None:
     """Return the generation of vendor scripts that all hosts share, or None if there is no common one."""
     generations = {host_of(survey).generation for survey in surveys}
     return generations.pop() if len(generations) == 1 else None
 
 
-def recovery_host(seen: ObservedCluster, backup: ChosenBackup) -> NodeSurvey | None:
+def recovery_host(observed: ObservedCluster, backup: ChosenBackup) -> NodeSurvey | None:
     """Choose the recovery host. Prefer the one that took the backup, because the archive is specific to that host."""
     backup_hosts = {bundle.node for bundle in backup.manifest.bundles}
-    candidates = [survey for survey in hosts(seen) if survey.etcd]
+    candidates = [survey for survey in hosts(observed) if survey.etcd]
     return next((survey for survey in candidates if survey.node in backup_hosts), next(iter(candidates), None))
 
 
-def quorum_host(seen: ObservedCluster) -> NodeSurvey | None:
+def quorum_host(observed: ObservedCluster) -> NodeSurvey | None:
     """Return the host with the highest raft index among those that have member data and quorum-restore.sh.
 
     If a member is running, the index that it reports is more recent than the one in its revision.json.
     """
-    raft_indexes = {seen.nodes[status.member_id]: status.raft_index for status in _statuses(seen)}
+    raft_indexes = {observed.nodes[status.member_id]: status.raft_index for status in _statuses(observed)}
     candidates = [
         survey
-        for survey in hosts(seen)
+        for survey in hosts(observed)
         if survey.etcd and "member" in host_of(survey).data_entries and QUORUM_RESTORE in host_of(survey).scripts
     ]
     return max(
@@ -75,12 +75,14 @@ def quorum_host(seen: ObservedCluster) -> NodeSurvey | None:
     )
 
 
-def _statuses(seen: ObservedCluster) -> list[MemberStatus]:
-    return [status for status in (seen.etcd.statuses if seen.etcd else ()) if status.member_id in seen.nodes]
+def _statuses(observed: ObservedCluster) -> list[MemberStatus]:
+    return [
+        status for status in (observed.etcd.statuses if observed.etcd else ()) if status.member_id in observed.nodes
+    ]
 
 
-def has_quorum(seen: ObservedCluster) -> bool:
-    return seen.voters().has_quorum
+def has_quorum(observed: ObservedCluster) -> bool:
+    return observed.voters().has_quorum
 
 
 Cause = Literal["healthy", "quorum-lost", "machine-not-running", "node-not-ready", "crash-looping"]
@@ -89,7 +91,7 @@ Cause = Literal["healthy", "quorum-lost", "machine-not-running", "node-not-ready
 REBOOT_GRACE = timedelta(minutes=15)
 # The number of restarts that counts as a crash loop. With fewer, a pod may only have been waiting for a certificate or
 # another member.
-CRASHES = 3
+CRASH_LOOP_RESTARTS = 3
 # Provider states of a running instance. "running" is from AWS. The rest come from other providers' APIs, and we have
 # not seen them in a real Machine. Any other state counts as stopped, and is shown to the approver.
 _RUNNING_STATES = frozenset(("running", "active", "poweredon", "succeeded", "ready", "vmrunning"))
@@ -113,33 +115,33 @@ class Diagnosis:
     machine: Machine | None = None
 
     @property
-    def word(self) -> str:
+    def status(self) -> str:
         """The keyword that `member status` shows."""
         return "returns-soon" if self.may_return else self.cause
 
 
-def cluster_seen(seen: ObservedCluster) -> OpenShiftCluster | None:
+def cluster_state(observed: ObservedCluster) -> OpenShiftCluster | None:
     """Return the cluster state that the API reported."""
-    return reported_cluster(seen.surveys)
+    return reported_cluster(observed.surveys)
 
 
-def kubernetes_name(spec: ClusterSpec, seen: ObservedCluster, node: str) -> str:
+def kubernetes_name(spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
     """Return the name that Kubernetes uses for a node from the cluster file.
 
     Tries the host's survey, then a matching address or name in the API or member list. Falls back to `node` itself.
     """
-    survey = seen.survey_of(node)
+    survey = observed.survey_of(node)
     if survey and survey.node_name:
         return survey.node_name
-    cluster = cluster_seen(seen)
+    cluster = cluster_state(observed)
     nodes = cluster.nodes if cluster else ()
     host = _ssh_host(spec, node)
     by_address = (each.name for each in nodes if host in each.addresses)
     known_names = [each.name for each in nodes]
     known_names += [each.node for each in (cluster.machines if cluster else ()) if each.node]
-    known_names += [member.name for member in seen.member_list() if member.name]
+    known_names += [member.name for member in observed.member_list() if member.name]
     by_name = (each for each in known_names if node in (each, each.partition(".")[0]) or host == each)
-    members = seen.member_list()
+    members = observed.member_list()
     by_url = (each.name for each in members if each.name and host in {urlsplit(url).hostname for url in each.peer_urls})
     return [*by_address, *by_name, *by_url, node][0]
 
@@ -150,14 +152,14 @@ def _ssh_host(spec: ClusterSpec, node: str) -> str:
     return next((each.host for each in spec.transport.nodes if each.name == node), node)
 
 
-def diagnose(spec: ClusterSpec, seen: ObservedCluster, node: str, now: datetime) -> Diagnosis | None:
+def diagnose(spec: ClusterSpec, observed: ObservedCluster, node: str, now: datetime) -> Diagnosis | None:
     """Diagnose a node in the cluster file. Returns None if the API or the member list is unavailable."""
-    cluster, etcd = cluster_seen(seen), seen.etcd
-    if cluster is None or etcd is None or not seen.member_list():
+    cluster, etcd = cluster_state(observed), observed.etcd
+    if cluster is None or etcd is None or not observed.member_list():
         return None
-    name = kubernetes_name(spec, seen, node)
+    name = kubernetes_name(spec, observed, node)
     machine = next((each for each in cluster.machines if each.node == name), None)
-    inspection = _Inspection(name, cluster, machine, seen, now, reachable=seen.survey_of(node) is not None)
+    inspection = _Inspection(name, cluster, machine, observed, now, reachable=observed.survey_of(node) is not None)
     if inspection.is_healthy:
         return Diagnosis(name, "healthy", f"the member on {name} is healthy", machine=machine)
     quorum = tally(etcd)
@@ -171,14 +173,14 @@ class _Inspection:
     name: str
     cluster: OpenShiftCluster
     machine: Machine | None
-    seen: ObservedCluster
+    observed: ObservedCluster
     now: datetime
     reachable: bool
 
     @property
     def member_id(self) -> str:
         """The member's id, or "" if it is not listed."""
-        return next((each.member_id for each in self.seen.member_list() if each.name == self.name), "")
+        return next((each.member_id for each in self.observed.member_list() if each.name == self.name), "")
 
     @property
     def node(self) -> ClusterNode | None:
@@ -197,11 +199,11 @@ class _Inspection:
         If its host is unreachable, the member counts as healthy when its node and pod are Ready. If the host is
         reachable, the Ready status is ignored, because a crashing pod is briefly Ready too.
         """
-        if self.seen.etcd is None or not self.member_id:
+        if self.observed.etcd is None or not self.member_id:
             return False
-        responding = {status.member_id for status in self.seen.etcd.statuses}
+        responding = {status.member_id for status in self.observed.etcd.statuses}
         if self.member_id in responding:
-            return self.member_id in healthy_voters(self.seen.etcd)
+            return self.member_id in healthy_voters(self.observed.etcd)
         if self.reachable:
             return False
         ready = self.node is not None and self.node.ready == "True" and not self.node.unreachable
@@ -248,16 +250,16 @@ class _Inspection:
             )
         if self._is_corrupt():
             return self._diagnosis("crash-looping", f"{reason}; its member has a CORRUPT alarm")
-        if pod.restarts >= CRASHES or pod.phase == "Failed":
+        if pod.restarts >= CRASH_LOOP_RESTARTS or pod.phase == "Failed":
             return self._diagnosis("crash-looping", reason)
         return self._diagnosis("crash-looping", reason, f"{reason}: it may still be starting or catching up")
 
     def _is_learner(self) -> bool:
-        statuses = self.seen.etcd.statuses if self.seen.etcd else ()
+        statuses = self.observed.etcd.statuses if self.observed.etcd else ()
         return any(each.member_id == self.member_id and each.is_learner for each in statuses)
 
     def _is_corrupt(self) -> bool:
-        alarms = self.seen.etcd.alarms if self.seen.etcd else ()
+        alarms = self.observed.etcd.alarms if self.observed.etcd else ()
         return any(alarm.kind == "CORRUPT" and alarm.member_id == self.member_id for alarm in alarms)
 
     def _diagnosis(self, cause: Cause, reason: str, may_return: str = "") -> Diagnosis:

@@ -15,14 +15,14 @@ from holdfast.distributions.openshift.shared_steps import (
     ROLLOUT_S,
     MemberTask,
     access,
-    kept,
+    keep_dir,
     limit,
+    member_secrets,
     node_command,
-    secrets,
 )
 from holdfast.models.restore import RestoreStep
-from holdfast.planning.restores.restore_task import report
-from holdfast.planning.timeouts import ETCD_READY_S, SLACK_S, snapshot_timeout_s
+from holdfast.planning.restores.restore_task import report_step
+from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 OptionalSteps = Iterable[RestoreStep | None]
 
@@ -35,7 +35,7 @@ def replace_steps(task: MemberTask) -> tuple[RestoreStep, ...]:
 def _prepare(task: MemberTask) -> OptionalSteps:
     """Yield the reversible steps. A crashing member's data is moved aside, so that the member stops crashing."""
     yield still_lost(task)
-    if task.way == "machine":
+    if task.procedure == "machine":
         yield save_machine(task)
     if task.host:
         yield shared.stop_pods(task.run_id, [task.host], ("etcd",), name="stop-etcd")
@@ -51,17 +51,17 @@ def _remove(task: MemberTask) -> OptionalSteps:
     if task.guarded:
         yield shared.guard_off(task.helper, task.run_id, phase="Restore" if task.member_id else "Shutdown")
     yield delete_secrets(task)
-    if task.way in ("machine", "machine-set"):
+    if task.procedure in ("machine", "machine-set"):
         yield delete_machine(task)
 
 
 def _recreate(task: MemberTask) -> OptionalSteps:
     """Bring up a new machine or the same host. The operator then adds the member."""
-    if task.way == "machine":
+    if task.procedure == "machine":
         yield create_machine(task)
-    if task.way == "machine-set" or task.lacks_machine:
+    if task.procedure == "machine-set" or task.lacks_machine:
         yield await_machine(task)
-    elif task.way == "by-hand":
+    elif task.procedure == "by-hand":
         yield await_host(task)
     yield rejoin(task)
 
@@ -72,7 +72,7 @@ def _finish(task: MemberTask) -> OptionalSteps:
         yield shared.guard_on(task.helper, task.run_id, phase="Finished")
     if task.host:
         yield shared.tidy(task.run_id, [task.host])
-    yield report()
+    yield report_step()
 
 
 # Terminating an unresponsive instance can be slow, and a new machine must install, reboot and join.
@@ -85,7 +85,7 @@ QUERY_S = 120
 
 def still_lost(task: MemberTask) -> RestoreStep:
     values = {"member_id": task.member_id, "node_name": task.name, "corrupt": "1" if task.corrupt else ""}
-    ready = {"node_wanted": "ready" if task.way == "same-node" else "lost"}
+    ready = {"node_wanted": "ready" if task.procedure == "same-node" else "lost"}
     return RestoreStep(
         name="still-lost",
         phase="Shutdown",
@@ -121,7 +121,7 @@ def remove_member(task: MemberTask) -> RestoreStep | None:
         title=f"Remove {task.name} from the member list ({task.tallies[0]})",
         script="remove_member",
         commands=(node_command(task.helper, access(task.helper), removal, limit(ETCD_READY_S)),),
-        timeout_s=ETCD_READY_S + SLACK_S,
+        timeout_s=ETCD_READY_S + TIMEOUT_MARGIN_S,
         done_when="the member is no longer listed",
         no_return=True,
     )
@@ -133,7 +133,9 @@ def delete_secrets(task: MemberTask) -> RestoreStep:
         phase="Restore",
         title=f"Delete the three certificate secrets of the member on {task.name} ({task.tallies[1]})",
         script="openshift/delete_secrets",
-        commands=(node_command(task.helper, kept(task.run_id), {"secrets": secrets(task.name)}, limit(OC_S)),),
+        commands=(
+            node_command(task.helper, keep_dir(task.run_id), {"secrets": member_secrets(task.name)}, limit(OC_S)),
+        ),
         timeout_s=3 * OC_S,
         done_when="the three original secrets are gone",
         no_return=True,
@@ -144,7 +146,7 @@ def delete_machine(task: MemberTask) -> RestoreStep | None:
     """Delete the Machine. With a ControlPlaneMachineSet, deletion may wait for the replacement."""
     if not task.machine:
         return None
-    wait_until_gone = task.way == "machine"
+    wait_until_gone = task.procedure == "machine"
     done = "the Machine is gone" if wait_until_gone else "the deletion has been requested"
     values = _machine_values(task) | {"gone": "1" if wait_until_gone else ""}
     return RestoreStep(
@@ -174,7 +176,7 @@ def create_machine(task: MemberTask) -> RestoreStep:
 def await_machine(task: MemberTask) -> RestoreStep:
     """Wait for a new Machine. If a person must create it, wait briefly and then stop, as `await_host` does."""
     limit_s = QUERY_S if task.instructions else MACHINE_READY_S + MACHINE_GONE_S
-    values = {"machine": task.machine, "known": " ".join(task.known), "instructions": task.instructions}
+    values = {"machine": task.machine, "known": " ".join(task.existing_machines), "instructions": task.instructions}
     creator = "a person" if task.instructions else "the ControlPlaneMachineSet"
     return RestoreStep(
         name="await-machine",
@@ -204,7 +206,7 @@ def await_host(task: MemberTask) -> RestoreStep:
 def rejoin(task: MemberTask) -> RestoreStep:
     """Wait for the member. If the node is reused, nothing triggers the operator, so force a redeployment right away."""
     redeploy = {
-        "patience_s": "0" if task.way == "same-node" else str(REDEPLOY_AFTER_S),
+        "patience_s": "0" if task.procedure == "same-node" else str(REDEPLOY_AFTER_S),
         "reason": f"holdfast-{task.run_id}",
     }
     limit_s = ROLLOUT_S + REDEPLOY_AFTER_S + snapshot_timeout_s(task.raw_size)
@@ -222,7 +224,7 @@ def rejoin(task: MemberTask) -> RestoreStep:
                 limit(limit_s),
             ),
         ),
-        timeout_s=limit_s + SLACK_S,
+        timeout_s=limit_s + TIMEOUT_MARGIN_S,
         done_when=f"{task.voters} voters are healthy",
     )
 
@@ -234,10 +236,10 @@ def members_settled(task: MemberTask) -> RestoreStep:
         title="Wait until all etcd pods are Ready at the same revision, and the operator sees all members",
         script="openshift/members_settled",
         commands=(node_command(task.helper, access(task.helper), {"voters": str(task.voters)}, limit(ROLLOUT_S)),),
-        timeout_s=ROLLOUT_S + SLACK_S,
+        timeout_s=ROLLOUT_S + TIMEOUT_MARGIN_S,
         done_when="EtcdMembersAvailable is True, and all nodes are at the latest revision",
     )
 
 
 def _machine_values(task: MemberTask) -> dict[str, str]:
-    return kept(task.run_id) | {"machine": task.machine, "new_machine": task.new_machine}
+    return keep_dir(task.run_id) | {"machine": task.machine, "new_machine": task.new_machine}

@@ -8,8 +8,8 @@ from holdfast.distributions.openshift.api import generation_of, read_release
 from holdfast.distributions.openshift.csr_plan import csr_findings, plan_csrs
 from holdfast.distributions.openshift.hosts import (
     cluster_of,
+    common_generation,
     diagnose,
-    generation_of_all,
     hosts,
     kubernetes_name,
     quorum_host,
@@ -19,16 +19,16 @@ from holdfast.distributions.openshift.hosts import (
 from holdfast.distributions.openshift.replace import openshift_replacement_findings, plan_openshift_replacement
 from holdfast.distributions.openshift.restore_findings import openshift_restore_findings, quorum_findings
 from holdfast.distributions.openshift.restore_steps import quorum_steps, restore_steps
-from holdfast.distributions.openshift.shared_steps import OpenShiftTask, QuorumTask, RestoredPair
+from holdfast.distributions.openshift.shared_steps import BackupFiles, OpenShiftTask, QuorumTask
 from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.openshift import Generation, OpenShiftCluster
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.restores.planner import Cause, Planner, RunDetails, no_plan, refused
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import Cause, Planner, RunDetails, no_plan_error, refusal_error
 from holdfast.planning.restores.restore_plan import plan_from_backup
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 
 _UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsupported")
 
@@ -40,49 +40,49 @@ class OpenShiftPlanner(Planner):
     def findings(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
         if request.replace:
-            return openshift_replacement_findings(spec, seen, request.replace, request, now)
+            return openshift_replacement_findings(spec, observed, request.replace, request, now)
         if request.quorum:
-            return quorum_findings(spec, seen, request)
+            return quorum_findings(spec, observed, request)
         if request.csrs:
-            return csr_findings(seen, request)
+            return csr_findings(observed, request)
         if backup and request.backup:
-            return openshift_restore_findings(spec, seen, backup, request)
+            return openshift_restore_findings(spec, observed, backup, request)
         raise _unsupported_job(request)
 
     def plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Unsupported topologies are refused even for a manual runbook."""
         if unsupported := next((each for each in run["findings"] if each.code in _UNSUPPORTED_TOPOLOGY_CODES), None):
-            raise refused(unsupported)
+            raise refusal_error(unsupported)
         if request.replace:
-            return plan_openshift_replacement(spec, seen, request.replace, request, **run)
+            return plan_openshift_replacement(spec, observed, request.replace, request, **run)
         if request.quorum:
-            return plan_quorum_restore(spec, seen, request, **run)
+            return plan_quorum_restore(spec, observed, request, **run)
         if request.csrs:
-            return plan_csrs(spec, seen, request, run_id=run["run_id"], findings=run["findings"], now=run["now"])
+            return plan_csrs(spec, observed, request, run_id=run["run_id"], findings=run["findings"], now=run["now"])
         if backup and request.backup:
-            return plan_openshift_restore(spec, seen, backup, request, **run)
+            return plan_openshift_restore(spec, observed, backup, request, **run)
         raise _unsupported_job(request)
 
-    def member_name(self, spec: ClusterSpec, seen: ObservedCluster, node: str) -> str:
+    def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
         """Return the node name, which is also the member name."""
-        return kubernetes_name(spec, seen, node)
+        return kubernetes_name(spec, observed, node)
 
-    def cause(self, spec: ClusterSpec, seen: ObservedCluster, node: str, now: datetime) -> Cause | None:
-        diagnosis = diagnose(spec, seen, node, now)
-        return Cause(diagnosis.word, diagnosis.reason) if diagnosis else None
+    def failure_cause(self, spec: ClusterSpec, observed: ObservedCluster, node: str, now: datetime) -> Cause | None:
+        diagnosis = diagnose(spec, observed, node, now)
+        return Cause(diagnosis.status, diagnosis.reason) if diagnosis else None
 
 
 def _unsupported_job(request: ChangeRequest) -> RefusedError:
@@ -96,24 +96,24 @@ _FIRST_GUARDED_STREAM = (4, 5)
 
 def plan_openshift_restore(
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     backup: ChosenBackup,
     request: ChangeRequest,
     **run: Unpack[RunDetails],
 ) -> RestorePlan:
     """Plan a restore. Raises the first refusal if there is no host or archive, or the hosts' scripts differ."""
     manifest = backup.manifest
-    recovery, generation = recovery_host(seen, backup), generation_of_all(hosts(seen))
+    recovery, generation = recovery_host(observed, backup), common_generation(hosts(observed))
     if recovery is None or generation is None or not manifest.bundles:
         raise no_usable_host(run["findings"])
     task = OpenShiftTask(
         run_id=run["run_id"],
         generation=generation,
         recovery=task_host(recovery),
-        others=tuple(task_host(survey) for survey in hosts(seen) if survey.node != recovery.node),
-        pair=_pair(backup),
-        guarded=_is_guarded(cluster_of(seen.surveys), manifest.source.platform_version, generation),
-        old_cluster=seen.etcd.cluster_id if seen.etcd else "",
+        others=tuple(task_host(survey) for survey in hosts(observed) if survey.node != recovery.node),
+        files=_pair(backup),
+        guarded=_is_guarded(cluster_of(observed.surveys), manifest.source.platform_version, generation),
+        old_cluster=observed.etcd.cluster_id if observed.etcd else "",
     )
     return plan_from_backup(
         spec,
@@ -128,18 +128,18 @@ def plan_openshift_restore(
 
 def plan_quorum_restore(
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     request: ChangeRequest,
     **run: Unpack[RunDetails],
 ) -> RestorePlan:
     """Plan a quorum restore. Raises the first refusal if no host qualifies."""
-    chosen = quorum_host(seen)
+    chosen = quorum_host(observed)
     if chosen is None:
         raise no_usable_host(run["findings"])
     statuses = [
         status
-        for status in (seen.etcd.statuses if seen.etcd else ())
-        if seen.nodes.get(status.member_id) == chosen.node
+        for status in (observed.etcd.statuses if observed.etcd else ())
+        if observed.nodes.get(status.member_id) == chosen.node
     ]
     task = QuorumTask(
         run_id=run["run_id"],
@@ -163,13 +163,13 @@ def plan_quorum_restore(
 
 
 def no_usable_host(findings: tuple[Finding, ...]) -> RefusedError:
-    return no_plan(findings, "layout_unknown", "no usable OpenShift control-plane host found")
+    return no_plan_error(findings, "layout_unknown", "no usable OpenShift control-plane host found")
 
 
-def _pair(backup: ChosenBackup) -> RestoredPair:
+def _pair(backup: ChosenBackup) -> BackupFiles:
     manifest = backup.manifest
     taken_at, _ = parse_backup_id(manifest.backup_id)
-    return RestoredPair(
+    return BackupFiles(
         stamp=f"{taken_at:%Y-%m-%d_%H%M%S}",
         sha256=manifest.snapshot.sha256,
         raw_size=manifest.snapshot.raw_size,

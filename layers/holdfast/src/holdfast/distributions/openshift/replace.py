@@ -5,7 +5,7 @@ from datetime import datetime
 
 from holdfast.distributions.openshift.api import REPLACEABLE_TOPOLOGIES, read_release, reported_topology
 from holdfast.distributions.openshift.host_checks import topology
-from holdfast.distributions.openshift.hosts import Diagnosis, cluster_seen, diagnose, kubernetes_name, new_machine_name
+from holdfast.distributions.openshift.hosts import Diagnosis, cluster_state, diagnose, kubernetes_name, new_machine_name
 from holdfast.distributions.openshift.member_steps import replace_steps
 from holdfast.distributions.openshift.shared_steps import MemberTask, Procedure
 from holdfast.errors import RefusedError
@@ -13,21 +13,21 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.openshift import OpenShiftCluster
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
-from holdfast.planning.restores.planner import no_plan
+from holdfast.planning.restores.observed_cluster import ObservedCluster, node_names
+from holdfast.planning.restores.planner import no_plan_error
 from holdfast.planning.restores.quorum import healthy_voters
 from holdfast.planning.restores.replace_findings import (
+    check_disk_space,
     forecast_quorum,
     joining_members,
     quorum_loss,
-    space_for_copy,
     unknown_node,
     unreachable_peer,
     unreachable_target,
 )
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_node_checks import root, unfinished
+from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.restore_node_checks import check_root_access, check_unfinished_restores
 from holdfast.planning.restores.restore_nodes import task_node
-from holdfast.planning.restores.restore_seen import ObservedCluster, node_names
 from holdfast.planning.restores.restore_task import TaskNode
 
 TOPOLOGIES = REPLACEABLE_TOPOLOGIES
@@ -47,12 +47,16 @@ def choose_procedure(cluster: OpenShiftCluster, diagnosis: Diagnosis) -> Procedu
 
 
 def openshift_replacement_findings(
-    spec: ClusterSpec, seen: ObservedCluster, node: str, request: ChangeRequest, now: datetime
+    spec: ClusterSpec, observed: ObservedCluster, node: str, request: ChangeRequest, now: datetime
 ) -> tuple[Finding, ...]:
     """Check a replacement. Findings are sorted by level, then in the order of the checks."""
-    cluster, diagnosis = cluster_seen(seen), diagnose(spec, seen, node, now)
-    forecast = forecast_quorum(seen, node, name=kubernetes_name(spec, seen, node))
-    findings = [*unknown_node(spec, seen, node), *_topology(spec, seen), *quorum_loss(node, forecast, _RESTORE_HINT)]
+    cluster, diagnosis = cluster_state(observed), diagnose(spec, observed, node, now)
+    forecast = forecast_quorum(observed, node, name=kubernetes_name(spec, observed, node))
+    findings = [
+        *unknown_node(spec, observed, node),
+        *_topology(spec, observed),
+        *quorum_loss(node, forecast, _RESTORE_HINT),
+    ]
     if cluster is None:
         findings += _api_unreachable()
     if cluster and diagnosis and forecast:
@@ -62,10 +66,18 @@ def openshift_replacement_findings(
             *joining_members(
                 forecast, "Wait for the operator to promote it. If it is stuck, replace that member instead."
             ),
-            *_reused_host(seen, node, choose_procedure(cluster, diagnosis)),
+            *_reused_host(observed, node, choose_procedure(cluster, diagnosis)),
             *_approval_notes(cluster, diagnosis),
         ]
-    return ordered(request.allow, (*findings, *_unreachable_peers(spec, seen, node), *root(seen), *unfinished(seen)))
+    return override_and_sort(
+        request.allow,
+        (
+            *findings,
+            *_unreachable_peers(spec, observed, node),
+            *check_root_access(observed),
+            *check_unfinished_restores(observed),
+        ),
+    )
 
 
 def _api_unreachable() -> Iterator[Finding]:
@@ -76,13 +88,14 @@ def _api_unreachable() -> Iterator[Finding]:
     )
 
 
-def _topology(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
-    unsupported = [*topology(seen, code="openshift_topology_unsupported")]
+def _topology(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
+    unsupported = [*topology(observed, code="openshift_topology_unsupported")]
     yield from unsupported
-    if not unsupported and reported_topology(seen.surveys) not in ("", *TOPOLOGIES):
+    if not unsupported and reported_topology(observed.surveys) not in ("", *TOPOLOGIES):
         yield refuse(
             "openshift_topology_unsupported",
-            f"the control plane's topology is {reported_topology(seen.surveys)}: its only member cannot be replaced",
+            f"the control plane's topology is {reported_topology(observed.surveys)}: "
+            "its only member cannot be replaced",
             f"If it is lost, restore a backup: holdfast restore plan {spec.id} latest.",
         )
 
@@ -104,21 +117,23 @@ def _may_return(diagnosis: Diagnosis) -> Iterator[Finding]:
         )
 
 
-def _reused_host(seen: ObservedCluster, node: str, procedure: Procedure) -> Iterator[Finding]:
+def _reused_host(observed: ObservedCluster, node: str, procedure: Procedure) -> Iterator[Finding]:
     """Check the member's own host if it is reused: the old data is moved aside, and the host receives a full copy."""
     if procedure != "same-node":
         return
-    survey, facts = seen.survey_of(node), seen.facts.get(node)
+    survey, facts = observed.survey_of(node), observed.facts.get(node)
     if survey is None:
-        yield unreachable_target(seen, node, "Fix the connection first: etcd's data must be moved aside on that host.")
+        yield unreachable_target(
+            observed, node, "Fix the connection first: etcd's data must be moved aside on that host."
+        )
     else:
-        yield from space_for_copy(seen, node, facts.data_free if facts else survey.data_free)
+        yield from check_disk_space(observed, node, facts.data_free if facts else survey.data_free)
 
 
-def _unreachable_peers(spec: ClusterSpec, seen: ObservedCluster, node: str) -> Iterator[Finding]:
-    for each in node_names(spec, seen):
-        if each != node and seen.survey_of(each) is None:
-            yield unreachable_peer(seen, each)
+def _unreachable_peers(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Iterator[Finding]:
+    for each in node_names(spec, observed):
+        if each != node and observed.survey_of(each) is None:
+            yield unreachable_peer(observed, each)
 
 
 def _approval_notes(cluster: OpenShiftCluster, diagnosis: Diagnosis) -> Iterator[Finding]:
@@ -156,7 +171,7 @@ _BARE_METAL_HOST = (
 
 def plan_openshift_replacement(
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     node: str,
     request: ChangeRequest,
     *,
@@ -166,28 +181,31 @@ def plan_openshift_replacement(
     now: datetime,
 ) -> RestorePlan:
     """Build the plan. If none is possible, raise RefusedError with the code of the first refusal."""
-    cluster, diagnosis = cluster_seen(seen), diagnose(spec, seen, node, now)
-    forecast = forecast_quorum(seen, node, name=diagnosis.name) if diagnosis else None
-    helper = _helper(seen, node)
-    if cluster is None or diagnosis is None or forecast is None or helper is None or seen.etcd is None:
+    cluster, diagnosis = cluster_state(observed), diagnose(spec, observed, node, now)
+    forecast = forecast_quorum(observed, node, name=diagnosis.name) if diagnosis else None
+    helper = _helper(observed, node)
+    if cluster is None or diagnosis is None or forecast is None or helper is None or observed.etcd is None:
         raise _no_plan_error(findings, node)
-    procedure, member_id = choose_procedure(cluster, diagnosis), forecast.gone.member_id if forecast.gone else ""
+    procedure, member_id = (
+        choose_procedure(cluster, diagnosis),
+        forecast.outgoing.member_id if forecast.outgoing else "",
+    )
     machine = diagnosis.machine.name if diagnosis.machine else ""
     task = MemberTask(
         run_id=run_id,
         name=diagnosis.name,
-        way=procedure,
+        procedure=procedure,
         helper=helper,
-        host=_member_host(seen, node, procedure, findings),
+        host=_member_host(observed, node, procedure, findings),
         member_id=member_id,
-        corrupt=any(alarm.kind == "CORRUPT" and alarm.member_id == member_id for alarm in seen.etcd.alarms),
+        corrupt=any(alarm.kind == "CORRUPT" and alarm.member_id == member_id for alarm in observed.etcd.alarms),
         machine=machine,
         new_machine=new_machine_name(machine, cluster.machines) if procedure == "machine" else "",
-        known=tuple(each.name for each in cluster.machines),
+        existing_machines=tuple(each.name for each in cluster.machines),
         guarded=_is_guarded(cluster),
-        voters=forecast.promoted.voters,
-        raw_size=max((status.db_size for status in seen.etcd.statuses), default=0),
-        tallies=(str(forecast.before), str(forecast.removed)),
+        voters=forecast.after_promotion.voters,
+        raw_size=max((status.db_size for status in observed.etcd.statuses), default=0),
+        tallies=(str(forecast.before), str(forecast.after_removal)),
         instructions=_instructions(spec, cluster, diagnosis, run_id) if procedure == "by-hand" else "",
     )
     return RestorePlan(
@@ -211,36 +229,36 @@ def _is_guarded(cluster: OpenShiftCluster) -> bool:
     return release is None or release.stream >= _FIRST_GUARDED_STREAM
 
 
-def _helper(seen: ObservedCluster, excluded: str) -> TaskNode | None:
+def _helper(observed: ObservedCluster, excluded: str) -> TaskNode | None:
     """Choose the host that runs the steps. It needs a healthy member and API server.
 
     A follower is preferred. It works as well as the leader, because etcd forwards requests.
     """
-    if seen.etcd is None:
+    if observed.etcd is None:
         return None
-    leaders = {status.leader_id for status in seen.etcd.statuses}
-    healthy = healthy_voters(seen.etcd)
+    leaders = {status.leader_id for status in observed.etcd.statuses}
+    healthy = healthy_voters(observed.etcd)
     candidates = [
         (member in leaders, survey.node, survey)
-        for member, member_node in seen.nodes.items()
-        if member in healthy and member_node != excluded and (survey := seen.survey_of(member_node))
+        for member, member_node in observed.nodes.items()
+        if member in healthy and member_node != excluded and (survey := observed.survey_of(member_node))
         if survey.etcd and survey.openshift and survey.openshift.cluster
     ]
     best = min(candidates, key=lambda each: each[:2], default=None)
     if best is None:
         return None
-    return task_node(best[2], seen.facts.get(best[1], RestoreFacts()))
+    return task_node(best[2], observed.facts.get(best[1], RestoreFacts()))
 
 
 def _member_host(
-    seen: ObservedCluster, node: str, procedure: Procedure, findings: tuple[Finding, ...]
+    observed: ObservedCluster, node: str, procedure: Procedure, findings: tuple[Finding, ...]
 ) -> TaskNode | None:
-    survey = seen.survey_of(node)
+    survey = observed.survey_of(node)
     if procedure != "same-node":
         return None
     if survey is None:
         raise _no_plan_error(findings, node)
-    return task_node(survey, seen.facts.get(node, RestoreFacts()))
+    return task_node(survey, observed.facts.get(node, RestoreFacts()))
 
 
 def _instructions(spec: ClusterSpec, cluster: OpenShiftCluster, diagnosis: Diagnosis, run_id: str) -> str:
@@ -271,4 +289,4 @@ def _instructions(spec: ClusterSpec, cluster: OpenShiftCluster, diagnosis: Diagn
 
 def _no_plan_error(findings: tuple[Finding, ...], node: str) -> RefusedError:
     text = f"{node} is unreachable, or no host with a healthy member can reach the API"
-    return no_plan(findings, "node_unreachable", text)
+    return no_plan_error(findings, "node_unreachable", text)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from holdfast.distributions.openshift import host_checks
 from holdfast.distributions.openshift.hosts import (
     QUORUM_RESTORE,
-    generation_of_all,
+    common_generation,
     has_quorum,
     hosts,
     quorum_host,
@@ -16,64 +16,64 @@ from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_findings import override_and_sort
 
 
 def openshift_restore_findings(
-    spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> tuple[Finding, ...]:
     """Check a restore. Findings are sorted by level, then in the order of the checks."""
-    return ordered(request.allow, _restore_checks(spec, seen, backup, request))
+    return override_and_sort(request.allow, _restore_checks(spec, observed, backup, request))
 
 
 def _restore_checks(
-    spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> Iterator[Finding]:
-    yield from backup_checks.state(backup)
+    yield from backup_checks.check_backup_state(backup)
     yield from _dirty(backup)
-    yield from backup_checks.signature(backup)
+    yield from backup_checks.check_signature(backup)
     yield from _mode(request)
-    yield from node_checks.unreachable(spec, seen, backup)
-    yield from node_checks.root(seen)
-    yield from node_checks.unfinished(seen)
-    if unsupported := [*host_checks.topology(seen, backup.plan.surveys if backup.plan else ())]:
+    yield from node_checks.check_reachability(spec, observed, backup)
+    yield from node_checks.check_root_access(observed)
+    yield from node_checks.check_unfinished_restores(observed)
+    if unsupported := [*host_checks.topology(observed, backup.plan.surveys if backup.plan else ())]:
         # The remaining checks assume the standard procedure and files.
         yield from unsupported
         return
-    yield from host_checks.scripts(seen)
-    yield from host_checks.generations(seen)
-    yield from host_checks.layout(seen)
+    yield from host_checks.scripts(observed)
+    yield from host_checks.generations(observed)
+    yield from host_checks.layout(observed)
     yield from _missing_archive(backup)
-    yield from host_checks.versions(seen, backup)
+    yield from host_checks.versions(observed, backup)
     # Check only the recovery host. On a host that once rejoined the cluster, archives of its former data are normal.
-    recovery = recovery_host(seen, backup)
-    yield from host_checks.strays((recovery,) if recovery else ())
-    yield from host_checks.tools(seen, backup)
-    yield from host_checks.disks(seen, backup)
-    yield from _encryption(seen, backup)
-    yield from node_checks.healthy(seen)
-    yield from _prefer_quorum_restore(spec, seen)
-    yield from host_checks.same_cluster(seen, backup)
-    yield from backup_checks.members(seen, backup)
-    yield from node_checks.unlisted_members(seen)
-    yield from _recovery(seen, backup)
+    recovery = recovery_host(observed, backup)
+    yield from host_checks.stray_files((recovery,) if recovery else ())
+    yield from host_checks.tools(observed, backup)
+    yield from host_checks.disks(observed, backup)
+    yield from _encryption(observed, backup)
+    yield from node_checks.check_cluster_health(observed)
+    yield from _prefer_quorum_restore(spec, observed)
+    yield from host_checks.same_cluster(observed, backup)
+    yield from backup_checks.check_member_names(observed, backup)
+    yield from node_checks.check_unlisted_members(observed)
+    yield from _recovery(observed, backup)
 
 
-def quorum_findings(spec: ClusterSpec, seen: ObservedCluster, request: ChangeRequest) -> tuple[Finding, ...]:
+def quorum_findings(spec: ClusterSpec, observed: ObservedCluster, request: ChangeRequest) -> tuple[Finding, ...]:
     """Check a quorum restore, for which unreachable hosts are expected.
 
     `cluster_healthy` cannot be overridden: the old cluster would keep running next to the new one, with the same id.
     """
     allow = tuple(each for each in request.allow if each != "cluster_healthy")
-    return ordered(allow, _quorum_checks(spec, seen))
+    return override_and_sort(allow, _quorum_checks(spec, observed))
 
 
-def _quorum_checks(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
-    chosen = quorum_host(seen)
-    yield from node_checks.root(seen)
-    yield from node_checks.unfinished(seen)
-    if unsupported := [*host_checks.topology(seen)]:
+def _quorum_checks(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
+    chosen = quorum_host(observed)
+    yield from node_checks.check_root_access(observed)
+    yield from node_checks.check_unfinished_restores(observed)
+    if unsupported := [*host_checks.topology(observed)]:
         yield from unsupported
         return
     if chosen is None:
@@ -83,9 +83,9 @@ def _quorum_checks(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding
             f"Restore a backup: holdfast restore plan {spec.id} latest.",
         )
     else:
-        statuses = seen.etcd.statuses if seen.etcd else ()
+        statuses = observed.etcd.statuses if observed.etcd else ()
         yield from host_checks.disk_space(chosen, max((status.db_size for status in statuses), default=0))
-    yield from _quorum_not_lost(spec, seen)
+    yield from _quorum_not_lost(spec, observed)
     if chosen is not None:
         yield info(
             "recovery_host",
@@ -94,8 +94,8 @@ def _quorum_checks(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding
         )
 
 
-def _quorum_not_lost(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
-    for finding in node_checks.healthy(seen):
+def _quorum_not_lost(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
+    for finding in node_checks.check_cluster_health(observed):
         text = "the quorum is not lost: the old cluster would keep running next to a new one-member cluster"
         hint = f"To replace a lost member: holdfast member replace {spec.id} NODE."
         yield finding.model_copy(update={"text": text, "hint": hint})
@@ -129,7 +129,7 @@ def _missing_archive(backup: ChosenBackup) -> Iterator[Finding]:
         )
 
 
-def _encryption(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def _encryption(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Check that the API servers will have the keys that decrypt the backup's Secrets.
 
     Before 4.18, they get the keys from the archive. From 4.18 on, they keep their current ones.
@@ -139,8 +139,8 @@ def _encryption(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding
     needed = {_key_name(label) for label in backup.verified.database.encryption_keys}
     archived = {key for bundle in backup.manifest.bundles for key in bundle.encryption_keys}
     available = {"the archive": archived}
-    if generation_of_all(hosts(seen)) == "4.18":
-        available = {node: {*facts.encryption_keys} for node, facts in seen.facts.items()}
+    if common_generation(hosts(observed)) == "4.18":
+        available = {node: {*facts.encryption_keys} for node, facts in observed.facts.items()}
     missing_keys = {source: sorted(needed - keys) for source, keys in available.items() if needed - keys}
     if missing_keys:
         details = "; ".join(f"{source}: {', '.join(keys)}" for source, keys in missing_keys.items())
@@ -156,9 +156,9 @@ def _key_name(label: str) -> str:
     return f"{provider}:{rest.partition(':')[2]}"
 
 
-def _prefer_quorum_restore(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
-    chosen = quorum_host(seen)
-    if chosen is None or len(seen.surveys) == 1 or has_quorum(seen):
+def _prefer_quorum_restore(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
+    chosen = quorum_host(observed)
+    if chosen is None or len(observed.surveys) == 1 or has_quorum(observed):
         return
     yield refuse(
         "quorum_restore_instead",
@@ -169,8 +169,8 @@ def _prefer_quorum_restore(spec: ClusterSpec, seen: ObservedCluster) -> Iterator
     )
 
 
-def _recovery(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    recovery = recovery_host(seen, backup)
+def _recovery(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    recovery = recovery_host(observed, backup)
     if recovery is None:
         return
     backup_hosts = {bundle.node for bundle in backup.manifest.bundles}

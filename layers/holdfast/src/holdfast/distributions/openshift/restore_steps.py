@@ -13,19 +13,19 @@ from holdfast.distributions.openshift.shared_steps import (
     PODS_BACK_S,
     RESTORE_POD_S,
     ROLLOUT_S,
-    VENDOR_S,
+    VENDOR_SCRIPT_TIMEOUT_S,
     OpenShiftTask,
     QuorumTask,
     aside,
-    kept,
+    keep_dir,
     limit,
     node_command,
 )
 from holdfast.models.restore import RestoreStep
-from holdfast.planning.restores.restore_task import TaskNode, report
-from holdfast.planning.timeouts import API_READY_S, NODE_READY_S, PODS_S, SLACK_S, snapshot_timeout_s
+from holdfast.planning.restores.restore_task import TaskNode, report_step
+from holdfast.planning.timeouts import API_READY_S, NODE_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
-_REDEPLOYED_KINDS: tuple[shared.Kind, ...] = ("etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler")
+_REDEPLOYED_KINDS: tuple[shared.OperatorKind, ...] = ("etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler")
 
 
 def restore_steps(task: OpenShiftTask) -> tuple[RestoreStep, ...]:
@@ -38,7 +38,7 @@ def restore_steps(task: OpenShiftTask) -> tuple[RestoreStep, ...]:
 
 
 def _prepare(task: OpenShiftTask) -> Iterator[RestoreStep]:
-    yield check_hosts(task.hosts, scripts_of(task), restored=task.recovery)
+    yield check_hosts(task.hosts, restore_scripts(task), recovery=task.recovery)
     yield fetch(task)
     yield fetch_bundle(task)
     yield save_old(task)
@@ -61,9 +61,9 @@ def _stop(task: OpenShiftTask) -> Iterator[RestoreStep]:
 def _start(task: OpenShiftTask) -> Iterator[RestoreStep]:
     if task.generation != "4.18":
         yield restart_kubelets(task.hosts)
-    pair = task.pair
+    pair = task.files
     yield etcd_alone(task.recovery, revision=pair.revision, size=pair.raw_size, old_cluster=task.old_cluster)
-    yield api_back(task.recovery, alone=bool(task.others) and task.generation != "4.18")
+    yield api_back(task.recovery, single_member=bool(task.others) and task.generation != "4.18")
     # Approve the kubelets' certificates first, because rollouts skip nodes that are not Ready.
     yield from csr_steps(task.recovery.node, phase="RestartCluster")
     if task.others and task.guarded:
@@ -83,7 +83,7 @@ def _finish(task: OpenShiftTask) -> Iterator[RestoreStep]:
     yield members_settled(task.recovery, len(task.hosts))
     yield nodes_ready(task.recovery, task.hosts)
     yield pods_back(task.recovery)
-    yield report()
+    yield report_step()
 
 
 def quorum_steps(task: QuorumTask) -> tuple[RestoreStep, ...]:
@@ -94,16 +94,16 @@ def quorum_steps(task: QuorumTask) -> tuple[RestoreStep, ...]:
     """
     host = task.host
     return (
-        check_hosts((host,), scripts_of_quorum(task)),
+        check_hosts((host,), quorum_restore_scripts(task)),
         shared.stop_pods(task.run_id, (host,), ("etcd",), name="stop-etcd"),
         copy_data(task),
         quorum_restore(task),
         etcd_alone(host, revision=task.revision, size=task.raw_size),
-        api_back(host, alone=False),
+        api_back(host, single_member=False),
         *csr_steps(host.node, wait=False),
         nodes_ready(host, (host,)),
         pods_back(host),
-        report(),
+        report_step(),
     )
 
 
@@ -132,16 +132,16 @@ result "{\\"files\\":$files}"
 
 
 def check_hosts(
-    hosts: Sequence[TaskNode], scripts: dict[str, tuple[str, ...]], *, restored: TaskNode | None = None
+    hosts: Sequence[TaskNode], scripts: dict[str, tuple[str, ...]], *, recovery: TaskNode | None = None
 ) -> RestoreStep:
     """Check the hosts. `scripts` maps each node to the vendor scripts that it needs.
 
-    Only the recovery host, `restored`, is checked for stray files in etcd's data directory. On a host that once
+    Only the recovery host, `recovery`, is checked for stray files in etcd's data directory. On a host that once
     rejoined the cluster, archives of its former data are normal.
     """
 
     def data_to_check(host: TaskNode) -> dict[str, str]:
-        return shared.data() if restored and host.node == restored.node else dict.fromkeys(shared.data(), "")
+        return shared.data_dir() if recovery and host.node == recovery.node else dict.fromkeys(shared.data_dir(), "")
 
     return RestoreStep(
         name="check-hosts",
@@ -151,18 +151,18 @@ def check_hosts(
         commands=tuple(
             node_command(host, data_to_check(host), {"scripts": " ".join(scripts[host.node])}) for host in hosts
         ),
-        timeout_s=2 * SLACK_S,
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="every host passes the checks",
     )
 
 
-def scripts_of(task: OpenShiftTask) -> dict[str, tuple[str, ...]]:
+def restore_scripts(task: OpenShiftTask) -> dict[str, tuple[str, ...]]:
     needed: dict[str, tuple[str, ...]] = {task.recovery.node: (_RESTORE,)}
     return needed | {host.node: (_DISABLE,) if task.generation == "4.18" else () for host in task.others}
 
 
 def fetch(task: OpenShiftTask) -> RestoreStep:
-    pair = task.pair
+    pair = task.files
     values = {"sha256": pair.sha256, "raw_size": str(pair.raw_size), "compression": pair.compression}
     return RestoreStep(
         name="fetch",
@@ -179,7 +179,7 @@ def fetch(task: OpenShiftTask) -> RestoreStep:
 
 
 def fetch_bundle(task: OpenShiftTask) -> RestoreStep:
-    values = {"bundle_sha256": task.pair.bundle_sha256, "compression": "gzip"}
+    values = {"bundle_sha256": task.files.bundle_sha256, "compression": "gzip"}
     return RestoreStep(
         name="fetch-bundle",
         phase="Shutdown",
@@ -200,30 +200,30 @@ def save_old(task: OpenShiftTask) -> RestoreStep:
         phase="Shutdown",
         title="Move aside the old data from an earlier restore: the vendor's script would delete it",
         script="openshift/save_old",
-        commands=(node_command(task.recovery, kept(task.run_id), {"backup_dir": shared.BACKUP_DIR}),),
-        timeout_s=2 * SLACK_S,
+        commands=(node_command(task.recovery, keep_dir(task.run_id), {"backup_dir": shared.BACKUP_DIR}),),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when=f"{shared.BACKUP_DIR} has no data from an earlier restore",
         undo="openshift/put_old_back",
     )
 
 
 def disable_etcd(task: OpenShiftTask) -> RestoreStep:
-    values = kept(task.run_id) | {"stopped_dir": shared.STOPPED_DIR} | limit(2 * PODS_S)
+    values = keep_dir(task.run_id) | {"stopped_dir": shared.STOPPED_DIR} | limit(2 * PODS_S)
     return RestoreStep(
         name="disable-etcd",
         phase="Shutdown",
         title="Stop etcd on the other hosts with disable-etcd.sh, and confirm with crictl",
         script="openshift/disable_etcd",
         commands=tuple(node_command(host, values, {"node_name": host.name}) for host in task.others),
-        timeout_s=4 * PODS_S + SLACK_S,
+        timeout_s=4 * PODS_S + TIMEOUT_MARGIN_S,
         done_when="crictl no longer shows the containers",
         undo="openshift/enable_etcd",
     )
 
 
 def cluster_restore(task: OpenShiftTask) -> RestoreStep:
-    values = {"sha256": task.pair.sha256, "backup_dir": shared.BACKUP_DIR} | shared.success(task.generation)
-    seconds = VENDOR_S + snapshot_timeout_s(task.pair.raw_size)
+    values = {"sha256": task.files.sha256, "backup_dir": shared.BACKUP_DIR} | shared.success_line(task.generation)
+    seconds = VENDOR_SCRIPT_TIMEOUT_S + snapshot_timeout_s(task.files.raw_size)
     return RestoreStep(
         name="cluster-restore",
         phase="Restore",
@@ -231,10 +231,15 @@ def cluster_restore(task: OpenShiftTask) -> RestoreStep:
         script="openshift/cluster_restore",
         commands=(
             node_command(
-                task.recovery, task.stage, kept(task.run_id), values, {"node_name": task.recovery.name}, limit(seconds)
+                task.recovery,
+                task.stage,
+                keep_dir(task.run_id),
+                values,
+                {"node_name": task.recovery.name},
+                limit(seconds),
             ),
         ),
-        timeout_s=seconds + 2 * SLACK_S,
+        timeout_s=seconds + 2 * TIMEOUT_MARGIN_S,
         done_when="the script exits with 0 and prints its success line",
         no_return=True,
     )
@@ -246,8 +251,8 @@ def restart_kubelets(hosts: Sequence[TaskNode]) -> RestoreStep:
         phase="RestartCluster",
         title="Restart the kubelets: their watches are ahead of the restored data",
         script="restart_kubelet",
-        commands=tuple(node_command(host, limit(SLACK_S)) for host in hosts),
-        timeout_s=2 * SLACK_S,
+        commands=tuple(node_command(host, limit(TIMEOUT_MARGIN_S)) for host in hosts),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the kubelet service is active",
     )
 
@@ -262,21 +267,21 @@ def etcd_alone(host: TaskNode, *, revision: int, size: int, old_cluster: str = "
         title="Wait until etcd is a healthy one-member cluster, and compare its revision with the backup's",
         script="openshift/etcd_alone",
         commands=(node_command(host, shared.access(host), values, limit(seconds)),),
-        timeout_s=seconds + SLACK_S,
+        timeout_s=seconds + TIMEOUT_MARGIN_S,
         done_when="a single member is running in a new cluster, at or above the expected revision",
     )
 
 
-def api_back(host: TaskNode, *, alone: bool) -> RestoreStep:
-    """Wait for the API. With `alone`, the API must no longer list the other hosts' etcd pods."""
-    pod_check = ", and the API lists exactly one etcd pod, which is running" if alone else ""
+def api_back(host: TaskNode, *, single_member: bool) -> RestoreStep:
+    """Wait for the API. With `single_member`, the API must no longer list the other hosts' etcd pods."""
+    pod_check = ", and the API lists exactly one etcd pod, which is running" if single_member else ""
     return RestoreStep(
         name="api-back",
         phase="RestartCluster",
         title="Wait until the API server responds",
         script="openshift/api_back",
-        commands=(node_command(host, {"alone": "1" if alone else ""}, limit(2 * API_READY_S)),),
-        timeout_s=2 * API_READY_S + SLACK_S,
+        commands=(node_command(host, {"alone": "1" if single_member else ""}, limit(2 * API_READY_S)),),
+        timeout_s=2 * API_READY_S + TIMEOUT_MARGIN_S,
         done_when=f"/readyz returns ok{pod_check}",
     )
 
@@ -289,7 +294,7 @@ def members_settled(host: TaskNode, voters: int) -> RestoreStep:
         title="Wait until all etcd pods are Ready at the same revision, and the operator sees all members",
         script="openshift/members_settled",
         commands=(node_command(host, shared.access(host), {"voters": str(voters)}, limit(ROLLOUT_S)),),
-        timeout_s=ROLLOUT_S + SLACK_S,
+        timeout_s=ROLLOUT_S + TIMEOUT_MARGIN_S,
         done_when="EtcdMembersAvailable is True, and all nodes are at the latest revision",
     )
 
@@ -301,7 +306,7 @@ def nodes_ready(host: TaskNode, hosts: Sequence[TaskNode]) -> RestoreStep:
         title="Wait until the control-plane nodes are Ready",
         script="openshift/nodes_ready",
         commands=(node_command(host, {"node_names": " ".join(each.name for each in hosts)}, limit(NODE_READY_S)),),
-        timeout_s=NODE_READY_S + SLACK_S,
+        timeout_s=NODE_READY_S + TIMEOUT_MARGIN_S,
         done_when="each of them is Ready",
     )
 
@@ -313,7 +318,7 @@ def pods_back(host: TaskNode) -> RestoreStep:
         title="Wait for all pods in the cluster, and report those that are not running",
         script="openshift/pods_back",
         commands=(node_command(host, limit(PODS_BACK_S)),),
-        timeout_s=PODS_BACK_S + 2 * SLACK_S,
+        timeout_s=PODS_BACK_S + 2 * TIMEOUT_MARGIN_S,
         done_when="all pods have started, or the wait has timed out and the outcome lists the rest",
     )
 
@@ -324,7 +329,7 @@ def copy_data(task: QuorumTask) -> RestoreStep:
         phase="Shutdown",
         title="Save a copy of the surviving data",
         script="openshift/copy_data",
-        commands=(node_command(task.host, kept(task.run_id), shared.data()),),
+        commands=(node_command(task.host, keep_dir(task.run_id), shared.data_dir()),),
         timeout_s=snapshot_timeout_s(task.raw_size),
         done_when="the copy is complete and synced to disk",
         undo="openshift/forget_copy",
@@ -332,18 +337,18 @@ def copy_data(task: QuorumTask) -> RestoreStep:
 
 
 def quorum_restore(task: QuorumTask) -> RestoreStep:
-    values = kept(task.run_id) | aside(task.run_id) | {"node_name": task.host.name} | limit(VENDOR_S)
+    values = keep_dir(task.run_id) | aside(task.run_id) | {"node_name": task.host.name} | limit(VENDOR_SCRIPT_TIMEOUT_S)
     return RestoreStep(
         name="quorum-restore",
         phase="Restore",
         title="Run quorum-restore.sh with a timeout, to form a one-member cluster from this host's data",
         script="openshift/quorum_restore",
         commands=(node_command(task.host, values),),
-        timeout_s=VENDOR_S + 2 * SLACK_S,
+        timeout_s=VENDOR_SCRIPT_TIMEOUT_S + 2 * TIMEOUT_MARGIN_S,
         done_when="the script exits with 0 and prints its success line",
         no_return=True,
     )
 
 
-def scripts_of_quorum(task: QuorumTask) -> dict[str, tuple[str, ...]]:
+def quorum_restore_scripts(task: QuorumTask) -> dict[str, tuple[str, ...]]:
     return {task.host.node: (_QUORUM,)}

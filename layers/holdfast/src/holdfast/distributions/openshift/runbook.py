@@ -18,7 +18,7 @@ class OpenShiftRunbookText(RunbookText):
     old_data = "`/var/lib/holdfast-old` and `/var/lib/etcd-backup`"
 
     def opening(self, plan: RestorePlan) -> Iterable[str]:
-        return sessions(plan)
+        return ssh_session_advice(plan)
 
     def after_no_return(self, plan: RestorePlan) -> Iterable[str]:
         no_return_step = first_no_return(plan)
@@ -26,11 +26,11 @@ class OpenShiftRunbookText(RunbookText):
             return super().after_no_return(plan)
         return after_vendor_script(plan, no_return_step.name)
 
-    def second_time(self, plan: RestorePlan) -> Iterable[str]:
+    def restoring_again(self, plan: RestorePlan) -> Iterable[str]:
         return restoring_again(plan)
 
 
-def sessions(plan: RestorePlan) -> Iterator[str]:
+def ssh_session_advice(plan: RestorePlan) -> Iterator[str]:
     """Advise opening SSH sessions if the job stops the API."""
     if plan.job in ("restore", "restore-quorum"):
         yield (

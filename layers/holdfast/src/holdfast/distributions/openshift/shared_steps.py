@@ -7,24 +7,24 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from holdfast.distributions.base import StepsDone
+from holdfast.distributions.base import StepJournal
 from holdfast.distributions.openshift import survey
 from holdfast.distributions.openshift.survey import DATA_DIR
 from holdfast.models.backup import Compression
 from holdfast.models.openshift import Generation
 from holdfast.models.restore import ChangePhase, NodeCommand, RestorePlan, RestoreStep
 from holdfast.planning.restores.restore_task import TaskNode
-from holdfast.planning.timeouts import PODS_S, SLACK_S
+from holdfast.planning.timeouts import PODS_S, TIMEOUT_MARGIN_S
 
 # The survey makes a dozen API queries. None starts after QUERIES_S, and each times out after 15 s.
 OPENSHIFT_SURVEY_S = 120
 QUERIES_S = 60
 # Timeouts for operations that have none in the vendor's procedure. Its scripts wait for each container in turn,
 # rollouts go node by node, and operators stabilize about fifteen minutes after the last control plane change.
-VENDOR_S = 1800
+VENDOR_SCRIPT_TIMEOUT_S = 1800
 RESTORE_POD_S = 600
 ROLLOUT_S = 1800
-STABLE_S = 2700
+STABLE_TIMEOUT_S = 2700
 STABLE_FOR_S = 300
 PODS_BACK_S = 300
 OC_S = 300
@@ -44,7 +44,7 @@ _STARTING_API_LINE = "starting kube-apiserver-pod.yaml"
 
 
 @dataclass(frozen=True)
-class RestoredPair:
+class BackupFiles:
     """A backup in the form that the vendor's script expects.
 
     `stamp` is the timestamp in both file names. `revision` is the minimum revision after the restore. Sizes are in
@@ -76,7 +76,7 @@ class OpenShiftTask:
     generation: Generation
     recovery: TaskNode
     others: tuple[TaskNode, ...]
-    pair: RestoredPair
+    files: BackupFiles
     guarded: bool
     old_cluster: str = ""
 
@@ -91,7 +91,7 @@ class OpenShiftTask:
         The folder must hold only the snapshot and the archive, because the vendor's script picks the files that sort
         last.
         """
-        return {"stage": f"/home/core/holdfast-{self.run_id}"} | self.pair.names
+        return {"stage": f"/home/core/holdfast-{self.run_id}"} | self.files.names
 
 
 @dataclass(frozen=True)
@@ -109,11 +109,11 @@ def access(host: TaskNode) -> dict[str, str]:
     return survey.access(host.member) if host.member else {}
 
 
-def success(generation: Generation) -> dict[str, str]:
+def success_line(generation: Generation) -> dict[str, str]:
     return {"success": _STARTING_ETCD_LINE if generation == "4.18" else _STARTING_API_LINE}
 
 
-def data() -> dict[str, str]:
+def data_dir() -> dict[str, str]:
     return {"data_dir": DATA_DIR}
 
 
@@ -144,14 +144,14 @@ class MemberTask:
 
     run_id: str
     name: str
-    way: Procedure
+    procedure: Procedure
     helper: TaskNode
     host: TaskNode | None
     member_id: str
     corrupt: bool
     machine: str
     new_machine: str
-    known: tuple[str, ...]
+    existing_machines: tuple[str, ...]
     guarded: bool
     voters: int
     raw_size: int
@@ -161,19 +161,19 @@ class MemberTask:
     @property
     def lacks_machine(self) -> bool:
         """Whether the cluster uses Machines, but the lost host has none to copy."""
-        return self.way == "by-hand" and bool(self.known) and not self.machine
+        return self.procedure == "by-hand" and bool(self.existing_machines) and not self.machine
 
 
-def secrets(name: str) -> str:
+def member_secrets(name: str) -> str:
     """Return the three secrets that hold a member's certificates. The operator recreates missing ones."""
     return f"etcd-peer-{name} etcd-serving-{name} etcd-serving-metrics-{name}"
 
 
 # The resource names of the static pod operators, in rollout order.
-Kind = Literal["etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler"]
+OperatorKind = Literal["etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler"]
 
 
-def kept(run_id: str) -> dict[str, str]:
+def keep_dir(run_id: str) -> dict[str, str]:
     """Return the folder for markers and replaced files. It is on etcd's file system, and survives a reboot."""
     return {"keep": f"/var/lib/holdfast-old/{run_id}"}
 
@@ -206,7 +206,7 @@ def stop_pods(
         title=f"Stop {names}, and confirm with crictl",
         script="openshift/stop_pod",
         commands=tuple(node_command(host, values, {"node_name": host.name}) for host in hosts),
-        timeout_s=PODS_S + SLACK_S,
+        timeout_s=PODS_S + TIMEOUT_MARGIN_S,
         done_when="crictl no longer shows the containers",
         undo="openshift/put_pod_back",
     )
@@ -220,8 +220,8 @@ def put_data_aside(
         phase=phase,
         title="Move etcd's data aside: this member will sync from the others",
         script="openshift/put_data_aside",
-        commands=tuple(node_command(host, kept(run_id), {"data_dir": DATA_DIR}) for host in hosts),
-        timeout_s=2 * SLACK_S,
+        commands=tuple(node_command(host, keep_dir(run_id), {"data_dir": DATA_DIR}) for host in hosts),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when=f"{DATA_DIR} is empty, and its contents are kept",
         undo="openshift/put_data_back",
     )
@@ -234,8 +234,8 @@ def guard_off(host: TaskNode, run_id: str, *, phase: ChangePhase = "RestartClust
         phase=phase,
         title="Turn the quorum guard off, so that the operator can deploy members while the quorum is at risk",
         script="openshift/guard_off",
-        commands=(node_command(host, kept(run_id), limit(OC_S)),),
-        timeout_s=OC_S + SLACK_S,
+        commands=(node_command(host, keep_dir(run_id), limit(OC_S)),),
+        timeout_s=OC_S + TIMEOUT_MARGIN_S,
         done_when="etcd/cluster has the override",
         undo="openshift/guard_put_back" if phase == "Shutdown" else "",
     )
@@ -247,21 +247,23 @@ def guard_on(host: TaskNode, run_id: str, *, phase: ChangePhase = "RestartCluste
         phase=phase,
         title="Turn the quorum guard back on, keeping other overrides",
         script="openshift/guard_on",
-        commands=(node_command(host, kept(run_id), limit(OC_S)),),
-        timeout_s=OC_S + SLACK_S,
+        commands=(node_command(host, keep_dir(run_id), limit(OC_S)),),
+        timeout_s=OC_S + TIMEOUT_MARGIN_S,
         done_when="etcd/cluster no longer has the override",
     )
 
 
-def redeploy(host: TaskNode, run_id: str, kind: Kind, *, phase: ChangePhase = "RestartCluster") -> RestoreStep:
+def redeploy(host: TaskNode, run_id: str, kind: OperatorKind, *, phase: ChangePhase = "RestartCluster") -> RestoreStep:
     """Force a rollout. forceRedeploymentReason is unique to the run, so resuming does not start a second rollout."""
     return RestoreStep(
         name=f"redeploy-{kind}",
         phase=phase,
         title=f"Redeploy {kind} on every node",
         script="openshift/redeploy",
-        commands=(node_command(host, {"kind": kind, "reason": f"recovery-{run_id}"}, kept(run_id), limit(ROLLOUT_S)),),
-        timeout_s=ROLLOUT_S + 2 * OC_S + SLACK_S,
+        commands=(
+            node_command(host, {"kind": kind, "reason": f"recovery-{run_id}"}, keep_dir(run_id), limit(ROLLOUT_S)),
+        ),
+        timeout_s=ROLLOUT_S + 2 * OC_S + TIMEOUT_MARGIN_S,
         done_when="NodeInstallerProgressing reports AllNodesAtLatestRevision, with a single, newer revision",
     )
 
@@ -272,8 +274,8 @@ def wait_stable(host: TaskNode, *, phase: ChangePhase = "RestartCluster") -> Res
         phase=phase,
         title="Wait until all cluster operators are stable",
         script="openshift/wait_stable",
-        commands=(node_command(host, {"stable_s": str(STABLE_FOR_S)}, limit(STABLE_S)),),
-        timeout_s=STABLE_S + 2 * SLACK_S,
+        commands=(node_command(host, {"stable_s": str(STABLE_FOR_S)}, limit(STABLE_TIMEOUT_S)),),
+        timeout_s=STABLE_TIMEOUT_S + 2 * TIMEOUT_MARGIN_S,
         done_when=f"oc adm wait-for-stable-cluster finds all of them healthy for {STABLE_FOR_S // 60} minutes",
     )
 
@@ -285,8 +287,8 @@ def tidy(run_id: str, hosts: Sequence[TaskNode], *, stage: str = "") -> RestoreS
         phase="Finished",
         title="Remove the downloads, which contain every Secret; store replaced manifests with the old data",
         script="openshift/tidy",
-        commands=tuple(node_command(host, {"stage": stage}, aside(run_id), kept(run_id)) for host in hosts),
-        timeout_s=2 * SLACK_S,
+        commands=tuple(node_command(host, {"stage": stage}, aside(run_id), keep_dir(run_id)) for host in hosts),
+        timeout_s=2 * TIMEOUT_MARGIN_S,
         done_when="the downloads are gone, and no replaced manifest is left aside",
     )
 
@@ -295,7 +297,7 @@ _GUARD_OFF_SCRIPT, _GUARD_ON_SCRIPT = "openshift/guard_off", "openshift/guard_on
 _GUARD_ON_PATCH = '{"spec":{"unsupportedConfigOverrides":{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":null}}}'
 
 
-def guard_left_off(plan: RestorePlan, journal: StepsDone) -> tuple[str, ...]:
+def guard_left_off(plan: RestorePlan, journal: StepJournal) -> tuple[str, ...]:
     """Warn if the quorum guard may still be off, which is possible as soon as `guard-off` has started.
 
     This is easy to miss: nothing fails until an ordinary rollout loses the quorum, long after the run.

@@ -13,7 +13,7 @@ from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.kubelet import kubelet_version
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
-from holdfast.facts.unreadable import checked
+from holdfast.facts.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.openshift import Generation, OpenShiftHost, OpenShiftView
@@ -28,22 +28,22 @@ _VARIABLE = re.compile(r'(?:export )?([A-Za-z_][A-Za-z0-9_]{0,200})=(?:"([^"]*)"
 _MAX_RAFT_INDEX = (1 << 63) - 1
 
 
-def read_host(found: Mapping[str, str]) -> OpenShiftHost:
-    marks = _marks(found)
-    etcd, apiserver = pod_of(found, "etcd"), pod_of(found, "kube-apiserver")
+def read_host(output: Mapping[str, str]) -> OpenShiftHost:
+    marks = _marks(output)
+    etcd, apiserver = pod_of(output, "etcd"), pod_of(output, "kube-apiserver")
     return OpenShiftHost(
-        generation=generation_by(marks),
+        generation=detect_generation(marks),
         scripts=tuple(sorted(each.removeprefix("script=") for each in marks if each.startswith("script="))),
         can_force="mark=force" in marks,
         has_oc="mark=oc" in marks,
         pacemaker="mark=pacemaker" in marks,
         moves_strays="mark=moves-strays" in marks,
-        etcd_image=etcd.image if etcd else read_etcd_env(found.get("etcd-env", "")).get("ETCD_IMAGE", ""),
+        etcd_image=etcd.image if etcd else read_etcd_env(output.get("etcd-env", "")).get("ETCD_IMAGE", ""),
         apiserver_image=apiserver.image if apiserver else "",
-        data_entries=tuple(found.get("data", "").splitlines()),
-        saved_before="member" in found.get("saved", "").splitlines(),
-        raft_index=raft_index(found.get("revision", "")),
-        manifests=tuple(sorted(found.get("manifests", "").splitlines())),
+        data_entries=tuple(output.get("data", "").splitlines()),
+        saved_before="member" in output.get("saved", "").splitlines(),
+        raft_index=raft_index(output.get("revision", "")),
+        manifests=tuple(sorted(output.get("manifests", "").splitlines())),
     )
 
 
@@ -51,7 +51,7 @@ def _marks(output: Mapping[str, str]) -> frozenset[str]:
     return frozenset(output.get("scripts", "").splitlines())
 
 
-def generation_by(marks: frozenset[str]) -> Generation | None:
+def detect_generation(marks: frozenset[str]) -> Generation | None:
     """Identify the scripts' generation by the features that each one introduced.
 
     4.18 added disable-etcd.sh, 4.11 added etcdutl and etcd-readyz, 4.9 added a certificate fallback on the host, and
@@ -90,10 +90,10 @@ def raft_index(text: str) -> int:
     return index if isinstance(index, int) and not isinstance(index, bool) and 0 < index <= _MAX_RAFT_INDEX else 0
 
 
-def pod_of(found: Mapping[str, str], component: str) -> StaticPod | None:
+def pod_of(output: Mapping[str, str], component: str) -> StaticPod | None:
     """Return the component's container from its live manifest, or None if that is missing or invalid."""
     path = f"{MANIFESTS}/{component}-pod.yaml"
-    text = found.get(f"manifest {path}", "")
+    text = output.get(f"manifest {path}", "")
     try:
         return read_static_pod(path, text, component) if text else None
     except PermanentError:
@@ -105,7 +105,7 @@ NAMESPACE = "openshift-etcd"
 
 
 def access(layout: EtcdLayout) -> dict[str, str]:
-    return etcdctl.access(layout) | {"how": "openshift", "pod_namespace": layout.namespace}
+    return etcdctl.connection_variables(layout) | {"how": "openshift", "pod_namespace": layout.namespace}
 
 
 def argv(layout: EtcdLayout, *arguments: str) -> tuple[str, ...]:
@@ -146,7 +146,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     runs_etcd, runs_api = (f"{each}-pod.yaml" in host.manifests for each in ("etcd", "kube-apiserver"))
     problem = _problem(environment, member) if runs_etcd else ""
     data_disk = disks.of(DATA_DIR)
-    return checked(
+    return build_model(
         source,
         NodeSurvey,
         node=node,
@@ -189,7 +189,7 @@ def _problem(environment: Mapping[str, str], member: _Member) -> str:
 
 def _layout(source: str, member: _Member, environment: Mapping[str, str], image: str) -> EtcdLayout:
     """Build the layout with host paths. etcdctl runs in the pod, and gets its paths from the pod's variables."""
-    return checked(
+    return build_model(
         f"{source}: etcd.env",
         EtcdLayout,
         name=member.name,
@@ -215,7 +215,7 @@ def _apiserver(
     """
     pod = pod_of(output, "kube-apiserver")
     keys = (path for path in paths.files if path.endswith(_ENCRYPTION_CONFIG) and "/kube-apiserver-pod-" in path)
-    return checked(
+    return build_model(
         f"{source}: the API server",
         ApiServerLayout,
         etcd_servers=tuple(url for url in environment.get("ALL_ETCD_ENDPOINTS", "").split(",") if url),

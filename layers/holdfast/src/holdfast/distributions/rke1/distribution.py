@@ -8,11 +8,11 @@ from holdfast import node
 from holdfast.distributions.base import Distribution
 from holdfast.distributions.rke1.cluster_file import cluster_file
 from holdfast.distributions.rke1.failures import FAILURES
-from holdfast.distributions.rke1.new_hosts import SNAPSHOTS, STATE_FILE, rke_restore_commands
+from holdfast.distributions.rke1.new_hosts import SNAPSHOTS_DIR, STATE_FILE, rke_restore_commands
 from holdfast.distributions.rke1.planner import Rke1Planner
-from holdfast.distributions.rke1.restore import BY_DOCKER, NO_PODS, restore_steps
+from holdfast.distributions.rke1.restore import DOCKER_ONLY, STATIC_PODS_DIR, restore_steps
 from holdfast.distributions.rke1.runbook import Rke1RunbookText
-from holdfast.distributions.rke1.survey import API_PORT, node_findings, read_survey, ssl_of
+from holdfast.distributions.rke1.survey import API_PORT, find_ssl_dir, node_findings, read_survey
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command, CommandResult
@@ -20,8 +20,8 @@ from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding
 from holdfast.models.restore import RestoreFacts, RestoreStep
-from holdfast.models.restore_reports import ActiveReport, BackReport, ReadyReport, StartedPods, StoppedPods
-from holdfast.planning.etcd_versions import can_bump
+from holdfast.models.restore_reports import ActiveReport, PutBackReport, ReadyReport, StartedPods, StoppedPods
+from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
 from holdfast.planning.restores.restore_nodes import DATA_DIR
 from holdfast.planning.restores.restore_task import RestoreTask
@@ -30,7 +30,7 @@ from holdfast.planning.timeouts import RESTORE_FACTS_S, SURVEY_S
 REPORTS: dict[str, type[StoredModel]] = {
     "rke1/stop_containers": StoppedPods,
     "rke1/start_containers": StartedPods,
-    "rke1/put_containers_back": BackReport,
+    "rke1/put_containers_back": PutBackReport,
     "rke1/start_api": ReadyReport,
     "rke1/restart_containers": ActiveReport,
 }
@@ -46,7 +46,7 @@ class Rke1(Distribution):
     failures = FAILURES
     reports = REPORTS
     runbook = Rke1RunbookText()
-    renewal = "Renew them first: rke cert rotate."
+    renewal_hint = "Renew them first: rke cert rotate."
     state_file = STATE_FILE
 
     @property
@@ -61,7 +61,7 @@ class Rke1(Distribution):
 
     def access(self, layout: EtcdLayout) -> dict[str, str]:
         """Use only the docker CLI. crictl and ctr cannot see Docker's containers, and may take ten seconds to fail."""
-        return super().access(layout) | BY_DOCKER
+        return super().access(layout) | DOCKER_ONLY
 
     def findings(self, surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, now: datetime) -> tuple[Finding, ...]:
         del now  # nothing here depends on a cluster's age
@@ -69,27 +69,27 @@ class Rke1(Distribution):
 
     def bundle(self, survey: NodeSurvey) -> Command:
         """Add rke's state file to the bundle. Hosts without an API server reach one through their local proxy."""
-        base, ssl = super().bundle(survey), ssl_of(survey.bundle_paths)
+        base, ssl = super().bundle(survey), find_ssl_dir(survey.bundle_paths)
         values = {
             "api_url": survey.apiserver.url if survey.apiserver else f"https://127.0.0.1:{API_PORT}",
             "api_ca": f"{ssl}/kube-ca.pem",
             "api_cert": f"{ssl}/kube-node.pem",
             "api_key": f"{ssl}/kube-node-key.pem",
-            "snapshots": SNAPSHOTS,
+            "snapshots": SNAPSHOTS_DIR,
             "own_snapshot": "",
         }
         return Command(node.program("bundle", "rke1/state_file"), {**base.values, **values}, timeout_s=base.timeout_s)
 
-    def for_new_hosts(self, state: bytes) -> Mapping[str, bytes]:
+    def new_host_files(self, state: bytes) -> Mapping[str, bytes]:
         return {"cluster.rkestate": state, "cluster.yml": cluster_file(state)}
 
-    def on_new_hosts(self, spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
+    def new_host_commands(self, spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
         return rke_restore_commands(spec, folder)
 
     def restore_facts(self, survey: NodeSurvey) -> Command:
         etcd = survey.etcd
         values = {
-            "manifests": NO_PODS,
+            "manifests": STATIC_PODS_DIR,
             "data_dir": etcd.host_data_dir if etcd else DATA_DIR,
             "etcd_image": etcd.image if etcd else "",
             "how": "container",
@@ -97,10 +97,10 @@ class Rke1(Distribution):
             "certificates": "\n".join(self.certificates(survey)),
             "encryption_config": (survey.apiserver.encryption_config if survey.apiserver else None) or "",
         }
-        return Command(node.restore_script("facts"), values | BY_DOCKER, timeout_s=RESTORE_FACTS_S)
+        return Command(node.restore_script("facts"), values | DOCKER_ONLY, timeout_s=RESTORE_FACTS_S)
 
     def certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
-        ssl = ssl_of(survey.bundle_paths)
+        ssl = find_ssl_dir(survey.bundle_paths)
         etcd_certs = (PurePosixPath(survey.etcd.cert).stem,) if survey.etcd else ()
         return tuple(f"{ssl}/{name}.pem" for name in (*_CERTIFICATES, *etcd_certs)) if ssl else ()
 
@@ -110,7 +110,7 @@ class Rke1(Distribution):
             data_exists=survey.etcd is not None,
             data_free=survey.data_free,
             etcd_tool=etcd_version,
-            tool_bumps=can_bump(etcd_version),
+            tool_bumps=can_bump_revision(etcd_version),
         )
 
     def restore_steps(self, task: RestoreTask) -> tuple[RestoreStep, ...]:

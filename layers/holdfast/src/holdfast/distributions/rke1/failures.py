@@ -1,9 +1,9 @@
 """Error codes of the RKE1 scripts."""
 
 from holdfast.errors import PermanentError
-from holdfast.planning.node_failures import meanings
+from holdfast.planning.node_failures import failures_by_code
 
-FAILURES = meanings(
+FAILURES = failures_by_code(
     {
         PermanentError: {
             "container_missing": (

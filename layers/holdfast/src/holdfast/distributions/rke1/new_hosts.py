@@ -5,7 +5,7 @@ import shlex
 from holdfast.models.cluster import ClusterSpec, SshTransport
 
 # Where rke stores snapshots, and looks them up by name.
-SNAPSHOTS = "/opt/rke/etcd-snapshots"
+SNAPSHOTS_DIR = "/opt/rke/etcd-snapshots"
 _SNAPSHOT_NAME = "holdfast"
 # The path of rke's state file in a bundle.
 STATE_FILE = "etc/kubernetes/cluster.rkestate"
@@ -26,7 +26,7 @@ def rke_restore_commands(spec: ClusterSpec | None, folder: str) -> tuple[str, ..
         host = f"{spec.transport.user}@{spec.transport.nodes[0].host}"
         sudo = "" if spec.transport.user == "root" else "sudo "
     quoted_folder = shlex.quote(folder)
-    upload = f"umask 077; mkdir -p {SNAPSHOTS}; cat >{SNAPSHOTS}/{_SNAPSHOT_NAME}"
+    upload = f"umask 077; mkdir -p {SNAPSHOTS_DIR}; cat >{SNAPSHOTS_DIR}/{_SNAPSHOT_NAME}"
     return (
         f"$EDITOR {quoted_folder}/cluster.yml",
         f"ssh {host} \"{sudo}sh -c '{upload}'\" <{quoted_folder}/snapshot.db",

@@ -14,28 +14,28 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.naming import token_of_run
+from holdfast.planning.naming import initial_cluster_token
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
 from holdfast.planning.restores import restore_version_checks as version_checks
-from holdfast.planning.restores.planner import RunDetails, refused
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import RunDetails, refusal_error
+from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_restore
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import MemberRestorer
-from holdfast.planning.restores.restoring_planner import RestoringPlanner, describe_request
 
 _USE_RKE = "restore the Holdfast backup with rke: see docs/distributions/rke1.md."
 _REPLACE_HINT = "Replace the host with rke: edit cluster.yml, then run rke up. See docs/distributions/rke1.md."
 
 
 @dataclass(frozen=True)
-class Rke1Planner(RestoringPlanner):
+class Rke1Planner(RestoreOnlyPlanner):
     driver: MemberRestorer
     modes = ("etcd",)
 
-    def refuse_at_once(self, spec: ClusterSpec, request: ChangeRequest) -> None:
+    def precheck(self, spec: ClusterSpec, request: ChangeRequest) -> None:
         if request.backup and request.mode == "new-hosts":
-            raise refused(_new_hosts_refusal(spec, request.backup))
+            raise refusal_error(_new_hosts_refusal(spec, request.backup))
 
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
         if request.backup and request.mode == "new-hosts":
@@ -45,33 +45,33 @@ class Rke1Planner(RestoringPlanner):
         hint = f"On the original hosts: holdfast restore plan {spec.id} latest. On new hosts, {_USE_RKE}"
         return refuse("mode_unsupported", f"{spec.driver} does not support {describe_request(request)}", hint)
 
-    def against(
-        self, spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
+    def check_restore(
+        self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
-        yield from backup_checks.state(backup)
-        yield from backup_checks.signature(backup)
-        yield from node_checks.unreachable(spec, seen, backup)
-        yield from node_checks.root(seen)
-        yield from _check_unfinished(seen)
-        yield from _check_rancher_agent(spec, seen)
-        yield from _check_layouts(seen, backup)
-        yield from version_checks.versions(seen, backup, request)
-        yield from version_checks.tools_fit(seen, backup, request)
-        yield from node_checks.etcd_tools(seen, backup, request)
-        yield from backup_checks.encryption(seen, backup, request)
-        yield from backup_checks.certificates(self.driver, seen, backup, request, now)
-        yield from node_checks.disks(seen, backup, request)
-        yield from node_checks.healthy(seen)
-        yield from backup_checks.members(seen, backup)
-        yield from node_checks.unlisted_members(seen)
-        yield from backup_checks.kubernetes_versions(seen, backup)
-        yield from node_checks.revision_reuse(seen, seen.facts)
+        yield from backup_checks.check_backup_state(backup)
+        yield from backup_checks.check_signature(backup)
+        yield from node_checks.check_reachability(spec, observed, backup)
+        yield from node_checks.check_root_access(observed)
+        yield from _check_unfinished(observed)
+        yield from _check_rancher_agent(spec, observed)
+        yield from _check_layouts(observed, backup)
+        yield from version_checks.check_etcd_versions(observed, backup, request)
+        yield from version_checks.check_tool_versions(observed, backup, request)
+        yield from node_checks.check_etcd_tools(observed, backup, request)
+        yield from backup_checks.check_encryption_keys(observed, backup, request)
+        yield from backup_checks.check_certificates(self.driver, observed, backup, request, now)
+        yield from node_checks.check_disk_space(observed, backup, request)
+        yield from node_checks.check_cluster_health(observed)
+        yield from backup_checks.check_member_names(observed, backup)
+        yield from node_checks.check_unlisted_members(observed)
+        yield from backup_checks.check_kubernetes_versions(observed, backup)
+        yield from node_checks.check_revision_reuse(observed, observed.facts)
         yield END_OF_LIFE
 
-    def plan_of(
+    def build_plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
@@ -79,10 +79,10 @@ class Rke1Planner(RestoringPlanner):
         return plan_restore(
             self.driver,
             spec,
-            seen,
+            observed,
             backup,
             request,
-            token=token_of_run(run["run_id"]),
+            token=initial_cluster_token(run["run_id"]),
             **run,
         )
 
@@ -101,8 +101,8 @@ def _new_hosts_refusal(spec: ClusterSpec, backup_id: str) -> Finding:
     )
 
 
-def _check_unfinished(seen: ObservedCluster) -> Iterator[Finding]:
-    runs_by_node = {node: facts.unfinished for node, facts in seen.facts.items() if facts.unfinished}
+def _check_unfinished(observed: ObservedCluster) -> Iterator[Finding]:
+    runs_by_node = {node: facts.unfinished for node, facts in observed.facts.items() if facts.unfinished}
     if runs_by_node:
         runs = sorted({run for node_runs in runs_by_node.values() for run in node_runs})
         yield refuse(
@@ -117,12 +117,12 @@ def _check_unfinished(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def _check_rancher_agent(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[Finding]:
+def _check_rancher_agent(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:
     """Warn about Rancher's agent.
 
     This is only a warning, because the user cannot stop the agent without Rancher: kubelet would restart it.
     """
-    managed = [each.node for each in seen.surveys if each.own.get(RANCHER)]
+    managed = [each.node for each in observed.surveys if each.own.get(RANCHER)]
     if managed:
         yield warn(
             "rancher_manages_nodes",
@@ -131,13 +131,13 @@ def _check_rancher_agent(spec: ClusterSpec, seen: ObservedCluster) -> Iterator[F
         )
 
 
-def _check_layouts(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    reasons = {survey.node: reason for survey in seen.surveys if (reason := _layout_problem(survey, backup))}
+def _check_layouts(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    reasons = {survey.node: reason for survey in observed.surveys if (reason := _layout_problem(survey, backup))}
     if reasons:
         details = "; ".join(f"{node}: {reason}" for node, reason in reasons.items())
-    elif not any(survey.etcd for survey in seen.surveys):
+    elif not any(survey.etcd for survey in observed.surveys):
         details = "no host has an etcd container"
-    elif not any(survey.apiserver for survey in seen.surveys):
+    elif not any(survey.apiserver for survey in observed.surveys):
         details = "no host has a kube-apiserver container, but all API servers must be stopped before etcd is restored"
     else:
         return

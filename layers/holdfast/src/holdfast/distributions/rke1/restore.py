@@ -9,8 +9,8 @@ from collections.abc import Iterable, Sequence
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning.restores import data_steps, member_steps
 from holdfast.planning.restores.data_steps import node_command, unless_empty
-from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report
-from holdfast.planning.timeouts import API_READY_S, SLACK_S
+from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report_step
+from holdfast.planning.timeouts import API_READY_S, TIMEOUT_MARGIN_S
 
 # RKE1's container names (rancher/rke: services/services.go).
 ETCD, API, CONTROLLERS = "etcd", "kube-apiserver", ("kube-controller-manager", "kube-scheduler")
@@ -18,9 +18,9 @@ WATCHERS = ("kubelet", "kube-proxy")
 # A run writes a file under this folder for each container that it stops. facts.sh detects unfinished runs by looking
 # for these files next to the static pod folder, so it is passed the usual path even though RKE1 has no static pods.
 _KUBERNETES = "/etc/kubernetes"
-NO_PODS = f"{_KUBERNETES}/manifests"
-CONTAINERS_S = 120  # the timeout for a container to stop or start
-BY_DOCKER = {"clients": "docker"}  # the only client that sees etcd's container and image
+STATIC_PODS_DIR = f"{_KUBERNETES}/manifests"
+CONTAINER_TIMEOUT_S = 120  # the timeout for a container to stop or start
+DOCKER_ONLY = {"clients": "docker"}  # the only client that sees etcd's container and image
 
 
 def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
@@ -40,22 +40,22 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
         _docker_only(member_steps.rebuild(task, members, members)),
         member_steps.swap(task.run_id, members),
         _start(task, members, (ETCD,), "start-etcd", "Start etcd on all nodes at once: it needs a quorum"),
-        _docker_only(member_steps.etcd_ready(members, voters=len(members), at=revision)),
-        _docker_only(member_steps.count_keys(members, at=revision, size=task.raw_size)),
+        _docker_only(member_steps.etcd_ready(members, voters=len(members), revision=revision)),
+        _docker_only(member_steps.count_keys(members, revision=revision, size=task.raw_size)),
         _start_api(task, api_nodes),
         _start(task, api_nodes, CONTROLLERS, "start-controllers", "Start the controllers and schedulers"),
         _restart(task.nodes),
         # Clean up before any check that could fail: the downloads contain every Secret in plain text.
         data_steps.tidy(task.run_id, members),
         member_steps.node_ready(api_nodes),
-        report(),
+        report_step(),
     )
     return tuple(step for step in steps if step is not None)
 
 
 def _container_values(run_id: str, containers: Iterable[str]) -> dict[str, str]:
     aside = {"aside": f"{_KUBERNETES}/holdfast-{run_id}"}
-    return aside | {"containers": " ".join(containers), "limit_s": str(CONTAINERS_S)}
+    return aside | {"containers": " ".join(containers), "limit_s": str(CONTAINER_TIMEOUT_S)}
 
 
 def _stop(
@@ -68,7 +68,7 @@ def _stop(
             title=title,
             script="rke1/stop_containers",
             commands=tuple(node_command(each, _container_values(task.run_id, containers)) for each in nodes),
-            timeout_s=2 * CONTAINERS_S + SLACK_S,
+            timeout_s=2 * CONTAINER_TIMEOUT_S + TIMEOUT_MARGIN_S,
             done_when="the containers have exited, and their restart policy is off",
             undo="rke1/put_containers_back",
         )
@@ -85,7 +85,7 @@ def _start(
             title=title,
             script="rke1/start_containers",
             commands=tuple(node_command(each, _container_values(task.run_id, containers)) for each in nodes),
-            timeout_s=CONTAINERS_S + SLACK_S,
+            timeout_s=CONTAINER_TIMEOUT_S + TIMEOUT_MARGIN_S,
             done_when="the containers are running with their original restart policies",
         )
     )
@@ -100,18 +100,18 @@ def _start_api(task: RestoreTask, nodes: Sequence[TaskNode]) -> RestoreStep | No
             title="Start the API servers, one at a time",
             script="rke1/start_api",
             commands=tuple(
-                node_command(each, _container_values(task.run_id, (API,)), member_steps.api(each), limit)
+                node_command(each, _container_values(task.run_id, (API,)), member_steps.api_variables(each), limit)
                 for each in nodes
             ),
             one_by_one=True,
-            timeout_s=API_READY_S + SLACK_S,
+            timeout_s=API_READY_S + TIMEOUT_MARGIN_S,
             done_when="/readyz returns ok",
         )
     )
 
 
 def _restart(nodes: Sequence[TaskNode]) -> RestoreStep | None:
-    values = {"containers": " ".join(WATCHERS), "limit_s": str(CONTAINERS_S)}
+    values = {"containers": " ".join(WATCHERS), "limit_s": str(CONTAINER_TIMEOUT_S)}
     return unless_empty(
         RestoreStep(
             name="restart-kubelet",
@@ -119,7 +119,7 @@ def _restart(nodes: Sequence[TaskNode]) -> RestoreStep | None:
             title="Restart kubelet and kube-proxy: their watches are ahead of the restored data",
             script="rke1/restart_containers",
             commands=tuple(node_command(each, values) for each in nodes if each.kubelet),
-            timeout_s=2 * CONTAINERS_S,
+            timeout_s=2 * CONTAINER_TIMEOUT_S,
             done_when="both containers stay running",
         )
     )
@@ -129,6 +129,6 @@ def _docker_only(step: RestoreStep | None) -> RestoreStep | None:
     """Use only the docker CLI. crictl and ctr cannot see Docker's containers, and may take ten seconds to fail."""
 
     def with_docker(command: NodeCommand) -> NodeCommand:
-        return command.model_copy(update={"values": command.values | BY_DOCKER})
+        return command.model_copy(update={"values": command.values | DOCKER_ONLY})
 
     return step.model_copy(update={"commands": tuple(map(with_docker, step.commands))}) if step else None

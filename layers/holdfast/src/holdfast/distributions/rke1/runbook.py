@@ -6,7 +6,7 @@ from holdfast.distributions.rke1.new_hosts import STATE_FILE, rke_restore_comman
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.naming import bundle_key
 from holdfast.planning.runbooks.runbook import RunbookText, nodes_of
-from holdfast.planning.runbooks.runbook_blocks import code
+from holdfast.planning.runbooks.runbook_blocks import shell_code_block
 
 
 class Rke1RunbookText(RunbookText):
@@ -21,7 +21,7 @@ class Rke1RunbookText(RunbookText):
         _, *rest = rke_restore_commands(None, ".")
         fetch = f"aws s3 cp s3://SECRETS/{key} bundle.tar.packed"
         unpack = "{ zstd -dcq bundle.tar.packed || gzip -dc <bundle.tar.packed; }"
-        yield code("\n".join((fetch, f"{unpack} | tar -xO {STATE_FILE} >cluster.rkestate", *rest)))
+        yield shell_code_block("\n".join((fetch, f"{unpack} | tar -xO {STATE_FILE} >cluster.rkestate", *rest)))
         yield (
             "Before you run the last line, copy your `cluster.yml` to the current directory and update it with the "
             "new hosts' addresses. If the file is lost, its "

@@ -11,13 +11,13 @@ from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reporte
 from holdfast.facts.host_survey import host_fields, topology
 from holdfast.facts.process import etcd_settings, flags
 from holdfast.facts.sections import pairs, sections
-from holdfast.facts.unreadable import checked
+from holdfast.facts.unreadable import build_model
 from holdfast.models.command import CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
 from holdfast.planning.backups import node_findings as checks
-from holdfast.planning.backups.oldest_release import outdated
+from holdfast.planning.backups.oldest_release import check_outdated
 
 FORMAT = "holdfast-rke1-survey-1"
 RANCHER = "rancher"  # key in NodeSurvey.own: "runs" if Rancher's agent is running
@@ -40,7 +40,7 @@ class Container:
     mounts: tuple[tuple[str, str], ...] = ()
     arguments: tuple[str, ...] = ()
 
-    def on_host(self, path: str) -> str | None:
+    def host_path(self, path: str) -> str | None:
         """Map a container path to the host, or return None if it is not mounted."""
         inside = PurePosixPath(path)
         for source, destination in sorted(self.mounts, key=lambda each: -len(each[1])):
@@ -78,7 +78,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     kubernetes = about.get("kubernetes", "")
     release = _RELEASE.search(apiserver.image) if apiserver else None
     own = {WAL_DIR: settings.get("wal-dir", ""), RANCHER: about.get("rancher", "")}
-    return checked(
+    return build_model(
         context,
         NodeSurvey,
         node=node,
@@ -95,7 +95,7 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     )
 
 
-def ssl_of(bundle_paths: Iterable[str]) -> str:
+def find_ssl_dir(bundle_paths: Iterable[str]) -> str:
     """Return the host's certificate folder, or ""."""
     return next((path for path in bundle_paths if path.endswith("/ssl")), "")
 
@@ -109,11 +109,11 @@ def _etcd_layout(context: str, container: Container | None) -> tuple[EtcdLayout 
         return None, ""
     settings = etcd_settings(container.arguments, {})
     data = settings.get("data-dir", "")
-    host_data = container.on_host(data) if data else None
+    host_data = container.host_path(data) if data else None
     urls = tuple(url for url in settings.get("advertise-client-urls", "").split(",") if url.startswith("https://"))
     if host_data is None or not urls:
         return None, "its arguments lack a data directory on the host or an https client URL"
-    layout = checked(
+    layout = build_model(
         f"{context}: etcd's arguments",
         EtcdLayout,
         name=settings.get("name", "default"),
@@ -144,7 +144,7 @@ def _apiserver_layout(container: Container, etcd: EtcdLayout | None, ssl: str) -
         ca=f"{ssl}/kube-ca.pem",
         client_cert=f"{ssl}/kube-node.pem",
         client_key=f"{ssl}/kube-node-key.pem",
-        encryption_config=container.on_host(path) if path else None,
+        encryption_config=container.host_path(path) if path else None,
     )
 
 
@@ -157,16 +157,16 @@ def _bundle_paths(kubernetes: str, paths: NodeFiles) -> Iterator[str]:
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:
     """Check the surveys, and return the findings in the order refuse, warn, info."""
     findings = (
-        *checks.root(surveys),
-        *checks.disks(surveys, facts),
-        *checks.tools(surveys),
-        *checks.etcd_tools(surveys),
-        *checks.unqueryable_members(surveys),
-        *checks.clocks(surveys),
-        *checks.unsurveyed(surveys, facts),
-        *checks.key_services(surveys),
-        *checks.compressors(surveys),
-        *outdated(surveys),
+        *checks.check_root(surveys),
+        *checks.check_disks(surveys, facts),
+        *checks.check_tools(surveys),
+        *checks.check_etcd_tools(surveys),
+        *checks.check_queryable(surveys),
+        *checks.check_clocks(surveys),
+        *checks.check_unsurveyed_members(surveys, facts),
+        *checks.check_kms(surveys),
+        *checks.check_compressors(surveys),
+        *check_outdated(surveys),
         END_OF_LIFE,
     )
-    return checks.in_order(findings)
+    return checks.sort_findings(findings)

@@ -9,19 +9,29 @@ from itertools import takewhile
 
 from holdfast.engine.backups.backup import open_run, run_of_request, save_plan
 from holdfast.engine.backups.own_snapshots import find_own_snapshots, list_own_snapshots
-from holdfast.engine.backups.usable_snapshots import MAX_SKIPPED, Unusable, misnamed_before, unusable_before
+from holdfast.engine.backups.usable_snapshots import (
+    MAX_SKIPPED,
+    UnusableSnapshot,
+    leading_misnamed_files,
+    leading_unusable_objects,
+)
 from holdfast.engine.catalogue.catalog import find_backup, list_backups
-from holdfast.engine.leases import begin_work
+from holdfast.engine.leases import lease_cluster
 from holdfast.engine.optional_services import pin_storage
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import Kind
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.node import OwnSnapshot
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending
-from holdfast.planning.backups.backup_plan import LEASE
-from holdfast.planning.backups.own_snapshots import backup_of, choose, plan_adoption, refuse_unknown_location
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
+from holdfast.planning.backups.own_snapshots import (
+    backup_id_of_snapshot,
+    choose_own_snapshot,
+    plan_adoption,
+    require_known_location,
+)
 
 _KINDS: tuple[Kind, ...] = ("recurring", "manual")
 
@@ -37,12 +47,12 @@ def start_adoption(
     """
     run = run_of_request(request, run_id, started_at)
     spec = services.clusters.get(request.cluster)
-    refuse_unknown_location(spec)
+    require_known_location(spec)
     pin_storage(services, spec)
     observed = find_own_snapshots(services, spec, run_id, pending)
     if isinstance(observed, Pending):
         return BackupState(run=run, pending=observed)
-    chosen, unusable = _earlier_choice(services, run, observed.snapshots), list[Unusable]()
+    chosen, unusable = _earlier_choice(services, run, observed.snapshots), list[UnusableSnapshot]()
     if chosen is None:
         unusable = [] if request.own_snapshot else _find_unusable(services, spec, observed.snapshots)
         chosen = _choose_usable(unusable, spec.id, observed.snapshots, request.own_snapshot, services.clock())
@@ -56,10 +66,10 @@ def start_adoption(
         raise RefusedError(
             "own_snapshot_known", reason, hint=f"List the snapshots: holdfast backup adopt {spec.id} --list"
         )
-    if begin_work(services, spec.id, run_id, LEASE) != spec:
+    if lease_cluster(services, spec.id, run_id, LEASE_DURATION) != spec:
         text = f"the configuration of {spec.id} changed while the backup was starting"
         raise PermanentError("cluster_changed", text, hint="Run the backup again.")
-    run = run.model_copy(update={"backup_id": backup_of(spec.id, chosen, run.kind)})
+    run = run.model_copy(update={"backup_id": backup_id_of_snapshot(spec.id, chosen, run.kind)})
     open_run(services, run, spec)
     plan = plan_adoption(
         spec,
@@ -69,37 +79,41 @@ def start_adoption(
         etcd=observed.etcd,
         nodes=observed.nodes,
         findings=(*(each.finding for each in unusable), *observed.findings),
-        named=request.own_snapshot is not None,
+        chosen_by_name=request.own_snapshot is not None,
         now=services.clock(),
     )
     return save_plan(services, spec, run, plan)
 
 
-def _find_unusable(services: Services, spec: ClusterSpec, snapshots: Sequence[OwnSnapshot]) -> list[Unusable]:
+def _find_unusable(services: Services, spec: ClusterSpec, snapshots: Sequence[OwnSnapshot]) -> list[UnusableSnapshot]:
     """Return the unusable objects or files that are newer than the newest usable snapshot."""
     if spec.own_snapshots is None:
-        return misnamed_before(snapshots)
+        return leading_misnamed_files(snapshots)
     newer = list(takewhile(lambda each: not adopted_backup_id(services, spec.id, each), snapshots[:MAX_SKIPPED]))
-    return list(unusable_before(services.own_snapshots(spec.own_snapshots), newer))
+    return list(leading_unusable_objects(services.own_snapshots(spec.own_snapshots), newer))
 
 
 def _choose_usable(
-    unusable: Sequence[Unusable], cluster_id: str, snapshots: Sequence[OwnSnapshot], name: str | None, now: datetime
+    unusable: Sequence[UnusableSnapshot],
+    cluster_id: str,
+    snapshots: Sequence[OwnSnapshot],
+    name: str | None,
+    now: datetime,
 ) -> OwnSnapshot:
     """Return the newest usable snapshot. If there is none, raise the newest file's error."""
     if unusable and (len(unusable) == len(snapshots) or len(unusable) == MAX_SKIPPED):
         raise unusable[0].as_error()
-    return choose(cluster_id, snapshots[len(unusable) :], name, now)
+    return choose_own_snapshot(cluster_id, snapshots[len(unusable) :], name, now)
 
 
 def _earlier_choice(services: Services, run: BackupRun, snapshots: list[OwnSnapshot]) -> OwnSnapshot | None:
     """Return the snapshot that an interrupted attempt chose, even if there is a newer one now."""
-    record = if_known(lambda: services.runs.get(run.cluster_id, run.run_id))
+    record = none_if_run_unknown(lambda: services.runs.get(run.cluster_id, run.run_id))
     backup = record.backup_id if record else None
-    return next((each for each in snapshots if backup_of(run.cluster_id, each, run.kind) == backup), None)
+    return next((each for each in snapshots if backup_id_of_snapshot(run.cluster_id, each, run.kind) == backup), None)
 
 
-class Listed(OwnSnapshot):
+class ListedSnapshot(OwnSnapshot):
     """A snapshot in a listing.
 
     If it was adopted, `backup` is the id of the resulting backup. If it is unusable, `problem` is the reason.
@@ -109,15 +123,17 @@ class Listed(OwnSnapshot):
     problem: str = ""
 
 
-def list_own(services: Services, cluster_id: str, look_id: str, *, wait: Callable[[Pending], None]) -> list[Listed]:
+def list_adoption_candidates(
+    services: Services, cluster_id: str, look_id: str, *, wait: Callable[[Pending], None]
+) -> list[ListedSnapshot]:
     """List the cluster's own snapshots, newest first, calling `wait` between polls."""
     spec = services.clusters.get(cluster_id)
-    refuse_unknown_location(spec)
+    require_known_location(spec)
     backups = {entry.backup_id for entry in list_backups(services.reader, spec.id)}
     snapshots = list_own_snapshots(services, spec, look_id, wait=wait)
     problems = {each.snapshot.path: each.error.message for each in _find_unusable(services, spec, snapshots)}
     return [
-        Listed(
+        ListedSnapshot(
             **dict(each),
             backup=next((id_ for id_ in _possible_backup_ids(spec.id, each) if id_ in backups), ""),
             problem=problems.get(each.path, ""),
@@ -128,7 +144,7 @@ def list_own(services: Services, cluster_id: str, look_id: str, *, wait: Callabl
 
 def _possible_backup_ids(cluster_id: str, snapshot: OwnSnapshot) -> tuple[str, ...]:
     """Return the two backup ids that the snapshot could have: one if adopted on schedule, one if adopted manually."""
-    return tuple(backup_of(cluster_id, snapshot, kind) for kind in _KINDS)
+    return tuple(backup_id_of_snapshot(cluster_id, snapshot, kind) for kind in _KINDS)
 
 
 def adopted_backup_id(services: Services, cluster_id: str, snapshot: OwnSnapshot) -> str:

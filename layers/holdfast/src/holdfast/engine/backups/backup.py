@@ -10,7 +10,7 @@ from datetime import datetime
 
 from holdfast import __version__
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.node_snapshot import snapshot_by_node
+from holdfast.engine.backups.node_snapshot import poll_node_snapshot
 from holdfast.engine.backups.own_snapshots import fetch_own_snapshot
 from holdfast.engine.backups.secrets import bundle_secrets, nodes_with_secrets
 from holdfast.engine.backups.server_token import bundle_token
@@ -19,10 +19,10 @@ from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.catalog import find_backup, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.signing import put_signature
-from holdfast.engine.leases import begin_work
+from holdfast.engine.leases import lease_cluster
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport, observe_cluster
 from holdfast.engine.optional_services import pin_storage
-from holdfast.engine.progress import ReportedProgress, enter
+from holdfast.engine.progress import ProgressReporter, enter_phase
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
@@ -31,8 +31,8 @@ from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.database import DatabaseHead
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending, RunRecord
-from holdfast.planning.backups.backup_plan import LEASE, forced, plan_backup, refuse_on
-from holdfast.planning.backups.own_snapshots import refuse_other_cluster
+from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, plan_backup, raise_if_refused
+from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.version_watch import reported_release
 from holdfast.planning.naming import (
     MANIFEST,
@@ -61,20 +61,22 @@ def start(
     """
     run = run_of_request(request, run_id, started_at)
     if pending is None:
-        spec = begin_work(services, request.cluster, run_id, LEASE)
+        spec = lease_cluster(services, request.cluster, run_id, LEASE_DURATION)
         if request.force:
             _refuse_force(spec)
         open_run(services, run, spec)
     else:
-        enter(services, run, "Started")
+        enter_phase(services, run, "Started")
         spec = spec_of_run(services, run)
     observed = observe_cluster(services, spec, run_id, pending)
     if isinstance(observed, Pending):
         return BackupState(run=run, pending=observed)
     if request.force:
-        observed = replace(observed, findings=forced(observed.findings, distribution_of(spec.driver).forced))
-    refuse_on(observed.findings)
-    return store_plan(services, spec, run, observed, force=request.force)
+        observed = replace(
+            observed, findings=apply_force(observed.findings, distribution_of(spec.driver).forceable_codes)
+        )
+    raise_if_refused(observed.findings)
+    return plan_and_save(services, spec, run, observed, force=request.force)
 
 
 def run_of_request(request: BackupRequest, run_id: str, started_at: datetime) -> BackupRun:
@@ -94,22 +96,22 @@ def open_run(services: Services, run: BackupRun, spec: ClusterSpec, *, read_agai
     services.writer.abort_uploads(cluster_prefix(run.cluster_id))
 
 
-def store_plan(
-    services: Services, spec: ClusterSpec, run: BackupRun, seen: ClusterObservation, *, force: bool = False
+def plan_and_save(
+    services: Services, spec: ClusterSpec, run: BackupRun, observed: ClusterObservation, *, force: bool = False
 ) -> BackupState:
     """Plan the backup, store the plan, and return the state for the next phases."""
     plan = plan_backup(
         spec,
-        seen.etcd,
-        seen.choose(),
-        findings=seen.findings,
-        surveys=seen.surveys,
+        observed.etcd,
+        observed.choose(),
+        findings=observed.findings,
+        surveys=observed.surveys,
         run_id=run.run_id,
         backup=run.backup_id,
         kind=run.kind,
         now=services.clock(),
         force=force,
-        pairs=bool(seen.surveys) and distribution_of(spec.driver).pairs,
+        saves_pair=bool(observed.surveys) and distribution_of(spec.driver).snapshot_includes_bundle,
     )
     return save_plan(services, spec, run, plan)
 
@@ -126,7 +128,7 @@ def save_plan(services: Services, spec: ClusterSpec, run: BackupRun, plan: Backu
 
 
 def _refuse_force(spec: ClusterSpec) -> None:
-    if node_transport(spec.transport) is None or not distribution_of(spec.driver).pairs:
+    if node_transport(spec.transport) is None or not distribution_of(spec.driver).snapshot_includes_bundle:
         raise RefusedError(
             "force_unsupported",
             f"--force does not apply to backups of {spec.id} ({spec.driver} over {spec.transport.kind})",
@@ -167,7 +169,7 @@ def take_snapshot(services: Services, state: BackupState) -> BackupState:
     possible because Step Functions lets an execution name be reused after 90 days.
     """
     run = state.run
-    enter(services, run, "Snapshot")
+    enter_phase(services, run, "Snapshot")
     _refuse_sealed(services, run)
     plan = load_plan(services, state)
     spec = spec_of_run(services, run)
@@ -177,13 +179,13 @@ def take_snapshot(services: Services, state: BackupState) -> BackupState:
     if transport_spec is None:
         return state.model_copy(update={"snapshot": _stream(services, spec, plan, run)})
     with closing(services.nodes(transport_spec)) as transport:
-        return snapshot_by_node(services, transport, distribution_of(spec.driver), plan, state)
+        return poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state)
 
 
 def _stream(services: Services, spec: ClusterSpec, plan: BackupPlan, run: BackupRun) -> SnapshotObject:
     # A previous attempt that was killed may have left an unfinished upload.
     services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
-    progress = ReportedProgress(services, run, "Snapshot", plan.expected_bytes)
+    progress = ProgressReporter(services, run, "Snapshot", plan.expected_bytes)
     with etcd_of(services, spec).snapshot(plan.member.endpoint) as blobs:
         return transfer_snapshot(
             blobs,
@@ -198,7 +200,7 @@ def _stream(services: Services, spec: ClusterSpec, plan: BackupPlan, run: Backup
 def take_secrets(services: Services, state: BackupState) -> BackupState:
     """Upload the nodes' secrets bundles to the secrets bucket."""
     run = state.run
-    enter(services, run, "Secrets")
+    enter_phase(services, run, "Secrets")
     plan = load_plan(services, state)
     spec = spec_of_run(services, run)
     transport_spec = _planned_transport(spec, plan)
@@ -235,7 +237,7 @@ def seal(services: Services, state: BackupState) -> Manifest:
     run, snapshot = state.run, state.snapshot
     if snapshot is None:
         raise PermanentError("snapshot_missing", f"{run.run_id} has no snapshot to seal")
-    enter(services, run, "Seal")
+    enter_phase(services, run, "Seal")
     plan = load_plan(services, state)
     return put_manifest(services, plan, state, snapshot, plan_sha256=str(state.plan_sha256))
 
@@ -252,7 +254,7 @@ def put_manifest(
     run = state.run
     warnings = tuple(finding.text for finding in plan.findings if finding.level == "warn")
     database = read_stored_head(services.reader, snapshot)
-    refuse_other_cluster(plan, database.members)
+    require_same_cluster(plan, database.members)
     manifest = Manifest(
         cluster_id=run.cluster_id,
         backup_id=run.backup_id,

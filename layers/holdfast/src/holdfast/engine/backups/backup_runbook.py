@@ -7,7 +7,7 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
-from holdfast.engine.restore.observe import stored_backup
+from holdfast.engine.restore.observe import load_backup_for_display
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -15,7 +15,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.models.run import BackupRun
 from holdfast.planning.naming import RUNBOOK, backup_key
-from holdfast.planning.restores.restore_seen import ChosenBackup, seen_in_backup
+from holdfast.planning.restores.observed_cluster import ChosenBackup, cluster_from_backup
 from holdfast.planning.runbooks.runbook import Buckets, runbook
 
 
@@ -23,7 +23,7 @@ def store_runbook(services: Services, run: BackupRun) -> tuple[str, ...]:
     """Store the runbook and return any error as a warning. Backups taken directly from etcd get no runbook."""
     try:
         spec = spec_of_run(services, run)
-        backup = stored_backup(services, run.cluster_id, run.backup_id)
+        backup = load_backup_for_display(services, run.cluster_id, run.backup_id)
         page = runbook_of_backup(spec, backup, backup.manifest.sealed_at, services.buckets(spec.id))
         if page is not None:
             key = backup_key(spec.id, run.backup_id, RUNBOOK)
@@ -49,7 +49,7 @@ def runbook_of_backup(
     plan = _plan(distribution, spec, backup, "etcd", now)
     with_files = "full" in distribution.planner.modes and backup.manifest.bundles
     full_plan = _plan(distribution, spec, backup, "full", now) if with_files else None
-    return runbook(plan, distribution.runbook, buckets, lost_files=full_plan)
+    return runbook(plan, distribution.runbook, buckets, lost_files_plan=full_plan)
 
 
 def _plan(
@@ -59,7 +59,7 @@ def _plan(
     run_id = f"{spec.id}-{backup.manifest.backup_id}-by-hand"
     return distribution.planner.plan(
         spec,
-        seen_in_backup(distribution.assumed_facts, backup),
+        cluster_from_backup(distribution.assumed_facts, backup),
         backup,
         ChangeRequest(cluster=spec.id, backup=backup.manifest.backup_id, mode=mode),
         run_id=run_id,

@@ -10,7 +10,7 @@ from contextlib import closing
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import load_plan
 from holdfast.engine.backups.verification import load_report
-from holdfast.engine.nodes.node_steps import first_step, poll_short_steps
+from holdfast.engine.nodes.node_steps import new_step, poll_short_steps
 from holdfast.engine.nodes.observe import etcd_of, node_transport
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
@@ -41,7 +41,7 @@ def compare_members(services: Services, state: CompareState) -> CompareState:
     snapshot = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv
     driver = distribution_of(spec.driver).for_cluster(spec)
     # An adopted snapshot may predate a restore, after which the same revision refers to different data.
-    if snapshot is None or not spec.compare_members or plan.adopted or driver.from_outside:
+    if snapshot is None or not spec.compare_members or plan.adopted or driver.backs_up_externally:
         return state.model_copy(update={"pending": None})
     revision, nodes = snapshot.revision, node_transport(spec.transport)
     if nodes is None:
@@ -83,9 +83,9 @@ def _poll_nodes(
     services: Services, transport: Transport, state: CompareState, commands: dict[str, Command], revision: int
 ) -> CompareState:
     now = services.clock()
-    first = tuple(first_step(node, state.run.run_id, "Compare", "hash", now) for node in commands)
+    first = tuple(new_step(node, state.run.run_id, "Compare", "hash", now) for node in commands)
     since, steps = (state.pending.since, state.pending.steps) if state.pending else (now, first)
-    polled = poll_short_steps(transport, steps, lambda node: commands[node], services.clock, patient=False)
+    polled = poll_short_steps(transport, steps, lambda node: commands[node], services.clock, wait_for_node=False)
 
     def read(node: str) -> MemberHash:
         if node in polled.failed:

@@ -19,10 +19,10 @@ from typing import Any, BinaryIO
 from holdfast.engine.backups.unpacking import Readable, buffered, chunks_of, free_bytes, slices, too_large
 from holdfast.errors import HoldfastError, InvalidInputError
 from holdfast.etcd.format.compression import decompress_frames, invalid_compression
-from holdfast.etcd.format.foreign import diagnose_file, encrypted, unsupported_compression
-from holdfast.etcd.format.start import START_BYTES, begins_database
+from holdfast.etcd.format.foreign import diagnose_file, encrypted_file_error, unsupported_compression
+from holdfast.etcd.format.start import START_BYTES, looks_like_database
 from holdfast.etcd.format.stream_compression import detect_compression
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
 MAX_DEPTH = 4
 MAX_ENTRIES = 10_000
@@ -44,15 +44,16 @@ _READ_ERRORS = (
 )
 
 
-class Contents:
+class DatabaseScanner:
     """One scan of a file for etcd databases.
 
-    `found` lists their names. If the scan finds no database or several, `refusal` returns the error to raise.
+    `database_names` lists their names. If the scan finds no database or several, `scan_error` returns the error to
+    raise.
     """
 
     def __init__(self, work_dir: Path | None = None) -> None:
         self._work_dir = work_dir
-        self.found: list[str] = []
+        self.database_names: list[str] = []
         self._others: list[tuple[str, HoldfastError]] = []
         self._entries = self._skipped_bytes = 0
 
@@ -63,8 +64,8 @@ class Contents:
         """
         start = file.peek(START_BYTES)
         nested = self._unwrap(file, start, name, depth + 1)
-        if begins_database(start):
-            self.found.append(name)
+        if looks_like_database(start):
+            self.database_names.append(name)
             yield file
         elif nested is None:
             self._add_other(name, diagnose_file(start))
@@ -87,9 +88,9 @@ class Contents:
             return self._in_tar(file, name, depth)
         return None
 
-    def refusal(self) -> HoldfastError:
-        if self.found:
-            return _several_snapshots_error(self.found)
+    def scan_error(self) -> HoldfastError:
+        if self.database_names:
+            return _several_snapshots_error(self.database_names)
         unreadable = [
             error for _, error in self._others if error.code in ("snapshot_encrypted", "snapshot_packing_unknown")
         ]
@@ -97,7 +98,7 @@ class Contents:
             return unreadable[0] if unreadable else self._others[0][1]
         names = [name for name, _ in self._others]
         detail = (
-            f"none of its {len(names)} files is an etcd database: {first_of(names, _MAX_NAMES)}"
+            f"none of its {len(names)} files is an etcd database: {join_first(names, _MAX_NAMES)}"
             if names
             else "it is empty"
         )
@@ -115,8 +116,8 @@ class Contents:
             raise self._limit_error(f"more than {MAX_ENTRIES} files")
 
     def _limit_error(self, excess: str) -> InvalidInputError:
-        if len(self.found) > 1:
-            return _several_snapshots_error(self.found)
+        if len(self.database_names) > 1:
+            return _several_snapshots_error(self.database_names)
         hint = "Unpack the snapshot, and inspect that file."
         return InvalidInputError(
             "snapshot_archive_too_large", f"the archive holds {excess}, not counting any snapshot", hint=hint
@@ -134,7 +135,7 @@ class Contents:
                 if entry.is_dir():
                     continue
                 if entry.flag_bits & 1:
-                    self._add_other(inner, encrypted(f"{inner} is password-protected"))
+                    self._add_other(inner, encrypted_file_error(f"{inner} is password-protected"))
                 elif entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
                     method = _ZIP_METHODS.get(entry.compress_type, f"method {entry.compress_type}")
                     self._add_other(
@@ -240,6 +241,6 @@ def _display_name(outer: str, name: str) -> str:
 def _several_snapshots_error(names: list[str]) -> InvalidInputError:
     return InvalidInputError(
         "snapshot_several",
-        f"the archive holds {len(names)} snapshots: {first_of(names, _MAX_NAMES)}",
+        f"the archive holds {len(names)} snapshots: {join_first(names, _MAX_NAMES)}",
         hint="Choose one: `unzip -p FILE NAME | holdfast snapshot inspect -`, or `tar -xOf FILE NAME | …`.",
     )

@@ -19,7 +19,7 @@ FRAME_BYTES = 4 * 1024 * 1024
 LEVEL = 1
 THREADS = 2
 # Enough frames to keep both the source and the threads busy.
-IN_FLIGHT = THREADS + 1
+MAX_IN_FLIGHT = THREADS + 1
 _OUT_BYTES = 1024 * 1024
 
 
@@ -36,7 +36,7 @@ class FramePacker:
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="zstd")
         self._thread_local = threading.local()
         self._free: SimpleQueue[bytearray] = SimpleQueue()
-        for _ in range(IN_FLIGHT + 1):
+        for _ in range(MAX_IN_FLIGHT + 1):
             self._free.put(bytearray(FRAME_BYTES))
 
     def __enter__(self) -> "FramePacker":
@@ -45,13 +45,13 @@ class FramePacker:
     def __exit__(self, *_: object) -> None:
         self._pool.shutdown(wait=True, cancel_futures=True)
 
-    def packed(self, blobs: Iterable[bytes], seen: Callable[[memoryview], None]) -> Iterator[PackedFrame]:
-        """Yield compressed frames. The callback `seen` receives each raw frame and must not keep it."""
+    def pack(self, blobs: Iterable[bytes], on_raw_frame: Callable[[memoryview], None]) -> Iterator[PackedFrame]:
+        """Yield compressed frames. The callback `on_raw_frame` receives each raw frame and must not keep it."""
         in_flight: deque[Future[PackedFrame]] = deque()
         for frame in self._raw_frames(blobs):
-            seen(frame)
+            on_raw_frame(frame)
             in_flight.append(self._pool.submit(self._pack, frame))
-            if len(in_flight) >= IN_FLIGHT:
+            if len(in_flight) >= MAX_IN_FLIGHT:
                 yield in_flight.popleft().result()
         while in_flight:
             yield in_flight.popleft().result()

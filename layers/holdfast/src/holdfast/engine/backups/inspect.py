@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from holdfast.engine.backups.contents import Contents
+from holdfast.engine.backups.contents import DatabaseScanner
 from holdfast.engine.backups.unpacking import (
     buffered,
     chunks_of,
@@ -32,8 +32,8 @@ from holdfast.etcd.format.trailer import TRAILER_BYTES, TrailerHash
 from holdfast.models.database import DatabaseSummary
 
 __all__ = [
+    "MissingHashError",
     "OpenSnapshot",
-    "UnprovenError",
     "decompress",
     "inspect_file",
     "inspect_stream",
@@ -46,7 +46,7 @@ __all__ = [
 _MAX_SLACK_BYTES = 64 << 20
 
 
-class UnprovenError(DamagedError):
+class MissingHashError(DamagedError):
     """The database is fully readable, but has no hash to prove its integrity."""
 
     def __init__(self, database: DatabaseSummary) -> None:
@@ -64,13 +64,13 @@ class UnprovenError(DamagedError):
 class OpenSnapshot:
     """The database of an open snapshot.
 
-    `size` includes the trailing hash. `proven` is true if that hash exists and matches the data.
+    `size` includes the trailing hash. `hash_verified` is true if that hash exists and matches the data.
     """
 
     source: FileSource
     sha256: str
     size: int
-    proven: bool
+    hash_verified: bool
 
 
 def inspect_file(path: Path, *, work_dir: Path | None = None) -> DatabaseSummary:
@@ -118,7 +118,7 @@ def open_stream(file: BinaryIO, *, work_dir: Path | None = None) -> Iterator[Ope
 
 @contextmanager
 def _open_snapshot(file: "io.BufferedReader[Any]", work_dir: Path | None) -> Iterator[OpenSnapshot]:
-    contents = Contents(work_dir)
+    contents = DatabaseScanner(work_dir)
     first: tuple[TrailerHash, int] | None = None
     with ExitStack() as stack:
         try:
@@ -129,11 +129,11 @@ def _open_snapshot(file: "io.BufferedReader[Any]", work_dir: Path | None) -> Ite
             if error.errno == errno.ENOSPC:
                 raise too_large("there is no space left for the unpacked snapshot") from error
             raise
-        if first is None or len(contents.found) > 1:
-            raise contents.refusal()
+        if first is None or len(contents.database_names) > 1:
+            raise contents.scan_error()
         trailer, descriptor = first
-        has_hash = not trailer.missing
-        sha256, size = trailer.finish() if has_hash else trailer.without_trailer()
+        has_hash = not trailer.is_trailer_missing
+        sha256, size = trailer.finish() if has_hash else trailer.finish_unverified()
         database_size = size - TRAILER_BYTES if has_hash else size
         yield OpenSnapshot(FileSource(descriptor, database_size), sha256, size, has_hash)
 
@@ -159,8 +159,8 @@ def _spool_limit(size: int, work_dir: Path | None) -> int:
 
 def _summary(snapshot: OpenSnapshot) -> DatabaseSummary:
     summary = read_summary(snapshot.source, snapshot.sha256, snapshot.size)
-    if not snapshot.proven:
-        raise UnprovenError(summary)
+    if not snapshot.hash_verified:
+        raise MissingHashError(summary)
     return summary
 
 

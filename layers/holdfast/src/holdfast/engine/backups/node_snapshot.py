@@ -11,14 +11,14 @@ from typing import Final
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.urls import script_variables
 from holdfast.engine.nodes.node_steps import (
-    ATTEMPTS,
+    MAX_ATTEMPTS,
     PollResult,
-    first_step,
+    new_step,
+    parse_step_report,
     poll_steps,
-    report_of,
     with_blocking_polls,
 )
-from holdfast.engine.progress import ReportedProgress
+from holdfast.engine.progress import ProgressReporter
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Compression, SnapshotObject
@@ -26,18 +26,18 @@ from holdfast.models.command import Command
 from holdfast.models.node import EtcdLayout, NodeSurvey, SnapshotReport
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupState, Pending
-from holdfast.planning.backups.backup_plan import refuse_on
+from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.backups.parts import part_count
 from holdfast.planning.naming import backup_key, backup_prefix, run_key, snapshot_name
 from holdfast.planning.waiting import first_wait, next_wait
-from holdfast.storage.base import Completed
+from holdfast.storage.base import CompletedUpload
 from holdfast.transports.base import Running, Transport
 
 PHASE: Final = "Snapshot"
 # The name of the object that lists an upload's presigned URLs. The object is emptied when no longer needed.
 URLS = "upload.txt"
 # A URL only has to be valid when a request starts. The node fetches new ones every minute.
-URL_LIFE_S = 900
+URL_LIFETIME_S = 900
 # The list of URLs is renewed by the first poll after this interval has passed. Polls are about a minute apart.
 RENEWAL_INTERVAL = timedelta(minutes=4)
 # Errors that a new attempt can fix: a lost upload, a duplicate upload from a retried function, or a broken compressor.
@@ -49,7 +49,7 @@ POLL_WAIT_S = 2
 PAUSE_S = 10
 
 
-def snapshot_by_node(
+def poll_node_snapshot(
     services: Services, transport: Transport, driver: Distribution, plan: BackupPlan, state: BackupState
 ) -> BackupState:
     """Poll the snapshot on its node, starting it if `state.pending` is None."""
@@ -97,7 +97,7 @@ def _report(node: str, polled: PollResult) -> SnapshotReport | None:
     """Return the node's report, or None while the step is running."""
     if node in polled.failed:
         raise polled.failed[node]
-    return report_of(node, polled.done[node], SnapshotReport) if node in polled.done else None
+    return parse_step_report(node, polled.done[node], SnapshotReport) if node in polled.done else None
 
 
 class _NodeSnapshot:
@@ -121,16 +121,16 @@ class _NodeSnapshot:
     ) -> BackupState:
         """Start the next attempt, or raise `error` if this was the last one."""
         step = pending.steps[0]
-        if step.attempt == ATTEMPTS:
+        if step.attempt == MAX_ATTEMPTS:
             raise error
         retry = self.begin(now, attempt=step.attempt + 1, compression=compression or pending.compression)
-        retry = retry.model_copy(update={"wait_s": self._driver.rollouts.get(error.code, PAUSE_S)})
+        retry = retry.model_copy(update={"wait_s": self._driver.rollout_waits.get(error.code, PAUSE_S)})
         if self._plan.pair:
             # The previous attempt may have left a secrets bundle on the node, so the new step removes the old files.
             replacement = retry.steps[0].model_copy(update={"replaces": step.key})
             retry = retry.model_copy(update={"steps": (replacement,)})
         notes = (*self._state.notes, f"attempt {step.attempt} on {step.node} failed: {error.code}: {error.message}")
-        rolled_out = self._state.rolled_out or error.code in self._driver.rollouts
+        rolled_out = self._state.rolled_out or error.code in self._driver.rollout_waits
         return self._state.model_copy(update={"pending": retry, "notes": notes, "rolled_out": rolled_out})
 
     def begin(self, now: datetime, *, attempt: int = 1, compression: Compression) -> Pending:
@@ -139,7 +139,7 @@ class _NodeSnapshot:
         self._services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
         key = self._key(compression)
         upload_id = grants.begin_upload(key, content_type=f"application/{compression}")
-        step = first_step(plan.member.node, run.run_id, PHASE, "snapshot", now, attempt=attempt)
+        step = new_step(plan.member.node, run.run_id, PHASE, "snapshot", now, attempt=attempt)
         if "exec" in self._transport.capabilities and not plan.adopted:
             self._save_by_exec()
         self._store_urls(key, upload_id)
@@ -160,8 +160,8 @@ class _NodeSnapshot:
         """
         plan, grants = self._plan, self._services.grants
         count = part_count(plan.expected_bytes, plan.part_bytes)
-        urls = grants.part_urls(key, upload_id, count, expires_s=URL_LIFE_S)
-        list_url = grants.read_url(self._urls_key, expires_s=URL_LIFE_S)
+        urls = grants.part_urls(key, upload_id, count, expires_s=URL_LIFETIME_S)
+        list_url = grants.read_url(self._urls_key, expires_s=URL_LIFETIME_S)
         text = "".join(f"{url.get_secret_value()}\n" for url in urls) + f"renew {list_url.get_secret_value()}\n"
         self._services.writer.put(self._urls_key, text.encode(), content_type="text/plain")
 
@@ -177,12 +177,12 @@ class _NodeSnapshot:
         plan = self._plan
         sizes = {"expected_bytes": plan.expected_bytes, "part_bytes": plan.part_bytes}
         if plan.adopted:
-            command = self._driver.send_own(self._survey, plan.adopted.path, **sizes)
+            command = self._driver.upload_own_snapshot(self._survey, plan.adopted.path, **sizes)
         elif "exec" in self._transport.capabilities:
-            command = self._driver.ship(self._survey, self._snapshot_path(host=True), **sizes)
+            command = self._driver.upload_file(self._survey, self._snapshot_path(host=True), **sizes)
         else:
             command = self._driver.snapshot(self._survey, member_id=plan.member.member_id, **sizes)
-        url = self._services.grants.read_url(self._urls_key, expires_s=URL_LIFE_S)
+        url = self._services.grants.read_url(self._urls_key, expires_s=URL_LIFETIME_S)
         url_values = script_variables(self._services.grants.url_use(self._urls_key))
         values = {**command.values, **url_values, "only_below": _cluster_url_prefix(url.get_secret_value())}
         if plan.pair:
@@ -204,7 +204,7 @@ class _NodeSnapshot:
         return self._survey.etcd
 
     def _save_by_exec(self) -> None:
-        refuse_on(self._driver.against_exec)
+        raise_if_refused(self._driver.exec_refusals)
         argv = self._driver.save_argv(self._layout(), self._snapshot_path(host=False))
         result = self._transport.exec(self._survey.node, argv, timeout_s=600.0)
         if result.exit_code != 0:
@@ -214,8 +214,8 @@ class _NodeSnapshot:
 
     def report(self, running: Running) -> None:
         """Record the node's progress message, or the number of bytes sent once the upload has begun."""
-        progress_lines = {self._plan.member.node: running.said} if running.said and not running.done else {}
-        progress = ReportedProgress(self._services, self._state.run, PHASE, self._plan.expected_bytes)
+        progress_lines = {self._plan.member.node: running.last_line} if running.last_line and not running.done else {}
+        progress = ProgressReporter(self._services, self._state.run, PHASE, self._plan.expected_bytes)
         progress.report(running.done, progress_lines)
 
     def complete(self, pending: Pending, report: SnapshotReport, now: datetime) -> SnapshotObject:
@@ -245,7 +245,7 @@ class _NodeSnapshot:
             finished_at=started + timedelta(seconds=duration_s),
         )
 
-    def _complete_upload(self, key: str, upload_id: str, report: SnapshotReport) -> Completed:
+    def _complete_upload(self, key: str, upload_id: str, report: SnapshotReport) -> CompletedUpload:
         grants = self._services.grants
         try:
             parts = grants.sent_parts(key, upload_id)
@@ -263,7 +263,7 @@ class _NodeSnapshot:
             )
         return grants.complete_upload(key, upload_id, parts)
 
-    def _already_completed(self, key: str, report: SnapshotReport, upload_error: HoldfastError) -> Completed:
+    def _already_completed(self, key: str, report: SnapshotReport, upload_error: HoldfastError) -> CompletedUpload:
         """Return the object if an interrupted call already completed the upload."""
         try:
             stored = self._services.reader.head(key)
@@ -271,7 +271,7 @@ class _NodeSnapshot:
             raise upload_error from None
         if stored.size != report.size:
             raise upload_error
-        return Completed(checksum=stored.checksum, version_id=stored.version_id)
+        return CompletedUpload(checksum=stored.checksum, version_id=stored.version_id)
 
 
 def survey_of(plan: BackupPlan, node: str) -> NodeSurvey:

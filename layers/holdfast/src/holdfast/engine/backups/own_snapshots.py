@@ -10,13 +10,13 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.contents import Contents
+from holdfast.engine.backups.contents import DatabaseScanner
 from holdfast.engine.backups.object_file import ObjectFile
 from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.backups.unpacking import chunks_of
 from holdfast.engine.nodes.node_facts import inspect_nodes
 from holdfast.engine.nodes.observe import etcd_of, node_transport
-from holdfast.engine.progress import ReportedProgress
+from holdfast.engine.progress import ProgressReporter
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError
 from holdfast.facts.own_snapshots import own_snapshot
@@ -58,7 +58,7 @@ def find_own_snapshots(
     if isinstance(observed, Pending) or not has_bucket:
         return observed
     return ObservedSnapshots(
-        in_bucket(services, spec), observed.surveys, observed.etcd, observed.nodes, observed.findings
+        list_bucket_snapshots(services, spec), observed.surveys, observed.etcd, observed.nodes, observed.findings
     )
 
 
@@ -85,7 +85,7 @@ def _query_nodes(
     if isinstance(reports, Pending):
         return reports
     if required and not reports.surveys:
-        raise reports.nobody()
+        raise reports.no_response_error()
     now = services.clock()
     snapshots = newest_first(each for survey in reports.surveys for each in survey.own_snapshots)
     # Refusals become warnings, because the cluster's current problems do not affect an existing snapshot.
@@ -104,7 +104,7 @@ def _query_etcd(services: Services, spec: ClusterSpec) -> ObservedSnapshots:
         return ObservedSnapshots([], findings=(warn(error.code, text, error.hint),))
 
 
-def in_bucket(services: Services, spec: ClusterSpec) -> list[OwnSnapshot]:
+def list_bucket_snapshots(services: Services, spec: ClusterSpec) -> list[OwnSnapshot]:
     """List the snapshots in the cluster's bucket, newest first. Raises RefusedError `own_snapshots_too_many`."""
     if spec.own_snapshots is None:
         return []
@@ -129,13 +129,13 @@ def fetch_own_snapshot(services: Services, spec: ClusterSpec, plan: BackupPlan, 
         raise PermanentError("cluster_changed", text, hint="Run the backup again.")
     services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
     reader = services.own_snapshots(source)
-    progress = ReportedProgress(services, run, "Snapshot", plan.expected_bytes)
-    contents = Contents()
+    progress = ProgressReporter(services, run, "Snapshot", plan.expected_bytes)
+    contents = DatabaseScanner()
     stored = ObjectFile(reader, adopted.path, reader.head(adopted.path).size)
     with io.BufferedReader(stored, _READ_BYTES) as file, closing(contents.databases(file)) as databases:
         database = next(databases, None)
         if database is None:
-            error = contents.refusal()
+            error = contents.scan_error()
             if isinstance(error, InvalidInputError):
                 # InvalidInputError would blame the run's input, but it is the stored object that is invalid.
                 raise PermanentError(error.code, f"{adopted.path}: {error.message}", hint=error.hint)

@@ -9,7 +9,7 @@ from holdfast.planning.backups.parts import MAX_PARTS
 from holdfast.storage.base import Upload
 
 # Including the part being filled, three parts are in memory: 24 MiB for databases under 40 GB.
-IN_FLIGHT = 2
+MAX_IN_FLIGHT = 2
 
 
 class PartSender:
@@ -24,12 +24,12 @@ class PartSender:
         self._part_bytes = part_bytes
         self._hash = hashlib.sha256()
         self._free: SimpleQueue[bytearray] = SimpleQueue()
-        for _ in range(IN_FLIGHT):
+        for _ in range(MAX_IN_FLIGHT):
             self._free.put(bytearray(part_bytes))
         self._part, self._filled = bytearray(part_bytes), 0
         self._sent = 0
         self._futures: list[Future[None]] = []
-        self._pool = ThreadPoolExecutor(IN_FLIGHT, thread_name_prefix="part")
+        self._pool = ThreadPoolExecutor(MAX_IN_FLIGHT, thread_name_prefix="part")
 
     def __enter__(self) -> "PartSender":
         return self

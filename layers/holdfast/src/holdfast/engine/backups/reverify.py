@@ -4,12 +4,12 @@ from datetime import datetime
 
 from holdfast.engine.backups.backup import open_run, run_of_request
 from holdfast.engine.catalogue.catalog import find_backup
-from holdfast.engine.leases import begin_work
+from holdfast.engine.leases import lease_cluster
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.run import BackupRequest, BackupState, Pending
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 
 
 def start_verification(
@@ -28,7 +28,7 @@ def start_verification(
             f"{spec.id} has no backup {backup}",
             hint=f"List the backups: holdfast backup list {spec.id}",
         )
-    spec = begin_work(services, spec.id, run_id, LEASE)
+    spec = lease_cluster(services, spec.id, run_id, LEASE_DURATION)
     run = run.model_copy(update={"backup_id": backup})
     open_run(services, run, spec, read_again=True)
     return BackupState(run=run, read_again=True, lock=spec.lock)

@@ -9,20 +9,20 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from holdfast.distributions.base import Distribution
-from holdfast.engine.backups.node_snapshot import URL_LIFE_S, survey_of
+from holdfast.engine.backups.node_snapshot import URL_LIFETIME_S, survey_of
 from holdfast.engine.backups.urls import script_variables
-from holdfast.engine.nodes.node_steps import ATTEMPTS, first_step, poll_short_steps, report_of
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, TransientError
-from holdfast.facts.certificates import LIMIT_BYTES, read_certificates
+from holdfast.facts.certificates import MAX_CERTIFICATES_BYTES, read_certificates
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.command import Command
 from holdfast.models.node import BundleReport, NodeStep
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupState, Pending
 from holdfast.planning.naming import (
+    backup_of_bundle_key,
     backup_of_folder,
-    backup_of_secret,
     backup_prefix,
     backups_prefix,
     bundle_key,
@@ -60,11 +60,11 @@ def bundle_secrets(
     errors = dict(polled.failed)
     for node, result in polled.done.items():
         try:
-            report = report_of(node, result, BundleReport)
+            report = parse_step_report(node, result, BundleReport)
             bundles.append(uploads.describe_upload(node, report))
             notes += uploads.notes_of(node, report)
         except TransientError as error:
-            if steps[node].attempt == ATTEMPTS:
+            if steps[node].attempt == MAX_ATTEMPTS:
                 errors[node] = error
             else:
                 waiting.append(uploads.step(node, now, attempt=steps[node].attempt + 1))
@@ -97,7 +97,7 @@ class _BundleUploads:
         return Pending(stage="bundle", wait_s=1, since=now, steps=steps)
 
     def step(self, node: str, now: datetime, *, attempt: int = 1) -> NodeStep:
-        return first_step(node, self.state.run.run_id, PHASE, "bundle", now, attempt=attempt)
+        return new_step(node, self.state.run.run_id, PHASE, "bundle", now, attempt=attempt)
 
     def command(self, node: str) -> Command:
         command = self.driver.bundle(survey_of(self.plan, node))
@@ -106,7 +106,7 @@ class _BundleUploads:
             "bundle_url": bundle_key(run.cluster_id, run.backup_id, node),
             "certificates_url": certificates_key(run.cluster_id, run.backup_id, node),
         }
-        secrets = {name: grants.put_url(key, expires_s=URL_LIFE_S) for name, key in keys.items()}
+        secrets = {name: grants.put_url(key, expires_s=URL_LIFETIME_S) for name, key in keys.items()}
         values = {**command.values, **script_variables(grants.url_use(keys["bundle_url"]))}
         if self.state.kept and self.state.snapshot:
             values |= {"kept": self.state.kept, "snapshot_sha256": self.state.snapshot.sha256}
@@ -128,7 +128,7 @@ class _BundleUploads:
             raise DamagedError("object_size_mismatch", text, hint="Run the backup again.")
         certificates_object = certificates_key(run.cluster_id, run.backup_id, node)
         # Limit the read, no matter how much the node uploaded.
-        end = min(sizes.get(certificates_object, 0), LIMIT_BYTES)
+        end = min(sizes.get(certificates_object, 0), MAX_CERTIFICATES_BYTES)
         certificates = reader.read(certificates_object, end=end).decode("utf-8", "replace") if end else ""
         return SecretsBundle(
             node=node,
@@ -159,14 +159,14 @@ class _BundleUploads:
 def secrets_of(services: Services, cluster_id: str, backup: str) -> list[str]:
     """Return the object keys of a backup's secrets, ignoring objects that Holdfast did not create."""
     objects = services.secrets_reader.list(backup_prefix(cluster_id, backup))
-    return [entry.key for entry in objects if backup_of_secret(entry.key) == backup]
+    return [entry.key for entry in objects if backup_of_bundle_key(entry.key) == backup]
 
 
 def remove_secrets(services: Services, cluster_id: str, backup: str) -> None:
     services.secrets_remover.remove(secrets_of(services, cluster_id, backup))
 
 
-def orphans_among(services: Services, cluster_id: str, *, known: AbstractSet[str]) -> tuple[str, ...]:
+def find_orphaned_secrets(services: Services, cluster_id: str, *, known: AbstractSet[str]) -> tuple[str, ...]:
     """Return the ids of backups that have secrets but no other objects.
 
     `known` has the ids of the backups with objects in the snapshots bucket. Secrets are orphaned when a removal is

@@ -19,7 +19,7 @@ from holdfast.models.run import BackupState
 from holdfast.planning.naming import TOKEN_BUNDLE, bundle_key
 
 
-def certificate_of(services: Services, spec: ClusterSpec) -> EtcdTls:
+def load_etcd_tls(services: Services, spec: ClusterSpec) -> EtcdTls:
     """Return the etcd credentials named in the cluster's file."""
     return services.credentials.etcd_tls(_secret_name(spec))
 
@@ -39,7 +39,7 @@ def token_findings(services: Services, spec: ClusterSpec, etcd: EtcdCluster, fac
     if not driver.bundle_needed or not facts.statuses:
         return ()
     token, command = (
-        certificate_of(services, spec).server_token,
+        load_etcd_tls(services, spec).server_token,
         f"holdfast credentials etcd {spec.id} --ssh root@SERVER",
     )
     if token is None:
@@ -66,7 +66,7 @@ def token_findings(services: Services, spec: ClusterSpec, etcd: EtcdCluster, fac
 
 def bundle_token(services: Services, spec: ClusterSpec, state: BackupState) -> BackupState:
     """Store the token in the secrets bucket as a separate bundle."""
-    driver, token = distribution_of(spec.driver), certificate_of(services, spec).server_token
+    driver, token = distribution_of(spec.driver), load_etcd_tls(services, spec).server_token
     if not driver.bundle_needed or token is None:
         return state
     key = bundle_key(state.run.cluster_id, state.run.backup_id, TOKEN_BUNDLE)
@@ -83,7 +83,7 @@ def bundle_token(services: Services, spec: ClusterSpec, state: BackupState) -> B
     return state.model_copy(update={"bundles": (bundle,)})
 
 
-def never_verified(manifest: Manifest) -> HoldfastError | None:
+def unverifiable_error(manifest: Manifest) -> HoldfastError | None:
     """Return an error if the backup must not count as verified even though it is intact, otherwise None."""
     cluster, backup = manifest.cluster_id, manifest.backup_id
     if manifest.possibly_dirty:

@@ -5,8 +5,8 @@ from holdfast.engine.idempotency import start_once
 from holdfast.engine.overview.fleet import start_group
 from holdfast.engine.services import Services
 from holdfast.models.run import BackupRequest, ScheduleEvent, StartedRun
-from holdfast.planning.backups.own_snapshots import refuse_unknown_location, snapshot_name
-from holdfast.planning.naming import backup_id, keyed_run_id, run_id, scheduled_run_id
+from holdfast.planning.backups.own_snapshots import require_known_location, snapshot_name
+from holdfast.planning.naming import backup_id, idempotent_run_id, run_id, scheduled_run_id
 
 
 def start_scheduled(services: Services, event: ScheduleEvent) -> StartedRun:
@@ -26,9 +26,9 @@ def start_scheduled(services: Services, event: ScheduleEvent) -> StartedRun:
 
 
 def start_manual(
-    services: Services, cluster_id: str, seed: str, *, force: bool = False, key: str = "", by: str = ""
+    services: Services, cluster_id: str, seed: str, *, force: bool = False, key: str = "", requester: str = ""
 ) -> StartedRun:
-    """Start a backup, and record the requester `by` in the audit trail. Raises PermanentError `cluster_unknown`.
+    """Start a backup, and record the requester `requester` in the audit trail. Raises PermanentError `cluster_unknown`.
 
     `seed` distinguishes two runs that start in the same second. With an idempotency `key`, the run's name depends only
     on the key.
@@ -38,8 +38,8 @@ def start_manual(
     if force:
         request = request.model_copy(update={"force": True})
     started = _start(services, request, seed, key)
-    if by and started.new:
-        record_manual_run(services, spec.id, started.run_id, by)
+    if requester and started.new:
+        record_manual_run(services, spec.id, started.run_id, requester)
     return started
 
 
@@ -55,7 +55,7 @@ def start_adoption(services: Services, cluster_id: str, seed: str, own_snapshot:
     Raises PermanentError `cluster_unknown` or RefusedError `own_snapshots_unknown`.
     """
     spec = services.clusters.get(cluster_id)
-    refuse_unknown_location(spec)
+    require_known_location(spec)
     request = BackupRequest(cluster=spec.id, kind="manual", adopt=True)
     if own_snapshot is not None:
         request = request.model_copy(update={"own_snapshot": snapshot_name(own_snapshot)})
@@ -64,7 +64,7 @@ def start_adoption(services: Services, cluster_id: str, seed: str, own_snapshot:
 
 def _start(services: Services, request: BackupRequest, seed: str, key: str = "") -> StartedRun:
     if key:
-        return start_once(services.executions, keyed_run_id(request.cluster, key), _input(request))
+        return start_once(services.executions, idempotent_run_id(request.cluster, key), _input(request))
     name = run_id(request.cluster, backup_id(services.clock(), "manual", seed))
     return StartedRun(run_id=name, new=services.executions.start(name, _input(request)))
 

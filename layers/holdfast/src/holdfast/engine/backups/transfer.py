@@ -58,7 +58,7 @@ def _send(
     done = 0
     with PartSender(upload, part_bytes) as sender:
         with FramePacker() as packer:
-            for frame in packer.packed(blobs, trailer.update):
+            for frame in packer.pack(blobs, trailer.update):
                 table.frames.append((len(frame.data), frame.raw_size))
                 sender.add(frame.data)
                 done += frame.raw_size

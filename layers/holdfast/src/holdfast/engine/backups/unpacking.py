@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 from holdfast.errors import PermanentError
 from holdfast.etcd.format.compression import decompress_frames, invalid_compression
-from holdfast.etcd.format.seekable import FORMS
+from holdfast.etcd.format.seekable import SEEKABLE_FORMATS
 from holdfast.etcd.format.start import START_BYTES
 from holdfast.etcd.format.trailer import TrailerHash
 
@@ -66,7 +66,9 @@ def decompress(chunks: Iterable[bytes]) -> Iterator[bytes]:
         start += piece
         if len(start) >= _MAGIC_BYTES:
             break
-    compression = next((compression for compression in FORMS.values() if compression.recognizes(start)), None)
+    compression = next(
+        (compression for compression in SEEKABLE_FORMATS.values() if compression.recognizes(start)), None
+    )
     if compression is None:
         raise invalid_compression("the compressed snapshot is neither zstd nor gzip")
     return decompress_frames(compression, chain([start], pieces))

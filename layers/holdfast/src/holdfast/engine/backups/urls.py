@@ -1,9 +1,9 @@
 """Passing a store's connection settings to node scripts."""
 
-from holdfast.storage.base import UrlUse
+from holdfast.storage.base import UrlSettings
 
 
-def script_variables(use: UrlUse) -> dict[str, str]:
+def script_variables(use: UrlSettings) -> dict[str, str]:
     """Return the variables for node/common.sh, omitting those that are unset."""
     values = {"store_ca": use.ca, "store_proxy": use.proxy, "put_headers": "\n".join(use.put_headers)}
     return {name: value for name, value in values.items() if value}

@@ -10,10 +10,10 @@ from contextlib import closing
 from dataclasses import dataclass
 from itertools import takewhile
 
-from holdfast.engine.backups.contents import Contents
+from holdfast.engine.backups.contents import DatabaseScanner
 from holdfast.engine.backups.object_file import ObjectFile
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, PermanentError
-from holdfast.etcd.format.foreign import foreign
+from holdfast.etcd.format.foreign import foreign_file_error
 from holdfast.etcd.format.start import START_BYTES
 from holdfast.etcd.format.trailer import check_size
 from holdfast.facts.own_snapshots import has_timestamp
@@ -29,7 +29,7 @@ _OBJECT_ERRORS = ("object_not_found", "object_archived")
 
 
 @dataclass(frozen=True)
-class Unusable:
+class UnusableSnapshot:
     """An object that was skipped, and the reason why."""
 
     snapshot: OwnSnapshot
@@ -54,34 +54,37 @@ class Unusable:
         return self.error.message
 
 
-def misnamed_before(found: Sequence[OwnSnapshot]) -> list[Unusable]:
+def leading_misnamed_files(snapshots: Sequence[OwnSnapshot]) -> list[UnusableSnapshot]:
     """Return the files that precede the first file with a snapshot's name, or [] if no file has such a name.
 
-    `found` is sorted newest first. K3s and RKE2 put a timestamp in a snapshot's name, and RKE1 uses zip files. Only
+    `snapshots` is sorted newest first. K3s and RKE2 put a timestamp in a snapshot's name, and RKE1 uses zip files. Only
     names are checked here; the node checks the content when it uploads the file.
     """
-    skipped = list(takewhile(lambda each: not (has_timestamp(each.name) or each.path.endswith(".zip")), found))
-    if len(skipped) == len(found):
+    skipped = list(takewhile(lambda each: not (has_timestamp(each.name) or each.path.endswith(".zip")), snapshots))
+    if len(skipped) == len(snapshots):
         return []
-    return [Unusable(each, foreign("it is not named like a snapshot", _ADOPT_ANYWAY_HINT)) for each in skipped]
+    return [
+        UnusableSnapshot(each, foreign_file_error("it is not named like a snapshot", _ADOPT_ANYWAY_HINT))
+        for each in skipped
+    ]
 
 
-def unusable_before(reader: ObjectReader, found: Sequence[OwnSnapshot]) -> Iterator[Unusable]:
+def leading_unusable_objects(reader: ObjectReader, snapshots: Sequence[OwnSnapshot]) -> Iterator[UnusableSnapshot]:
     """Yield the objects that precede the first usable snapshot. Storage errors are raised."""
-    for snapshot in found[:MAX_SKIPPED]:
+    for snapshot in snapshots[:MAX_SKIPPED]:
         error = _problem(reader, snapshot)
         if error is None:
             return
-        yield Unusable(snapshot, error)
+        yield UnusableSnapshot(snapshot, error)
 
 
 def _problem(reader: ObjectReader, snapshot: OwnSnapshot) -> HoldfastError | None:
-    contents, stored = Contents(), ObjectFile(reader, snapshot.path, snapshot.size)
+    contents, stored = DatabaseScanner(), ObjectFile(reader, snapshot.path, snapshot.size)
     try:
         with io.BufferedReader(stored, START_BYTES) as file, closing(contents.databases(file)) as databases:
             database = next(databases, None)
             if database is None:
-                return contents.refusal()
+                return contents.scan_error()
             if database is file:
                 check_size(snapshot.size)
     except (DamagedError, InvalidInputError) as error:

@@ -6,14 +6,14 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from holdfast.engine.backups.server_token import never_verified
+from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.catalogue.catalog import load_manifest, parse_report, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_verified
 from holdfast.engine.catalogue.damage import doubtful_backups, doubtful_damage, record_damage, withdraw_damage
 from holdfast.engine.catalogue.signing import signature_state
-from holdfast.engine.objects.indexing import index_verified
-from holdfast.engine.objects.stored_backup import downloaded
-from holdfast.engine.progress import enter
+from holdfast.engine.objects.indexing import index_verified_backup
+from holdfast.engine.objects.stored_backup import download_snapshot
+from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError
 from holdfast.etcd.format.inventory import read_summary
@@ -41,7 +41,7 @@ def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationRe
     Afterwards, re-verify any backups that an older release may have wrongly marked as damaged. Errors in that step
     never fail the run.
     """
-    enter(services, run, "Verify")
+    enter_phase(services, run, "Verify")
     reverify_until, index_until = services.clock() + _REVERIFY_TIME_LIMIT, services.clock() + _INDEXING_TIME_LIMIT
     try:
         report = verify_and_record(services, run.cluster_id, run.backup_id, work_dir=work_dir, index_until=index_until)
@@ -87,14 +87,14 @@ def verify_and_record(
             record_damage(services, cluster_id, backup, error)
             raise
         report = _record(services, manifest, report)
-        index_verified(services, manifest, source, work_dir, index_until)
+        index_verified_backup(services, manifest, source, work_dir, index_until)
     return report
 
 
 def _record(services: Services, manifest: Manifest, report: VerificationReport) -> VerificationReport:
     cluster_id, backup = manifest.cluster_id, manifest.backup_id
     disproved = doubtful_damage(services.reader, cluster_id, backup)
-    if refusal := never_verified(manifest):
+    if refusal := unverifiable_error(manifest):
         if disproved:
             withdraw_damage(services, disproved)
         raise refusal
@@ -146,7 +146,7 @@ def _read_and_check(
     started = clock()
     manifest, body = load_manifest(reader, cluster_id, backup)
     signature = signature_state(reader, signing, cluster_id, backup, body)
-    with downloaded(reader, manifest.snapshot, work_dir, progress) as source:
+    with download_snapshot(reader, manifest.snapshot, work_dir, progress) as source:
         summary = read_summary(source, manifest.snapshot.sha256, manifest.snapshot.raw_size)
         compare(manifest, summary)
         finished = clock()

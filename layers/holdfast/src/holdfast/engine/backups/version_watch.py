@@ -9,16 +9,16 @@ from datetime import datetime
 from itertools import islice
 
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.backup import open_run, run_of_request, start, store_plan
+from holdfast.engine.backups.backup import open_run, plan_and_save, run_of_request, start
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
-from holdfast.engine.leases import begin_work, expire_lease
+from holdfast.engine.leases import expire_lease, lease_cluster
 from holdfast.engine.nodes.observe import observe_cluster
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.plan import info
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending
-from holdfast.planning.backups.backup_plan import LEASE, refuse_on
+from holdfast.planning.backups.backup_plan import LEASE_DURATION, raise_if_refused
 from holdfast.planning.backups.version_watch import LastBackup, check_version
 
 # The maximum number of possibly dirty (forced) backups to skip when searching for the last clean one.
@@ -46,9 +46,9 @@ def start_if_changed(
         verdict = check_version(distribution_of(spec.driver).releases(observed.surveys), last_backup(services, spec.id))
         if not verdict.due:
             return BackupState(run=run, skipped=verdict.reason)
-        refuse_on(observed.findings)
+        raise_if_refused(observed.findings)
         observed.choose()
-        if begin_work(services, spec.id, run_id, LEASE) != spec:
+        if lease_cluster(services, spec.id, run_id, LEASE_DURATION) != spec:
             expire_lease(services, spec.id, run_id)
             return BackupState(run=run, skipped="the cluster's configuration changed during the check")
     except HoldfastError as error:
@@ -57,7 +57,7 @@ def start_if_changed(
         return BackupState(run=run, skipped=f"[{error.code}] {error.message}")
     open_run(services, run, spec)
     finding = info("version_changed", verdict.reason)
-    return store_plan(services, spec, run, replace(observed, findings=(finding, *observed.findings)))
+    return plan_and_save(services, spec, run, replace(observed, findings=(finding, *observed.findings)))
 
 
 def last_backup(services: Services, cluster_id: str) -> LastBackup | None:
@@ -78,7 +78,7 @@ def last_backup(services: Services, cluster_id: str) -> LastBackup | None:
 def _holds_lease(services: Services, run: BackupRun) -> bool:
     """Return whether an earlier attempt of this state already acquired the lease."""
     try:
-        services.leases.renew(run.cluster_id, run.run_id, expires_at=services.clock() + LEASE)
+        services.leases.renew(run.cluster_id, run.run_id, expires_at=services.clock() + LEASE_DURATION)
     except RefusedError:
         return False
     return True

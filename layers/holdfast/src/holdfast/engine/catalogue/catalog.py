@@ -12,10 +12,10 @@ from holdfast.errors import DamagedError, PermanentError, RefusedError, none_on
 from holdfast.models.backup import BackupEntry, Manifest, State, VerificationReport
 from holdfast.planning.lifecycle.catalog_key import (
     Catalog,
+    backup_keys_prefix,
     catalog_key,
     catalog_prefix,
-    names_prefix,
-    read_catalog_keys,
+    parse_catalog_keys,
 )
 from holdfast.planning.naming import (
     DAMAGED,
@@ -60,8 +60,8 @@ def _read_keys(reader: ObjectReader, cluster_id: str, prefix: str) -> Catalog:
     another state. In that case the backup's objects determine its state, and retention later removes the wrong key.
     """
     keys = [info.key for info in reader.list(prefix)]
-    catalog = read_catalog_keys(cluster_id, keys)
-    duplicated = {entry.backup_id for entry in read_catalog_keys(cluster_id, catalog.superseded).entries}
+    catalog = parse_catalog_keys(cluster_id, keys)
+    duplicated = {entry.backup_id for entry in parse_catalog_keys(cluster_id, catalog.superseded).entries}
     wrong = {
         catalog_key(entry)
         for entry in catalog.entries
@@ -71,7 +71,7 @@ def _read_keys(reader: ObjectReader, cluster_id: str, prefix: str) -> Catalog:
     }
     if not wrong:
         return catalog
-    corrected = read_catalog_keys(cluster_id, (key for key in keys if key not in wrong))
+    corrected = parse_catalog_keys(cluster_id, (key for key in keys if key not in wrong))
     return replace(corrected, superseded=(*corrected.superseded, *sorted(wrong)))
 
 
@@ -88,7 +88,7 @@ def find_backup(reader: ObjectReader, cluster_id: str, backup: str) -> BackupEnt
     objects = list(reader.list(backup_prefix(cluster_id, backup)))
     if not objects:
         return None
-    catalog = _read_keys(reader, cluster_id, names_prefix(cluster_id, backup))
+    catalog = _read_keys(reader, cluster_id, backup_keys_prefix(cluster_id, backup))
     return next(iter(_entries(cluster_id, objects, catalog)), None)
 
 
@@ -118,13 +118,13 @@ def inspect_backup(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
     return current_entry(entry, _state(sizes), _size(sizes))
 
 
-def current_entry(told: BackupEntry, state: State, size: int) -> BackupEntry:
+def current_entry(entry: BackupEntry, state: State, size: int) -> BackupEntry:
     """Return a catalogue entry with its actual state and size.
 
     Only sealed backups are catalogued, so a missing manifest or a different size means that the backup is damaged.
     """
-    intact = state != "unsealed" and size == told.size
-    return told.model_copy(update={"state": state if intact else "damaged", "size": size})
+    intact = state != "unsealed" and size == entry.size
+    return entry.model_copy(update={"state": state if intact else "damaged", "size": size})
 
 
 def _entries(cluster_id: str, objects: Iterable[ObjectInfo], catalog: Catalog) -> list[BackupEntry]:

@@ -10,11 +10,11 @@ from holdfast.models.backup import BackupEntry, Manifest, VerificationReport
 from holdfast.planning.backups.suspicion import resources_digest
 from holdfast.planning.lifecycle.catalog_key import (
     accept_key,
+    backup_keys_prefix,
     catalog_key,
     catalog_prefix,
     hold_key,
-    names_prefix,
-    read_catalog_keys,
+    parse_catalog_keys,
 )
 from holdfast.planning.naming import VERIFIED, backup_key, parse_backup_id
 from holdfast.storage.base import ObjectReader, ObjectWriter
@@ -42,32 +42,32 @@ def mark_damaged(services: Services, cluster_id: str, backup: str) -> None:
         _write_entry(services.writer, stored.model_copy(update={"state": "damaged"}))
 
 
-def remove_names(services: Services, cluster_id: str, backup: str) -> None:
+def remove_catalog_keys(services: Services, cluster_id: str, backup: str) -> None:
     """Remove a backup's catalogue keys except its hold marker, which retention has no permission to delete."""
-    keys = [info.key for info in services.reader.list(names_prefix(cluster_id, backup))]
+    keys = [info.key for info in services.reader.list(backup_keys_prefix(cluster_id, backup))]
     services.remover.remove(key for key in keys if key != hold_key(cluster_id, backup))
 
 
 @dataclass(frozen=True)
-class Indexed:
+class RebuildResult:
     """The result of a rebuild.
 
-    `written` has the new entries, and `gone` has the ids of the backups that were dropped from the catalogue.
+    `written` has the new entries, and `removed` has the ids of the backups that were dropped from the catalogue.
     `unreadable` has the id and error code of each backup that could not be read.
     """
 
     written: tuple[BackupEntry, ...]
-    gone: tuple[str, ...]
+    removed: tuple[str, ...]
     unreadable: tuple[tuple[str, str], ...]
 
 
-def index(services: Services, cluster_id: str) -> Indexed:
+def rebuild_catalog(services: Services, cluster_id: str) -> RebuildResult:
     """Rebuild the catalogue from the objects, with up to two GETs per outdated entry.
 
     If the Retain state removes a backup at the same time, its entry may remain until the next rebuild.
     """
     keys = [info.key for info in services.reader.list(catalog_prefix(cluster_id))]
-    indexed_states = {entry.backup_id: entry.state for entry in read_catalog_keys(cluster_id, keys).entries}
+    indexed_states = {entry.backup_id: entry.state for entry in parse_catalog_keys(cluster_id, keys).entries}
     stored = [
         _damaged_if_unsealed(entry) if entry.backup_id in indexed_states else entry
         for entry in scan_objects(services.reader, cluster_id)
@@ -93,8 +93,8 @@ def index(services: Services, cluster_id: str) -> Indexed:
         written.append(actual)
     removed = sorted(indexed_states.keys() - {entry.backup_id for entry in stored})
     for backup in removed:
-        remove_names(services, cluster_id, backup)
-    return Indexed(tuple(written), tuple(removed), tuple(unreadable))
+        remove_catalog_keys(services, cluster_id, backup)
+    return RebuildResult(tuple(written), tuple(removed), tuple(unreadable))
 
 
 def _damaged_if_unsealed(entry: BackupEntry) -> BackupEntry:
@@ -112,7 +112,7 @@ def _stale_keys(keys: Iterable[str], actual: BackupEntry) -> Iterator[str]:
     """
     cluster_id, backup = actual.cluster_id, actual.backup_id
     kept = {hold_key(cluster_id, backup), accept_key(cluster_id, backup), catalog_key(actual)}
-    return (key for key in keys if key.startswith(names_prefix(cluster_id, backup)) and key not in kept)
+    return (key for key in keys if key.startswith(backup_keys_prefix(cluster_id, backup)) and key not in kept)
 
 
 def _entry_from_files(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from holdfast.engine.backups.verification import find_report
 from holdfast.engine.catalogue.copies import copy_state
 from holdfast.engine.catalogue.damage import load_damage
-from holdfast.engine.catalogue.holds import Protected, hold_of, protection
+from holdfast.engine.catalogue.holds import ObjectLockStatus, hold_of, lock_statuses
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -21,7 +21,7 @@ class BackupDetails:
     damage: DamageReport | None
     signature: SignatureState
     hold: Hold | None
-    protected: tuple[Protected, ...]
+    locks: tuple[ObjectLockStatus, ...]
     copy: CopyState
 
 
@@ -34,7 +34,7 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
         load_damage(services.reader, cluster, backup),
         signed.signature,
         hold_of(services, cluster, backup),
-        protection(services, cluster, backup),
+        lock_statuses(services, cluster, backup),
         _copy_state_or_unknown(services, cluster, backup),
     )
 

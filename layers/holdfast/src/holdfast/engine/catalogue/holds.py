@@ -14,7 +14,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.backup import Hold
 from holdfast.planning.lifecycle.catalog_key import hold_key
-from holdfast.planning.naming import FILES, INDEX_FILES, MANIFEST, backup_of_secret, backup_prefix, parse_backup_id
+from holdfast.planning.naming import FILES, INDEX_FILES, MANIFEST, backup_of_bundle_key, backup_prefix, parse_backup_id
 from holdfast.storage.base import LockState, ObjectLocks
 
 Bucket = Literal["snapshots", "secrets"]
@@ -25,16 +25,16 @@ class HoldResult:
     """The result of placing or releasing a hold.
 
     `objects` lists the objects whose legal hold was set or cleared, and `without_lock` lists the buckets without Object
-    Lock. If the backup was already on hold, `already` is the existing hold, which stays in effect.
+    Lock. If the backup was already on hold, `existing_hold` is the existing hold, which stays in effect.
     """
 
     objects: tuple[tuple[Bucket, str], ...]
     without_lock: tuple[Bucket, ...]
-    already: Hold | None = None
+    existing_hold: Hold | None = None
 
 
 @dataclass(frozen=True)
-class Protected:
+class ObjectLockStatus:
     """One object's lock. `state` is None if the caller has no permission to read the lock."""
 
     bucket: Bucket
@@ -55,7 +55,7 @@ def hold(services: Services, cluster_id: str, backup: str, *, reason: str = "", 
         services.writer.put(hold_key(cluster_id, backup), marker.model_dump_json(indent=2).encode())
     result = _apply_to_objects(services, cluster_id, backup, lambda locks, key: locks.hold(key))
     _require_backup(services, cluster_id, backup)
-    return replace(result, already=existing)
+    return replace(result, existing_hold=existing)
 
 
 def unhold(services: Services, cluster_id: str, backup: str) -> HoldResult:
@@ -79,19 +79,19 @@ def hold_of(services: Services, cluster_id: str, backup: str) -> Hold | None:
         return Hold()
 
 
-def protection(services: Services, cluster_id: str, backup: str) -> tuple[Protected, ...]:
+def lock_statuses(services: Services, cluster_id: str, backup: str) -> tuple[ObjectLockStatus, ...]:
     """Return each object's lock. If the caller may not list the secrets, they appear as one row without a state."""
     locks_by_bucket = _locks_by_bucket(services)
     keys: dict[Bucket, list[str] | None] = {
         "snapshots": _snapshot_keys(services, cluster_id, backup),
         "secrets": _if_allowed(lambda: _secret_keys(services, cluster_id, backup)),
     }
-    rows: list[Protected] = []
+    rows: list[ObjectLockStatus] = []
     for bucket, listed in keys.items():
         if listed is None:
-            rows.append(Protected(bucket, backup_prefix(cluster_id, backup), None))
+            rows.append(ObjectLockStatus(bucket, backup_prefix(cluster_id, backup), None))
         rows += [
-            Protected(bucket, key, _if_allowed(partial(locks_by_bucket[bucket].lock_state, key)))
+            ObjectLockStatus(bucket, key, _if_allowed(partial(locks_by_bucket[bucket].lock_state, key)))
             for key in listed or ()
         ]
     return tuple(rows)
@@ -159,4 +159,4 @@ def _snapshot_keys(services: Services, cluster_id: str, backup: str) -> list[str
 
 def _secret_keys(services: Services, cluster_id: str, backup: str) -> list[str]:
     objects = services.secrets_reader.list(backup_prefix(cluster_id, backup))
-    return [info.key for info in objects if backup_of_secret(info.key) == backup]
+    return [info.key for info in objects if backup_of_bundle_key(info.key) == backup]

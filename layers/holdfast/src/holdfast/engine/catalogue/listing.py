@@ -14,27 +14,27 @@ _THREADS = 16
 
 @dataclass(frozen=True)
 class Listing:
-    """Backups, newest first. `empty` is the message to show if there are none."""
+    """Backups, newest first. `empty_message` is the message to show if there are none."""
 
     entries: Sequence[BackupEntry]
     notes: Sequence[str]
-    empty: str
+    empty_message: str
 
 
-def backups_of(services: Services, cluster: str, *, objects: bool = False) -> Listing:
+def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -> Listing:
     """List a cluster's backups from the catalogue.
 
-    With `objects`, list the bucket instead, which also shows the leftovers of failed runs. Raises PermanentError
+    With `scan_bucket`, list the bucket instead, which also shows the leftovers of failed runs. Raises PermanentError
     `cluster_unknown`.
     """
     reader = services.reader
     notes: list[str] = []
-    if objects:
+    if scan_bucket:
         entries = scan_objects(reader, cluster)
         empty = f"no backup objects found under {cluster}/"
     else:
         catalog = read_catalog(reader, cluster)
-        entries, notes = list(catalog.entries), _foreign_key_notes(catalog.strangers)
+        entries, notes = list(catalog.entries), _foreign_key_notes(catalog.unrecognized)
         unindexed = [] if entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
         empty = f"the catalogue has no backups of {cluster}" if unindexed else f"cluster {cluster} has no backups yet"
         notes += unindexed
@@ -44,9 +44,9 @@ def backups_of(services: Services, cluster: str, *, objects: bool = False) -> Li
     return Listing(entries, notes, empty)
 
 
-def backups_of_all(services: Services, *, objects: bool = False) -> Listing:
+def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
     """List the backups of all clusters. An unreachable store affects only its own clusters."""
-    list_entries = scan_objects if objects else list_backups
+    list_entries = scan_objects if scan_bucket else list_backups
     specs, unreadable = services.clusters.readable()
 
     def entries_or_error(cluster: str) -> list[BackupEntry] | HoldfastError:

@@ -8,7 +8,7 @@ irreversible lock that lasts too long.
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from holdfast.engine.progress import enter
+from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import LockSpec
@@ -20,7 +20,7 @@ from holdfast.planning.naming import (
     SNAPSHOT,
     VERIFIED,
     backup_key,
-    backup_of_secret,
+    backup_of_bundle_key,
     backup_prefix,
     parse_backup_id,
 )
@@ -35,7 +35,7 @@ def lock(services: Services, state: BackupState) -> BackupState:
     run, spec = state.run, state.lock
     if spec is None:
         return state
-    enter(services, run, "Lock")
+    enter_phase(services, run, "Lock")
     until = _lock_start(state) + timedelta(days=spec.days)
     if until <= services.clock():
         if state.read_again:
@@ -88,4 +88,4 @@ def _snapshot_keys(services: Services, run: BackupRun) -> list[str]:
 
 def _secret_keys(services: Services, run: BackupRun) -> list[str]:
     objects = services.secrets_reader.list(backup_prefix(run.cluster_id, run.backup_id))
-    return [info.key for info in objects if backup_of_secret(info.key) == run.backup_id]
+    return [info.key for info in objects if backup_of_bundle_key(info.key) == run.backup_id]

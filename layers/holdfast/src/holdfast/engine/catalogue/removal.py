@@ -14,7 +14,7 @@ from functools import partial
 
 from holdfast.engine.backups.secrets import remove_secrets, secrets_of
 from holdfast.engine.catalogue.catalog import find_backup
-from holdfast.engine.catalogue.catalog_index import remove_names
+from holdfast.engine.catalogue.catalog_index import remove_catalog_keys
 from holdfast.engine.catalogue.damage import doubtful_damage
 from holdfast.engine.evidence.recording import record
 from holdfast.engine.services import Services
@@ -38,13 +38,13 @@ _IMPROVEMENTS: dict[State, tuple[State, ...]] = {
 MAX_LOCK_CHECKS = 50
 
 
-def locks_of(services: Services, cluster_id: str, going: Iterable[Verdict]) -> dict[str, Lock]:
+def locks_of(services: Services, cluster_id: str, removals: Iterable[Verdict]) -> dict[str, Lock]:
     """Return the locks of the newest backups that are due for removal, checking one object per backup.
 
-    `going` has the verdicts of those backups, oldest first.
+    `removals` has the verdicts of those backups, oldest first.
     """
     locks: dict[str, Lock] = {}
-    for verdict in [*going][-MAX_LOCK_CHECKS:]:
+    for verdict in [*removals][-MAX_LOCK_CHECKS:]:
         keys = _existing_keys(services, cluster_id, verdict.backup_id)
         if keys:
             locks[verdict.backup_id] = lock_state(services.locks, keys[-1])
@@ -62,7 +62,9 @@ def _existing_keys(services: Services, cluster_id: str, backup: str) -> list[str
     return [key for name in FILES if (key := backup_key(cluster_id, backup, name)) in stored]
 
 
-def remove_unless_spared(services: Services, cluster_id: str, verdict: Verdict, now: datetime, *, by: str = "") -> str:
+def remove_if_still_eligible(
+    services: Services, cluster_id: str, verdict: Verdict, now: datetime, *, by: str = ""
+) -> str:
     """Remove a backup on behalf of `by`. Return the reason if it was kept instead, or "" if it was removed."""
     reason = _change_since_plan(services, cluster_id, verdict)
     if reason:
@@ -75,7 +77,7 @@ def remove_unless_spared(services: Services, cluster_id: str, verdict: Verdict, 
     # Check again: a hold may have been placed during the calls above.
     reason = reason or _hold_reason(services, cluster_id, verdict.backup_id)
     return reason or _remove_unless_locked(
-        partial(remove_backup, once_locked=once_locked), services, cluster_id, verdict.backup_id
+        partial(remove_backup, was_locked=once_locked), services, cluster_id, verdict.backup_id
     )
 
 
@@ -137,16 +139,16 @@ def _remove_unless_locked(
     return ""
 
 
-def remove_backup(services: Services, cluster_id: str, backup: str, *, once_locked: bool = False) -> None:
+def remove_backup(services: Services, cluster_id: str, backup: str, *, was_locked: bool = False) -> None:
     """Remove all versions of a backup's files. Objects that Holdfast did not create are left alone.
 
-    Set `once_locked` if the backup had a lock that appears to have expired. In that case `verified.json` is removed
+    Set `was_locked` if the backup had a lock that appears to have expired. In that case `verified.json` is removed
     first, as a test. If the local clock is ahead and the lock still applies, the store rejects this first removal, and
     the backup keeps its catalogue entry.
     """
-    if once_locked:
+    if was_locked:
         services.remover.remove([backup_key(cluster_id, backup, VERIFIED)])
-    remove_names(services, cluster_id, backup)
+    remove_catalog_keys(services, cluster_id, backup)
     manifest, *others = (backup_key(cluster_id, backup, name) for name in FILES)
     services.remover.remove([manifest])
     remove_secrets(services, cluster_id, backup)

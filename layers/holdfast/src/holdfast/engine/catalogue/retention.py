@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 
-from holdfast.engine.backups.secrets import orphans_among
-from holdfast.engine.catalogue.removal import locks_of, remove_orphan, remove_superseded, remove_unless_spared
+from holdfast.engine.backups.secrets import find_orphaned_secrets
+from holdfast.engine.catalogue.removal import locks_of, remove_if_still_eligible, remove_orphan, remove_superseded
 from holdfast.engine.catalogue.retention_facts import collect_facts, current_entries, removable_orphans
 from holdfast.engine.drills.history import drill_results
-from holdfast.engine.progress import enter
+from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry
@@ -21,7 +21,7 @@ from holdfast.models.plan import Finding, warn
 from holdfast.models.retain import Applied, RetentionRequest, Spared
 from holdfast.models.retention import RetentionPlan, Verdict
 from holdfast.models.run import BackupRun
-from holdfast.planning.backups.backup_plan import LEASE
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.suspicion import suspicions
 from holdfast.planning.drills.results import backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
@@ -43,13 +43,13 @@ class RetentionDecision:
     """A retention plan and what is needed to execute it.
 
     `floor` lists the newest verified backups, which are always kept and which the plan relies on. `superseded` lists
-    catalogue keys that can be removed. `dirty` is true if the current run's backup was forced.
+    catalogue keys that can be removed. `forced` is true if the current run's backup was forced.
     """
 
     plan: RetentionPlan
     floor: tuple[BackupEntry, ...]
     superseded: tuple[str, ...]
-    dirty: bool = False
+    forced: bool = False
 
 
 def plan_retention(services: Services, cluster_id: str, *, current: str = "") -> RetentionDecision:
@@ -67,9 +67,11 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
         findings += (failure_finding(drills.newest_failure),)
     last_restored = backup_to_keep(drills, facts.entries)
     decide_verdicts = partial(
-        decide, facts.entries, spec, now=now, current=current, findings=findings, restored=last_restored
+        decide, facts.entries, spec, now=now, current=current, findings=findings, last_drilled=last_restored
     )
-    secrets_only = orphans_among(services, cluster_id, known=facts.folders | {each.backup_id for each in facts.entries})
+    secrets_only = find_orphaned_secrets(
+        services, cluster_id, known=facts.folders | {each.backup_id for each in facts.entries}
+    )
     orphans = removable_orphans(secrets_only, facts)
     plan = RetentionPlan(
         cluster_id=cluster_id,
@@ -115,16 +117,17 @@ def apply_retention(
     digest: str,
     owner: str,
     progress: Callable[[int, int], None] = lambda _done, _total: None,
-    at_most: int | None = None,
+    max_removals: int | None = None,
     until: datetime | None = None,
     by: str = "",
 ) -> Applied:
     """Apply the plan with this digest, holding the cluster's lease as `owner`.
 
-    See `execute_retention` for `at_most` and `until`. Raises RefusedError `retention_plan_changed` or `lease_held`.
+    See `execute_retention` for `max_removals` and `until`. Raises RefusedError `retention_plan_changed` or
+    `lease_held`.
     """
     now = services.clock()
-    services.leases.acquire(cluster_id, owner, now=now, expires_at=now + LEASE)
+    services.leases.acquire(cluster_id, owner, now=now, expires_at=now + LEASE_DURATION)
     try:
         decision = plan_retention(services, cluster_id)
         if decision.plan.digest != digest:
@@ -134,7 +137,7 @@ def apply_retention(
                 hint=f"Review the new plan (nothing was removed): holdfast retention plan {cluster_id}",
             )
         return execute_retention(
-            services, decision, owner=owner, progress=progress, at_most=at_most, until=until, by=by
+            services, decision, owner=owner, progress=progress, max_removals=max_removals, until=until, by=by
         )
     finally:
         services.leases.release(cluster_id, owner)
@@ -144,7 +147,13 @@ def apply_on_request(services: Services, request: RetentionRequest) -> Applied:
     """Apply retention for an API caller. Backups not removed within `API_TIME_LIMIT` are left for the next request."""
     owner, until = retention_owner(request.cluster, request.seed), services.clock() + API_TIME_LIMIT
     return apply_retention(
-        services, request.cluster, digest=request.digest, owner=owner, at_most=MAX_REMOVALS, until=until, by=request.by
+        services,
+        request.cluster,
+        digest=request.digest,
+        owner=owner,
+        max_removals=MAX_REMOVALS,
+        until=until,
+        by=request.by,
     )
 
 
@@ -154,11 +163,11 @@ def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
     Nothing is removed after a forced backup. (A forced backup reaches this state only in executions started by the
     first release.)
     """
-    enter(services, run, "Retain")
+    enter_phase(services, run, "Retain")
     until = services.clock() + TIME_LIMIT
     decision = plan_retention(services, run.cluster_id, current=run.backup_id)
     verdicts = decision.plan.verdicts
-    if decision.dirty:
+    if decision.forced:
         return verdicts
     if not any(each.backup_id == run.backup_id and each.state == "verified" for each in verdicts):
         raise PermanentError(
@@ -166,39 +175,45 @@ def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
             f"backup {run.backup_id} is not listed as verified, so retention removed nothing",
             hint=f"Check its state: holdfast backup list {run.cluster_id}",
         )
-    execute_retention(services, decision, owner=run.run_id, at_most=MAX_REMOVALS, until=until, by="retention policy")
+    execute_retention(
+        services, decision, owner=run.run_id, max_removals=MAX_REMOVALS, until=until, by="retention policy"
+    )
     return verdicts
 
 
 def execute_retention(
     services: Services,
-    decided: RetentionDecision,
+    decision: RetentionDecision,
     *,
     owner: str,
     progress: Callable[[int, int], None] = lambda _done, _total: None,
-    at_most: int | None = None,
+    max_removals: int | None = None,
     until: datetime | None = None,
     by: str = "",
 ) -> Applied:
-    """Remove the plan's backups, oldest first, until `at_most` are gone or `until` is reached. Safe to repeat."""
-    plan = decided.plan
+    """Remove the plan's backups, oldest first, until `max_removals` are gone or `until` is reached. Safe to repeat."""
+    plan = decision.plan
     removed: list[Verdict] = []
     spared: list[Spared] = []
-    candidates = plan.removals if at_most is None else _candidates(plan.removals, at_most * CANDIDATES_PER_REMOVAL)
+    candidates = (
+        plan.removals if max_removals is None else _candidates(plan.removals, max_removals * CANDIDATES_PER_REMOVAL)
+    )
     for done, verdict in enumerate(candidates, start=1):
-        if len(removed) == at_most or (until and services.clock() >= until):
+        if len(removed) == max_removals or (until and services.clock() >= until):
             break
         # If another run has taken over the lease, what looks like a leftover may be that run's backup in progress.
-        services.leases.renew(plan.cluster_id, owner, expires_at=services.clock() + LEASE)
-        _check_floor(services, decided)
-        reason = remove_unless_spared(services, plan.cluster_id, verdict, services.clock(), by=by)
+        services.leases.renew(plan.cluster_id, owner, expires_at=services.clock() + LEASE_DURATION)
+        _check_floor(services, decision)
+        reason = remove_if_still_eligible(services, plan.cluster_id, verdict, services.clock(), by=by)
         if reason:
             spared.append(Spared(backup_id=verdict.backup_id, reason=reason))
         else:
             removed.append(verdict)
         progress(done, len(candidates))
-    remove_superseded(services, decided.superseded[:at_most])
-    orphan_reasons = {orphan: remove_orphan(services, plan.cluster_id, orphan) for orphan in plan.orphans[:at_most]}
+    remove_superseded(services, decision.superseded[:max_removals])
+    orphan_reasons = {
+        orphan: remove_orphan(services, plan.cluster_id, orphan) for orphan in plan.orphans[:max_removals]
+    }
     spared += [Spared(backup_id=orphan, reason=reason) for orphan, reason in orphan_reasons.items() if reason]
     return Applied(
         cluster_id=plan.cluster_id,

@@ -51,18 +51,18 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     return RetentionFacts(entries, folders, catalog.superseded)
 
 
-def removable_orphans(alone: Sequence[str], seen: RetentionFacts) -> tuple[str, ...]:
+def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[str, ...]:
     """Return the ids of the backups whose orphaned secrets can be removed.
 
-    `alone` has the ids of backups that have secrets but no snapshot, for example because a node uploaded its secrets
+    `orphans` has the ids of backups that have secrets but no snapshot, for example because a node uploaded its secrets
     after the run was cleaned up. Secrets that are older than every backup are kept, because the snapshots bucket may
     have been emptied or replaced. If there is no verified backup, all secrets are kept.
     """
-    stored = [entry for entry in seen.entries if entry.backup_id in seen.folders]
+    stored = [entry for entry in facts.entries if entry.backup_id in facts.folders]
     if not any(entry.state == "verified" for entry in stored):
         return ()
     oldest = min(entry.backup_id for entry in stored)
-    return tuple(backup for backup in alone if backup > oldest)
+    return tuple(backup for backup in orphans if backup > oldest)
 
 
 def current_entries(reader: ObjectReader, entries: Sequence[BackupEntry]) -> tuple[BackupEntry, ...]:

@@ -68,7 +68,7 @@ def signature_state(
     If none of the trusted public keys matches and the installation's own key is unavailable, raises an error listed in
     signing/base.py.
     """
-    if not signing.expected:
+    if not signing.is_required:
         return "unchecked"
     key = backup_key(cluster_id, backup, SIGNATURE)
     stored = _read_signature(reader, key)

@@ -11,7 +11,7 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry, VerificationReport
 from holdfast.models.base import BackupId, ClusterId, StoredModel, Utc
 from holdfast.models.plan import Finding, warn
-from holdfast.planning.backups.suspicion import suspicions, to_compare, vanished, vanished_findings
+from holdfast.planning.backups.suspicion import backups_to_compare, suspicions, vanished_findings, vanished_resources
 from holdfast.planning.lifecycle.catalog_key import accept_key
 from holdfast.planning.naming import parse_backup_id
 from holdfast.storage.base import ObjectReader
@@ -24,7 +24,7 @@ def find_suspicions(reader: ObjectReader, entries: Sequence[BackupEntry]) -> tup
     change.
     """
     findings = suspicions(entries)
-    pair = to_compare(entries)
+    pair = backups_to_compare(entries)
     return (*findings, *_check_vanished_resources(reader, *pair, findings)) if pair else findings
 
 
@@ -49,7 +49,7 @@ def _check_vanished_resources(
                 raise
             return (warn(error.code, error.message, error.hint),)
     reported = {(finding.level, finding.code) for finding in findings}
-    candidates = vanished_findings(before, after, vanished(reports[0].database, reports[1].database))
+    candidates = vanished_findings(before, after, vanished_resources(reports[0].database, reports[1].database))
     return tuple(finding for finding in candidates if (finding.level, finding.code) not in reported)
 
 

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from datetime import datetime
 
-from holdfast.chat.blocks import Markup, Message, message, rich
+from holdfast.chat.blocks import Markup, Message, format_markup, message
 from holdfast.engine.catalogue.listing import Listing
 from holdfast.errors import HoldfastError
 from holdfast.models.access import Caller
 from holdfast.models.status import ClusterStatus, FleetStatus
 from holdfast.planning.text.figures import age, human_bytes, minute
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.text.status_text import last_restored
 
 _MAX_BACKUPS = 10
@@ -30,27 +30,27 @@ def help_message() -> Message:
     return message(Markup("Holdfast commands"), _HELP, command="holdfast --help")
 
 
-def error_message(error: HoldfastError, command: str, who: Caller | None = None) -> Message:
+def error_message(error: HoldfastError, command: str, caller: Caller | None = None) -> Message:
     """Describe an error. If access was denied, include the caller's id, which an admin needs for the access file."""
-    lines = [rich("{} (`{}`)", error.message, error.code)]
+    lines = [format_markup("{} (`{}`)", error.message, error.code)]
     if error.hint:
-        lines.append(rich("*To do:* {}", error.hint))
-    if who and error.code == "access_denied":
-        lines.append(rich("In the access file you are `{}`.", who.id))
-    return message(rich("{}", error.message), lines, command=command)
+        lines.append(format_markup("*To do:* {}", error.hint))
+    if caller and error.code == "access_denied":
+        lines.append(format_markup("In the access file you are `{}`.", caller.id))
+    return message(format_markup("{}", error.message), lines, command=command)
 
 
-def fleet_message(found: FleetStatus, *, whole: bool) -> Message:
-    """Describe the fleet. Healthy clusters are included only if `whole` is set."""
-    unhealthy = [cluster for cluster in found.clusters if cluster.needs_attention]
-    lines = [rich("*{}*", _headline(found, len(unhealthy)))]
-    for cluster in found.clusters:
-        if whole or cluster.needs_attention or any(run.job != "backup" for run in cluster.runs):
+def fleet_message(fleet: FleetStatus, *, show_all: bool) -> Message:
+    """Describe the fleet. Healthy clusters are included only if `show_all` is set."""
+    unhealthy = [cluster for cluster in fleet.clusters if cluster.needs_attention]
+    lines = [format_markup("*{}*", _headline(fleet, len(unhealthy)))]
+    for cluster in fleet.clusters:
+        if show_all or cluster.needs_attention or any(run.job != "backup" for run in cluster.runs):
             lines += _cluster_lines(cluster)
-    text = rich("{}", _headline(found, len(unhealthy)))
+    text = format_markup("{}", _headline(fleet, len(unhealthy)))
     if unhealthy:
-        names = first_of([f"{cluster.cluster_id} ({_main_problem(cluster)})" for cluster in unhealthy], 5)
-        text = rich("{}: {}", text, names)
+        names = join_first([f"{cluster.cluster_id} ({_main_problem(cluster)})" for cluster in unhealthy], 5)
+        text = format_markup("{}: {}", text, names)
     return message(text, lines, command="holdfast status")
 
 
@@ -72,28 +72,32 @@ def _cluster_lines(cluster: ClusterStatus) -> Iterator[Markup]:
     summary = f"last verified backup {age(cluster.age_s)} ago" if cluster.age_s is not None else "no verified backup"
     if cluster.drill_result == "passed" and cluster.last_restored:
         summary += f", last restored {last_restored(cluster)}"
-    yield rich("{} *{}* {}, {}", "✗" if cluster.needs_attention else "✓", cluster.cluster_id, cluster.state, summary)
+    yield format_markup(
+        "{} *{}* {}, {}", "✗" if cluster.needs_attention else "✓", cluster.cluster_id, cluster.state, summary
+    )
     for finding in cluster.findings:
         if finding.level != "info":
-            yield rich("      {} (`{}`)", finding.text, finding.code)
+            yield format_markup("      {} (`{}`)", finding.text, finding.code)
             if finding.hint:
-                yield rich("      *To do:* {}", finding.hint)
+                yield format_markup("      *To do:* {}", finding.hint)
     for run in cluster.runs:
-        yield rich("      the {} `{}` {}", run.job, run.run_id, run.text)
+        yield format_markup("      the {} `{}` {}", run.job, run.run_id, run.text)
 
 
-def backups_message(cluster: str, found: Listing, now: datetime) -> Message:
+def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
     command = f"holdfast backup list {cluster}"
-    if not found.entries:
+    if not listing.entries:
         return message(
-            rich("{}", found.empty), [rich("{}", each) for each in (found.empty, *found.notes)], command=command
+            format_markup("{}", listing.empty_message),
+            [format_markup("{}", each) for each in (listing.empty_message, *listing.notes)],
+            command=command,
         )
-    count = len(found.entries)
-    lines = [rich("*{}* {} of *{}*, newest first", count, "backup" if count == 1 else "backups", cluster)]
-    for entry in found.entries[:_MAX_BACKUPS]:
+    count = len(listing.entries)
+    lines = [format_markup("*{}* {} of *{}*, newest first", count, "backup" if count == 1 else "backups", cluster)]
+    for entry in listing.entries[:_MAX_BACKUPS]:
         held = ", held" if entry.held else ""
         lines.append(
-            rich(
+            format_markup(
                 "{}, {} ago: {}{}, {}, `{}`",
                 minute(entry.taken_at),
                 age((now - entry.taken_at).total_seconds()),
@@ -103,7 +107,9 @@ def backups_message(cluster: str, found: Listing, now: datetime) -> Message:
                 entry.backup_id,
             )
         )
-    lines += [rich("{}", note) for note in found.notes]
-    newest = found.entries[0]
-    text = rich("{}: newest backup {} ago, {}", cluster, age((now - newest.taken_at).total_seconds()), newest.state)
+    lines += [format_markup("{}", note) for note in listing.notes]
+    newest = listing.entries[0]
+    text = format_markup(
+        "{}: newest backup {} ago, {}", cluster, age((now - newest.taken_at).total_seconds()), newest.state
+    )
     return message(text, lines, command=command)

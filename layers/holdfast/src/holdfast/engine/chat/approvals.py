@@ -6,11 +6,11 @@ and verifies that the plan is still current.
 
 from typing import NamedTuple
 
-from holdfast.chat.blocks import Block, Markup, Message, rich
+from holdfast.chat.blocks import Block, Markup, Message, format_markup
 from holdfast.chat.dialogs import approval, refusal
 from holdfast.engine.chat.answers import error_message
 from holdfast.engine.chat.run_message import brief_status
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.restore.approval import plan_to_approve
 from holdfast.engine.restore.authorized import approve_for, decline_for
 from holdfast.engine.restore.impact import estimate_impact
@@ -20,9 +20,9 @@ from holdfast.engine.short_ids import resolve_run_id
 from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 from holdfast.models.access import Caller
 from holdfast.models.restore import RestorePlan
-from holdfast.planning.access import break_glass_rule, person_of, text_of
+from holdfast.planning.access import break_glass_rule, format_caller, person_of
 from holdfast.planning.restores.four_eyes import refuse_own_request
-from holdfast.planning.text.chat_command import typed_id
+from holdfast.planning.text.chat_command import normalize_id
 from holdfast.planning.text.figures import minute
 
 
@@ -44,19 +44,19 @@ def approval_target(services: Services, value: str) -> ApprovalTarget:
     return ApprovalTarget(cluster, run, digest)
 
 
-def plan_of(services: Services, asked: ApprovalTarget) -> RestorePlan:
+def pending_plan(services: Services, target: ApprovalTarget) -> RestorePlan:
     """Return the pending plan if the button refers to it.
 
     Raises PermanentError `nothing_to_approve`, or RefusedError `plan_changed` or `already_approved`.
     """
-    status = brief_status(services, services.runs.get(asked.cluster_id, asked.run_id))
+    status = brief_status(services, services.runs.get(target.cluster_id, target.run_id))
     if status.record.question is None and (summary := _approval_summary(status)):
-        raise RefusedError("already_approved", summary, hint=f"To follow it: holdfast run watch {asked.run_id}")
+        raise RefusedError("already_approved", summary, hint=f"To follow it: holdfast run watch {target.run_id}")
     plan = plan_to_approve(status)
-    if status.record.question is not None and status.record.question.digest != asked.digest:
+    if status.record.question is not None and status.record.question.digest != target.digest:
         raise RefusedError(
             "plan_changed",
-            f"this button belongs to an earlier plan of {asked.run_id}",
+            f"this button belongs to an earlier plan of {target.run_id}",
             hint="Use the buttons in the run's message, which shows the current plan.",
         )
     return plan
@@ -70,20 +70,20 @@ def _approval_summary(status: ChangeStatus) -> str:
     return f"{approved.approved_by} approved it at {minute(approved.approved_at)}"
 
 
-def dialog(services: Services, caller: Caller, asked: ApprovalTarget) -> Block:
+def approval_dialog(services: Services, caller: Caller, target: ApprovalTarget) -> Block:
     """Build the approval dialog, which shows either the plan's impact or why the caller may not approve it."""
     try:
-        permit(services, caller, "approve")
-        plan = plan_of(services, asked)
+        authorize(services, caller, "approve")
+        plan = pending_plan(services, target)
         needs_reason = _needs_reason(services, caller, plan)
     except HoldfastError as error:
-        return refusal(lines_of(error_message(error, "", caller)))
-    facts = [rich("*{}:* {}", name[0].upper() + name[1:], text) for name, text in estimate_impact(plan)]
-    return approval(f"{asked.run_id} {asked.digest}", facts, reason=needs_reason)
+        return refusal(section_lines(error_message(error, "", caller)))
+    facts = [format_markup("*{}:* {}", name[0].upper() + name[1:], text) for name, text in estimate_impact(plan)]
+    return approval(f"{target.run_id} {target.digest}", facts, reason=needs_reason)
 
 
-def lines_of(made: Message) -> list[Markup]:
-    return [Markup(block["text"]["text"]) for block in made.blocks if block["type"] == "section"]
+def section_lines(message: Message) -> list[Markup]:
+    return [Markup(block["text"]["text"]) for block in message.blocks if block["type"] == "section"]
 
 
 def _needs_reason(services: Services, caller: Caller, plan: RestorePlan) -> bool:
@@ -93,7 +93,7 @@ def _needs_reason(services: Services, caller: Caller, plan: RestorePlan) -> bool
     """
     access = services.access.get()
     try:
-        refuse_own_request(plan.requested_by, text_of(caller), access)
+        refuse_own_request(plan.requested_by, format_caller(caller), access)
     except RefusedError as error:
         if error.code != "approval_own_request" or break_glass_rule(access, person_of(access, caller)) is None:
             raise
@@ -101,20 +101,26 @@ def _needs_reason(services: Services, caller: Caller, plan: RestorePlan) -> bool
     return False
 
 
-def approve_run(services: Services, caller: Caller, asked: ApprovalTarget, *, typed: str, reason: str) -> None:
-    """Approve the run. Raises the same errors as `plan_of` and `approve_for`."""
-    permit(services, caller, "approve")
-    plan_of(services, asked)
+def approve_run(services: Services, caller: Caller, target: ApprovalTarget, *, typed: str, reason: str) -> None:
+    """Approve the run. Raises the same errors as `pending_plan` and `approve_for`."""
+    authorize(services, caller, "approve")
+    pending_plan(services, target)
     approve_for(
-        services, caller, asked.cluster_id, asked.run_id, typed=typed_id(typed), digest=asked.digest, alone=reason
+        services,
+        caller,
+        target.cluster_id,
+        target.run_id,
+        confirmation=normalize_id(typed),
+        digest=target.digest,
+        self_approval_reason=reason,
     )
 
 
-def deny(services: Services, caller: Caller, asked: ApprovalTarget) -> None:
-    """Decline a run that awaits approval. Raises the same errors as `plan_of`.
+def deny(services: Services, caller: Caller, target: ApprovalTarget) -> None:
+    """Decline a run that awaits approval. Raises the same errors as `pending_plan`.
 
     If the run has just been approved, it is not stopped.
     """
-    permit(services, caller, "approve", "restore")
-    plan_of(services, asked)
-    decline_for(services, caller, asked.cluster_id, asked.run_id)
+    authorize(services, caller, "approve", "restore")
+    pending_plan(services, target)
+    decline_for(services, caller, target.cluster_id, target.run_id)

@@ -6,19 +6,19 @@ needs two identifiable people, so restores cannot be requested or approved in th
 
 from typing import NoReturn
 
-from holdfast.chat.blocks import Message, message, rich
+from holdfast.chat.blocks import Message, format_markup, message
 from holdfast.chat.plain_text import as_text
 from holdfast.engine.backups.start_backup import start_manual
 from holdfast.engine.chat.answers import error_message
 from holdfast.engine.chat.drills import started_message
-from holdfast.engine.chat.queries import QUERIES, cluster_to_change, run_query
+from holdfast.engine.chat.queries import QUERIES, require_exact_cluster_id, run_query
 from holdfast.engine.drills.on_request import request_drill
 from holdfast.engine.idempotency import scoped_key
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 from holdfast.models.access import Caller
-from holdfast.planning.text.chat_command import ChatCommand, read, typed_id
+from holdfast.planning.text.chat_command import ChatCommand, normalize_id, parse_command
 from holdfast.planning.text.figures import minute
 
 CHANNEL = Caller(kind="channel", id="channel")
@@ -27,12 +27,12 @@ _RESTORE_ACTIONS = {"approve": "approve", "deny": "abort", "abort": "abort", "re
 _HELP = "Commands: status, backups CLUSTER, backup CLUSTER, drills CLUSTER, drill CLUSTER, run RUN, run CLUSTER."
 
 
-def answer(services: Services, asked: str) -> str:
+def answer(services: Services, text: str) -> str:
     """Return the reply that `/holdfast` would give in Slack, without markup."""
     try:
-        return as_text(_dispatch(services, asked))
+        return as_text(_dispatch(services, text))
     except HoldfastError as error:
-        return as_text(error_message(error, _command_line(asked)))
+        return as_text(error_message(error, _command_line(text)))
 
 
 def _dispatch(services: Services, text: str) -> Message:
@@ -43,14 +43,14 @@ def _dispatch(services: Services, text: str) -> Message:
         return _backup(services, command)
     if command.name == "drill":
         return _drill(services, command)
-    return message(rich(_HELP), [rich(_HELP)])
+    return message(format_markup(_HELP), [format_markup(_HELP)])
 
 
 def _parse(text: str) -> ChatCommand:
     if _restore_action(text):
         _refuse_restores()
     try:
-        command = read(text)
+        command = parse_command(text)
     except InvalidInputError as error:
         # The original hint refers to /holdfast, which is not available here.
         raise InvalidInputError(error.code, error.message, hint=_HELP) from None
@@ -61,7 +61,7 @@ def _parse(text: str) -> ChatCommand:
 
 def _restore_action(text: str) -> tuple[str, ...]:
     """Return the equivalent command-line arguments if the text approves, aborts or resumes a restore, otherwise ()."""
-    first, *rest = [word for word in typed_id(text).split() if word not in ("restore", "holdfast")] or [""]
+    first, *rest = [word for word in normalize_id(text).split() if word not in ("restore", "holdfast")] or [""]
     return (_RESTORE_ACTIONS[first], *rest) if first in _RESTORE_ACTIONS else ()
 
 
@@ -74,23 +74,23 @@ def _refuse_restores() -> NoReturn:
 
 
 def _backup(services: Services, command: ChatCommand) -> Message:
-    permit(services, CHANNEL, "backup")
-    cluster = cluster_to_change(services, command.words[0])
+    authorize(services, CHANNEL, "backup")
+    cluster = require_exact_cluster_id(services, command.args[0])
     # Requests within the same minute start only one backup.
     started = start_manual(services, cluster, "", key=scoped_key(CHANNEL, minute(services.clock())))
-    summary = rich("A backup of {} has {}started", cluster, "" if started.new else "already ")
+    summary = format_markup("A backup of {} has {}started", cluster, "" if started.new else "already ")
     return message(
         summary,
-        [rich("{}. To see its progress, send: run {}", summary, cluster)],
+        [format_markup("{}. To see its progress, send: run {}", summary, cluster)],
         command=f"holdfast run watch {started.run_id}",
     )
 
 
 def _drill(services: Services, command: ChatCommand) -> Message:
-    permit(services, CHANNEL, "backup")
-    cluster = cluster_to_change(services, command.words[0])
+    authorize(services, CHANNEL, "backup")
+    cluster = require_exact_cluster_id(services, command.args[0])
     this_minute = services.clock().replace(second=0, microsecond=0)
-    drill_id = request_drill(services, CHANNEL, cluster, *command.words[1:], at=this_minute)
+    drill_id = request_drill(services, CHANNEL, cluster, *command.args[1:], at=this_minute)
     return started_message(cluster, drill_id, f"To see the result, send: drills {cluster}")
 
 
@@ -99,6 +99,6 @@ def _command_line(text: str) -> str:
     if words := _restore_action(text):
         return " ".join(("holdfast restore", *words))
     try:
-        return read(text).command_line
+        return parse_command(text).command_line
     except InvalidInputError:
         return "holdfast --help"

@@ -4,14 +4,14 @@ from collections.abc import Callable
 from datetime import timedelta
 from itertools import islice
 
-from holdfast.chat.blocks import Markup, Message, message, rich
+from holdfast.chat.blocks import Markup, Message, format_markup, message
 from holdfast.engine.drills.history import record_if_readable
 from holdfast.engine.drills.on_request import poll_drill
 from holdfast.engine.drills.records import list_drills
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
 from holdfast.models.drill import DrillEntry, DrillRecord, DrillResult
-from holdfast.planning.drills.results import caveat, show_command
+from holdfast.planning.drills.results import decryption_caveat, show_command
 from holdfast.planning.text.figures import human_seconds, minute
 
 _MAX_DRILLS = 10
@@ -22,7 +22,7 @@ _SYMBOLS: dict[DrillResult, str] = {"passed": "✓", "failed": "✗", "inconclus
 
 
 def started_message(cluster_id: str, drill_id: str, next_step: str) -> Message:
-    text = rich("Started a restore drill of {}. The cluster is not affected. {}", cluster_id, next_step)
+    text = format_markup("Started a restore drill of {}. The cluster is not affected. {}", cluster_id, next_step)
     return message(text, [text], command=f"holdfast drill show {cluster_id} {drill_id}")
 
 
@@ -39,11 +39,13 @@ def await_result(services: Services, cluster_id: str, drill_id: str, sleep: Call
         except TransientError:
             continue
         if record:
-            text = rich("Restore drill of {}: {}", cluster_id, _outcome(record))
+            text = format_markup("Restore drill of {}: {}", cluster_id, _outcome(record))
             return message(
-                text, [rich("*Restore drill of {}*", cluster_id), *_lines(record)], command=show_command(record)
+                text,
+                [format_markup("*Restore drill of {}*", cluster_id), *_lines(record)],
+                command=show_command(record),
             )
-    text = rich("The drill of {0} has not finished yet. Check later: /holdfast drills {0}", cluster_id)
+    text = format_markup("The drill of {0} has not finished yet. Check later: /holdfast drills {0}", cluster_id)
     return message(text, [text], command=f"holdfast drill show {cluster_id} {drill_id}")
 
 
@@ -51,26 +53,31 @@ def drills_message(services: Services, cluster_id: str) -> Message:
     """List the newest drills, and give the cause if the most recent one did not pass."""
     drills = list(islice(list_drills(services.reader, cluster_id), _MAX_DRILLS))
     if not drills:
-        text = rich("No drill of {} has finished yet.", cluster_id)
+        text = format_markup("No drill of {} has finished yet.", cluster_id)
         return message(text, [text], command=f"holdfast drill run {cluster_id}")
     drills[0] = record_if_readable(services.reader, drills[0])
     return message(
-        rich("Last restore drill of {}: {}", cluster_id, _outcome(drills[0])),
-        [rich("Restore drills of *{}*, newest first", cluster_id), *(line for each in drills for line in _lines(each))],
+        format_markup("Last restore drill of {}: {}", cluster_id, _outcome(drills[0])),
+        [
+            format_markup("Restore drills of *{}*, newest first", cluster_id),
+            *(line for each in drills for line in _lines(each)),
+        ],
         command=f"holdfast drill list {cluster_id}",
     )
 
 
 def _outcome(drill: DrillEntry) -> str:
     if drill.result == "passed" and drill.restore_seconds is not None:
-        return f"passed, restored in {human_seconds(drill.restore_seconds)}{caveat(drill)}"
+        return f"passed, restored in {human_seconds(drill.restore_seconds)}{decryption_caveat(drill)}"
     return drill.result
 
 
 def _lines(drill: DrillEntry) -> list[Markup]:
     backup = drill.backup_id or "no backup"
-    lines = [rich("{} {}: {}, `{}`", _SYMBOLS[drill.result], minute(drill.requested_at), _outcome(drill), backup)]
+    lines = [
+        format_markup("{} {}: {}, `{}`", _SYMBOLS[drill.result], minute(drill.requested_at), _outcome(drill), backup)
+    ]
     if isinstance(drill, DrillRecord) and drill.error:
-        lines.append(rich("      {} (`{}`)", drill.error.message, drill.error.shown))
-        lines += [rich("      *To do:* {}", drill.error.hint)] if drill.error.hint else []
+        lines.append(format_markup("      {} (`{}`)", drill.error.message, drill.error.display_code))
+        lines += [format_markup("      *To do:* {}", drill.error.hint)] if drill.error.hint else []
     return lines

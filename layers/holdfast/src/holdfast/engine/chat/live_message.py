@@ -7,7 +7,7 @@ from collections.abc import Callable
 from datetime import timedelta
 
 from holdfast.chat.base import ChatBusyError
-from holdfast.chat.blocks import Message, rich
+from holdfast.chat.blocks import Message, format_markup
 from holdfast.engine.chat.run_message import run_message
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -21,9 +21,9 @@ _MAX_FOLLOW_TIME = timedelta(minutes=13)
 POLL_S = 3.0
 
 
-def begin(services: Services, cluster_id: str, run_id: str, channel: str, first: Message) -> None:
+def post_first_message(services: Services, cluster_id: str, run_id: str, channel: str, content: Message) -> None:
     """Post the run's first message. If posting fails, the next update posts it instead."""
-    _send(services, ChatMessage(run_id=run_id, cluster_id=cluster_id, channel=channel), first)
+    _send(services, ChatMessage(run_id=run_id, cluster_id=cluster_id, channel=channel), content)
 
 
 def follow(services: Services, run_id: str, *, sleep: Callable[[float], None]) -> None:
@@ -106,7 +106,7 @@ def _with_gap_note(services: Services, tracked: ChatMessage, content: Message) -
     if tracked.missed_at is None:
         return content
     return content.with_note(
-        rich(
+        format_markup(
             "Slack rejected updates about this run from {} to {} (`{}`). The run was not delayed.",
             minute(tracked.missed_at),
             minute(services.clock()),

@@ -6,7 +6,7 @@ from holdfast.errors import RefusedError
 from holdfast.models.chat import ChatEvent
 
 
-def refuse_forged(services: Services, event: ChatEvent, secret: str) -> None:
+def verify_origin(services: Services, event: ChatEvent, secret: str) -> None:
     """Raise RefusedError `request_refused` unless the endpoint signed the request.
 
     Without this check, anyone with permission to invoke the chat-worker function could impersonate any user. `secret`

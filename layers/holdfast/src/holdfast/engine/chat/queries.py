@@ -9,7 +9,7 @@ from holdfast.engine.chat.answers import backups_message, fleet_message
 from holdfast.engine.chat.drills import drills_message
 from holdfast.engine.chat.run_message import run_message
 from holdfast.engine.overview.status import fleet_status
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST, resolve_cluster_id, resolve_run_id
 from holdfast.errors import PermanentError
@@ -19,27 +19,27 @@ from holdfast.planning.text.chat_command import ChatCommand
 
 def run_query(services: Services, caller: Caller, command: ChatCommand) -> Message:
     """Answer a read-only command. Raises RefusedError `access_denied`, or PermanentError for an unknown id."""
-    permit(services, caller, "view")
+    authorize(services, caller, "view")
     return QUERIES[command.name](services, command)
 
 
 def _status(services: Services, command: ChatCommand) -> Message:
-    cluster_ids = [resolve_cluster_id(services, each) for each in command.words] or None
-    return fleet_message(fleet_status(services, cluster_ids), whole=command.name == "status")
+    cluster_ids = [resolve_cluster_id(services, each) for each in command.args] or None
+    return fleet_message(fleet_status(services, cluster_ids), show_all=command.name == "status")
 
 
 def _backups(services: Services, command: ChatCommand) -> Message:
-    cluster = resolve_cluster_id(services, command.words[0])
+    cluster = resolve_cluster_id(services, command.args[0])
     return backups_message(cluster, backups_of(services, cluster), services.clock())
 
 
 def _drills(services: Services, command: ChatCommand) -> Message:
-    return drills_message(services, resolve_cluster_id(services, command.words[0]))
+    return drills_message(services, resolve_cluster_id(services, command.args[0]))
 
 
 def _run(services: Services, command: ChatCommand) -> Message:
     """Show a run by its full or partial id, or the newest run of a cluster."""
-    typed, *cluster = command.words
+    typed, *cluster = command.args
     if not cluster and typed.lower() in _registered_cluster_ids(services):
         typed, cluster = LATEST, [typed.lower()]
     return run_message(services, *resolve_run_id(services, typed, *cluster))[0]
@@ -59,7 +59,7 @@ def _registered_cluster_ids(services: Services) -> list[str]:
     return [*(spec.id for spec in specs), *unreadable]
 
 
-def cluster_to_change(services: Services, typed: str) -> str:
+def require_exact_cluster_id(services: Services, typed: str) -> str:
     """Return the cluster id, which must be typed in full because the command starts a run.
 
     Raises PermanentError `cluster_unknown`, which suggests similar ids.

@@ -3,34 +3,42 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from holdfast.chat.blocks import Message, message, rich
+from holdfast.chat.blocks import Message, format_markup, message
 from holdfast.chat.dialogs import APPROVE
 from holdfast.engine.backups.start_backup import start_manual
 from holdfast.engine.chat.answers import error_message, help_message
-from holdfast.engine.chat.approvals import ApprovalTarget, approval_target, approve_run, deny, dialog, lines_of, plan_of
+from holdfast.engine.chat.approvals import (
+    ApprovalTarget,
+    approval_dialog,
+    approval_target,
+    approve_run,
+    deny,
+    pending_plan,
+    section_lines,
+)
 from holdfast.engine.chat.drills import await_result, started_message
-from holdfast.engine.chat.live_message import begin, follow, update_from_outcome
-from holdfast.engine.chat.queries import QUERIES, cluster_to_change, run_query
+from holdfast.engine.chat.live_message import follow, post_first_message, update_from_outcome
+from holdfast.engine.chat.queries import QUERIES, require_exact_cluster_id, run_query
 from holdfast.engine.chat.run_message import DENY, STEPS, steps_message
 from holdfast.engine.drills.on_request import request_drill
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.restore.authorized import start_for
-from holdfast.engine.restore.commands import request_of
+from holdfast.engine.restore.commands import change_request
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST, resolve_backup_id
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.chat import ChatEvent, ChatRequest
 from holdfast.models.run import StartedRun
-from holdfast.planning.access import person_of, text_of
+from holdfast.planning.access import format_caller, person_of
 from holdfast.planning.naming import parse_backup_id
-from holdfast.planning.text.chat_command import ChatCommand, read
+from holdfast.planning.text.chat_command import ChatCommand, parse_command
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.text.notices import notice_of
 
 type Sleep = Callable[[float], None]
 
 
-class Done(NamedTuple):
+class RequestResult(NamedTuple):
     """The result of a request: an optional private reply, and a run or drill to follow."""
 
     answer: Message | None = None
@@ -38,7 +46,7 @@ class Done(NamedTuple):
     drill: tuple[str, str] | None = None  # cluster id and drill id; the result is sent as a second reply
 
 
-def work(services: Services, event: ChatEvent, *, sleep: Sleep) -> None:
+def handle_event(services: Services, event: ChatEvent, *, sleep: Sleep) -> None:
     """Handle an event of the chat-worker function. If a reply fails, its error is raised but nothing is undone."""
     if event.request is not None:
         _handle_request(services, event.request, sleep)
@@ -58,7 +66,7 @@ def _handle_request(services: Services, request: ChatRequest, sleep: Sleep) -> N
         _reply(services, request, error_message(error, _command_line(request), request.caller))
         return
     except Exception:
-        text = rich("Unexpected error. See the log of the function chat-worker.")
+        text = format_markup("Unexpected error. See the log of the function chat-worker.")
         _reply(services, request, message(text, [text], command="holdfast status"))
         raise
     if result.answer is not None:
@@ -75,7 +83,7 @@ def _command_line(request: ChatRequest) -> str:
     if run:
         return f"holdfast restore {'abort' if request.action == DENY else 'approve'} {run}"
     try:
-        return read(request.text).command_line
+        return parse_command(request.text).command_line
     except InvalidInputError:
         return "holdfast --help"
 
@@ -95,29 +103,29 @@ def _reply(services: Services, request: ChatRequest, content: Message) -> None:
         services.chat.post(request.user, content)
 
 
-def _command(services: Services, request: ChatRequest) -> Done:
-    command = read(request.text)
+def _command(services: Services, request: ChatRequest) -> RequestResult:
+    command = parse_command(request.text)
     if command.name == "help":
-        return Done(help_message())
+        return RequestResult(help_message())
     if command.name in QUERIES:
-        return Done(run_query(services, request.caller, command))
+        return RequestResult(run_query(services, request.caller, command))
     return _COMMANDS[command.name](services, request, command)
 
 
-def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> Done:
-    permit(services, request.caller, "backup")
-    cluster = cluster_to_change(services, command.words[0])
-    started = start_manual(services, cluster, request.id, by=text_of(request.caller))
-    summary = rich("{} has started a backup of {}", _requester_name(services, request), cluster)
-    first_message = message(summary, [rich("*{}*", summary)], command=f"holdfast run watch {started.run_id}")
+def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
+    authorize(services, request.caller, "backup")
+    cluster = require_exact_cluster_id(services, command.args[0])
+    started = start_manual(services, cluster, request.id, requester=format_caller(request.caller))
+    summary = format_markup("{} has started a backup of {}", _requester_name(services, request), cluster)
+    first_message = message(summary, [format_markup("*{}*", summary)], command=f"holdfast run watch {started.run_id}")
     return _announce(services, request, cluster, started, first_message, follow_run=True)
 
 
-def _drill(services: Services, request: ChatRequest, command: ChatCommand) -> Done:
-    permit(services, request.caller, "backup")
-    cluster = cluster_to_change(services, command.words[0])
-    drill_id = request_drill(services, request.caller, cluster, *command.words[1:], at=services.clock())
-    return Done(started_message(cluster, drill_id, "The result will follow here."), drill=(cluster, drill_id))
+def _drill(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
+    authorize(services, request.caller, "backup")
+    cluster = require_exact_cluster_id(services, command.args[0])
+    drill_id = request_drill(services, request.caller, cluster, *command.args[1:], at=services.clock())
+    return RequestResult(started_message(cluster, drill_id, "The result will follow here."), drill=(cluster, drill_id))
 
 
 def _drill_result(services: Services, cluster: str, drill_id: str, sleep: Sleep) -> Message:
@@ -127,23 +135,25 @@ def _drill_result(services: Services, cluster: str, drill_id: str, sleep: Sleep)
         return error_message(error, f"holdfast drill run {cluster}")
 
 
-def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> Done:
+def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     """Request a restore. The SNS topic later announces that the plan is ready for approval."""
-    permit(services, request.caller, "restore")
-    cluster = cluster_to_change(services, command.words[0])
-    backup = resolve_backup_id(services, cluster, (*command.words[1:], LATEST)[0])
-    change = request_of(cluster=cluster, backup=backup, mode=command.mode, allow=command.allow)
+    authorize(services, request.caller, "restore")
+    cluster = require_exact_cluster_id(services, command.args[0])
+    backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])
+    change = change_request(cluster=cluster, backup=backup, mode=command.mode, allow=command.allow)
     started = start_for(services, request.caller, change, request.id)
     taken_at, _ = parse_backup_id(backup)
     backup_age = age((services.clock() - taken_at).total_seconds())
-    summary = rich("{} requested a restore of {}", _requester_name(services, request), cluster)
-    data_loss = rich(
+    summary = format_markup("{} requested a restore of {}", _requester_name(services, request), cluster)
+    data_loss = format_markup(
         "The backup is from {}, {} ago: everything written since then will be lost.", minute(taken_at), backup_age
     )
-    next_step = rich("Nothing has been changed yet. The plan will appear here for approval in a minute or two.")
+    next_step = format_markup(
+        "Nothing has been changed yet. The plan will appear here for approval in a minute or two."
+    )
     first_message = message(
-        rich("{}. {} {}", summary, data_loss, next_step),
-        [rich("*{}*", summary), data_loss, next_step],
+        format_markup("{}. {} {}", summary, data_loss, next_step),
+        [format_markup("*{}*", summary), data_loss, next_step],
         command=f"holdfast restore status {started.run_id}",
     )
     return _announce(services, request, cluster, started, first_message)
@@ -157,77 +167,77 @@ def _announce(
     first_message: Message,
     *,
     follow_run: bool = False,
-) -> Done:
+) -> RequestResult:
     """Post the run's first message. The run continues even if that fails."""
     try:
-        begin(services, cluster, started.run_id, request.channel, first_message)
+        post_first_message(services, cluster, started.run_id, request.channel, first_message)
     except HoldfastError as error:
         lines = [
-            *lines_of(first_message),
-            rich("*The run continues without a message in this channel:* {}", error.message),
+            *section_lines(first_message),
+            format_markup("*The run continues without a message in this channel:* {}", error.message),
         ]
-        lines += [rich("*To do:* {}", error.hint)] if error.hint else []
-        return Done(message(first_message.text, lines, command=f"holdfast run watch {started.run_id}"))
-    return Done(run=started.run_id if follow_run else "")
+        lines += [format_markup("*To do:* {}", error.hint)] if error.hint else []
+        return RequestResult(message(first_message.text, lines, command=f"holdfast run watch {started.run_id}"))
+    return RequestResult(run=started.run_id if follow_run else "")
 
 
-def _button_click(services: Services, request: ChatRequest) -> Done:
+def _button_click(services: Services, request: ChatRequest) -> RequestResult:
     if request.action not in _BUTTONS:
         raise InvalidInputError("input_invalid", f"unknown button {request.action[:40]}")
     return _BUTTONS[request.action](services, request, approval_target(services, request.value))
 
 
-def _show_steps(services: Services, request: ChatRequest, target: ApprovalTarget) -> Done:
-    permit(services, request.caller, "view")
-    return Done(steps_message(plan_of(services, target)))
+def _show_steps(services: Services, request: ChatRequest, target: ApprovalTarget) -> RequestResult:
+    authorize(services, request.caller, "view")
+    return RequestResult(steps_message(pending_plan(services, target)))
 
 
-def _fill_dialog(services: Services, request: ChatRequest, target: ApprovalTarget) -> Done:
+def _fill_dialog(services: Services, request: ChatRequest, target: ApprovalTarget) -> RequestResult:
     """Fill the open dialog with the plan's facts, or with the reason why the user may not approve."""
     if request.view:
         try:
-            services.chat.update_view(request.view, dialog(services, request.caller, target))
+            services.chat.update_view(request.view, approval_dialog(services, request.caller, target))
         except PermanentError as error:
             # The user has already closed the dialog and expects no reply.
             if error.code != "slack_dialog_closed":
                 raise
-        return Done()
-    plan_of(services, target)
-    text = rich("Slack did not open the dialog. Press the button again, or approve on the command line.")
-    return Done(message(text, [text], command=f"holdfast restore approve {target.run_id}"))
+        return RequestResult()
+    pending_plan(services, target)
+    text = format_markup("Slack did not open the dialog. Press the button again, or approve on the command line.")
+    return RequestResult(message(text, [text], command=f"holdfast restore approve {target.run_id}"))
 
 
-def _deny(services: Services, request: ChatRequest, target: ApprovalTarget) -> Done:
+def _deny(services: Services, request: ChatRequest, target: ApprovalTarget) -> RequestResult:
     deny(services, request.caller, target)
-    text = rich("{} was denied: nothing was changed.", target.run_id)
-    return Done(message(text, [text], command=f"holdfast restore status {target.run_id}"))
+    text = format_markup("{} was denied: nothing was changed.", target.run_id)
+    return RequestResult(message(text, [text], command=f"holdfast restore status {target.run_id}"))
 
 
-def _dialog_submission(services: Services, request: ChatRequest) -> Done:
+def _dialog_submission(services: Services, request: ChatRequest) -> RequestResult:
     """Approve a run with the cluster id that was typed into the dialog."""
     target = approval_target(services, request.value)
     approve_run(services, request.caller, target, typed=request.text, reason=request.reason)
     if services.chat_notes.message(target.run_id):
-        return Done(run=target.run_id)
-    text = rich("{} is approved and starting.", target.run_id)
-    return Done(message(text, [text], command=f"holdfast run watch {target.run_id}"))
+        return RequestResult(run=target.run_id)
+    text = format_markup("{} is approved and starting.", target.run_id)
+    return RequestResult(message(text, [text], command=f"holdfast run watch {target.run_id}"))
 
 
 def _requester_name(services: Services, request: ChatRequest) -> str:
     return person_of(services.access.get(), request.caller)
 
 
-_HANDLERS: dict[str, Callable[[Services, ChatRequest], Done]] = {
+_HANDLERS: dict[str, Callable[[Services, ChatRequest], RequestResult]] = {
     "command": _command,
     "button": _button_click,
     "dialog": _dialog_submission,
 }
-_COMMANDS: dict[str, Callable[[Services, ChatRequest, ChatCommand], Done]] = {
+_COMMANDS: dict[str, Callable[[Services, ChatRequest, ChatCommand], RequestResult]] = {
     "backup": _backup,
     "drill": _drill,
     "restore": _restore,
 }
-_BUTTONS: dict[str, Callable[[Services, ChatRequest, ApprovalTarget], Done]] = {
+_BUTTONS: dict[str, Callable[[Services, ChatRequest, ApprovalTarget], RequestResult]] = {
     STEPS: _show_steps,
     APPROVE: _fill_dialog,
     DENY: _deny,

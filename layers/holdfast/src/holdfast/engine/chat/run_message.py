@@ -6,7 +6,7 @@ names the cluster, states what would be lost, and says that nothing has changed 
 
 from collections.abc import Callable, Iterator
 
-from holdfast.chat.blocks import Button, Markup, Message, message, rich
+from holdfast.chat.blocks import Button, Markup, Message, format_markup, message
 from holdfast.chat.dialogs import APPROVE
 from holdfast.engine.restore.commands import next_steps
 from holdfast.engine.restore.impact import estimate_impact
@@ -18,8 +18,8 @@ from holdfast.engine.services import Services
 from holdfast.models.approval import ApprovalRequest
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome, RunRecord
-from holdfast.notify.message import JOBS, body
-from holdfast.planning.access import caller_of, person_of
+from holdfast.notify.message import JOB_NAMES, body
+from holdfast.planning.access import parse_caller, person_of
 from holdfast.planning.restores.lost_nodes import describe_unreachable
 from holdfast.planning.text.figures import human_bytes, human_seconds, minute
 
@@ -34,7 +34,7 @@ _SYMBOLS: dict[State, str] = {
     "not taken back": "✗",
 }
 
-type Names = Callable[[str], str]
+type DisplayName = Callable[[str], str]
 
 
 def run_message(services: Services, cluster_id: str, run_id: str) -> tuple[Message, bool]:
@@ -44,7 +44,9 @@ def run_message(services: Services, cluster_id: str, run_id: str) -> tuple[Messa
         return _backup_message(record), record.outcome is not None
     status, access = brief_status(services, record), services.access.get()
     marks = Journal(services, run_of(record)).marks if status.plan and not record.outcome else frozenset()
-    return _change_message(status, marks, lambda name: person_of(access, caller_of(name))), record.outcome is not None
+    return _change_message(
+        status, marks, lambda name: person_of(access, parse_caller(name))
+    ), record.outcome is not None
 
 
 def brief_status(services: Services, record: RunRecord) -> ChangeStatus:
@@ -61,18 +63,20 @@ def brief_status(services: Services, record: RunRecord) -> ChangeStatus:
 
 def steps_message(plan: RestorePlan) -> Message:
     """List every step of a plan for the approver."""
-    lines = [rich("*{}* steps of `{}`", len(plan.steps), plan.run_id)]
+    lines = [format_markup("*{}* steps of `{}`", len(plan.steps), plan.run_id)]
     for number, step in enumerate(plan.steps, start=1):
         if step.no_return:
             lines.append(Markup("*Point of no return: from here on, a failure stops the run without a rollback*"))
         nodes = ", ".join(each.node for each in step.commands) or "Holdfast itself"
-        lines.append(rich("{}. *{}* {} ({})", number, step.name, step.title, nodes))
+        lines.append(format_markup("{}. *{}* {} ({})", number, step.name, step.title, nodes))
     return message(
-        rich("The steps of {}", plan.run_id), lines, command=f"holdfast restore approve {plan.run_id} --verbose"
+        format_markup("The steps of {}", plan.run_id),
+        lines,
+        command=f"holdfast restore approve {plan.run_id} --verbose",
     )
 
 
-def _change_message(status: ChangeStatus, marks: frozenset[Mark], display_name: Names) -> Message:
+def _change_message(status: ChangeStatus, marks: frozenset[Mark], display_name: DisplayName) -> Message:
     outcome = status.record.outcome
     if outcome is not None:
         return _outcome_message(outcome, next_steps(status))
@@ -82,77 +86,81 @@ def _change_message(status: ChangeStatus, marks: frozenset[Mark], display_name: 
 
 
 def _approval_request(
-    status: ChangeStatus, plan: RestorePlan, question: ApprovalRequest, display_name: Names
+    status: ChangeStatus, plan: RestorePlan, question: ApprovalRequest, display_name: DisplayName
 ) -> Message:
-    headline = rich("The {} of {} is waiting for approval", JOBS[plan.job], plan.cluster_id)
+    headline = format_markup("The {} of {} is waiting for approval", JOB_NAMES[plan.job], plan.cluster_id)
     impact = dict(estimate_impact(plan))
-    data_loss = rich(" Backup {}. Lost: {}.", impact["backup"], impact["lost"]) if "lost" in impact else Markup()
+    data_loss = (
+        format_markup(" Backup {}. Lost: {}.", impact["backup"], impact["lost"]) if "lost" in impact else Markup()
+    )
     value = f"{plan.run_id} {question.digest}"
     return message(
-        rich("{}.{} Nothing has been changed yet.", headline, data_loss),
+        format_markup("{}.{} Nothing has been changed yet.", headline, data_loss),
         [
-            rich("*{}*", headline),
-            *(rich("*{}:* {}", name[0].upper() + name[1:], text) for name, text in impact.items()),
+            format_markup("*{}*", headline),
+            *(format_markup("*{}:* {}", name[0].upper() + name[1:], text) for name, text in impact.items()),
             *_plan_facts(plan, display_name),
             *_self_approvals(status, display_name),
-            rich("Nothing has been changed yet. The request expires at {}.", minute(question.expires_at)),
+            format_markup("Nothing has been changed yet. The request expires at {}.", minute(question.expires_at)),
         ],
         buttons=[
             Button("Show the steps", STEPS, value),
             Button("Approve…", APPROVE, value, style="danger"),
-            Button("Deny", DENY, value, sure="The run ends, and nothing is changed."),
+            Button("Deny", DENY, value, confirmation="The run ends, and nothing is changed."),
         ],
         command=f"holdfast restore approve {plan.run_id}",
     )
 
 
-def _plan_facts(plan: RestorePlan, display_name: Names) -> Iterator[Markup]:
+def _plan_facts(plan: RestorePlan, display_name: DisplayName) -> Iterator[Markup]:
     nodes = sorted({command.node for step in plan.steps for command in step.commands})
     no_return_step = next((step.name for step in plan.steps if step.no_return), "")
     rollback_note = f"; everything can be rolled back until {no_return_step} begins" if no_return_step else ""
-    yield rich("*Steps:* {} on {}{}", len(plan.steps), ", ".join(nodes) or "no node", rollback_note)
+    yield format_markup("*Steps:* {} on {}{}", len(plan.steps), ", ".join(nodes) or "no node", rollback_note)
     if plan.emergency:
-        yield rich("*Saved first:* the current database, as backup `{}`", plan.emergency)
-    yield rich("*Requested by:* {}", display_name(plan.requested_by) if plan.requested_by else "unknown")
+        yield format_markup("*Saved first:* the current database, as backup `{}`", plan.emergency)
+    yield format_markup("*Requested by:* {}", display_name(plan.requested_by) if plan.requested_by else "unknown")
     if plan.allowed:
-        yield rich("*Overridden checks:* {}", ", ".join(plan.allowed))
+        yield format_markup("*Overridden checks:* {}", ", ".join(plan.allowed))
     for finding in plan.findings:
         if finding.level == "warn":
-            yield rich("*Warning:* {}", finding.text)
+            yield format_markup("*Warning:* {}", finding.text)
             if finding.hint:
-                yield rich("      *To do:* {}", finding.hint)
+                yield format_markup("      *To do:* {}", finding.hint)
 
 
-def _self_approvals(status: ChangeStatus, display_name: Names) -> Iterator[Markup]:
+def _self_approvals(status: ChangeStatus, display_name: DisplayName) -> Iterator[Markup]:
     """Yield a line for each requester who intends to approve their own run."""
     for decision in status.decisions:
         if decision.what == "announce":
-            yield rich(
+            yield format_markup(
                 "*{} wants to approve their own request.* Reason: {}", display_name(decision.by), decision.reason
             )
 
 
-def _progress_message(status: ChangeStatus, marks: frozenset[Mark], display_name: Names) -> Message:
+def _progress_message(status: ChangeStatus, marks: frozenset[Mark], display_name: DisplayName) -> Message:
     record = status.record
     states = step_states(status.plan, marks) if status.plan else ()
-    headline = rich("The {} of {} is running", JOBS[record.job], record.cluster_id)
+    headline = format_markup("The {} of {} is running", JOB_NAMES[record.job], record.cluster_id)
     done = sum(state.state == "done" for state in states)
-    completed = rich(": {} of {} steps are done", done, len(states)) if done else Markup()
-    lines = [rich("*{}*{}", headline, completed)]
+    completed = format_markup(": {} of {} steps are done", done, len(states)) if done else Markup()
+    lines = [format_markup("*{}*{}", headline, completed)]
     if status.approval:
         lines.append(
-            rich("Approved by {} at {}", display_name(status.approval.approved_by), minute(status.approval.approved_at))
+            format_markup(
+                "Approved by {} at {}", display_name(status.approval.approved_by), minute(status.approval.approved_at)
+            )
         )
     if status.plan is None:
         lines.append(Markup("Checking the nodes and making the plan. Nothing has been changed yet."))
     for state in states:
-        active_nodes = state.of("at work", "failed", "going back", "not taken back")
-        nodes = rich(" on {}", ", ".join(active_nodes)) if active_nodes else Markup()
+        active_nodes = state.nodes_in("at work", "failed", "going back", "not taken back")
+        nodes = format_markup(" on {}", ", ".join(active_nodes)) if active_nodes else Markup()
         no_return_step = Markup(" (point of no return)") if state.step.no_return else Markup()
-        lines.append(rich("{} {}{}{}", _SYMBOLS[state.state], state.step.name, nodes, no_return_step))
-    lines += [rich("{}: {}", node, text) for node, text in record.progress.said.items()]
-    lines += [rich("*{}*", line) for line in describe_unreachable(record.progress.away)]
-    return message(rich("{}{}", headline, completed), lines, command=f"holdfast run watch {record.run_id}")
+        lines.append(format_markup("{} {}{}{}", _SYMBOLS[state.state], state.step.name, nodes, no_return_step))
+    lines += [format_markup("{}: {}", node, text) for node, text in record.progress.said.items()]
+    lines += [format_markup("*{}*", line) for line in describe_unreachable(record.progress.away)]
+    return message(format_markup("{}{}", headline, completed), lines, command=f"holdfast run watch {record.run_id}")
 
 
 def _backup_message(record: RunRecord) -> Message:
@@ -160,26 +168,30 @@ def _backup_message(record: RunRecord) -> Message:
         return _outcome_message(record.outcome, ())
     progress = record.progress
     completed = f" ({progress.done * 100 // progress.total} %)" if progress.total else ""
-    headline = rich("The backup of {} is running", record.cluster_id)
-    lines = [rich("*{}:* {}{}", headline, progress.phase, completed)]
-    return message(rich("{}: {}", headline, progress.phase), lines, command=f"holdfast run watch {record.run_id}")
+    headline = format_markup("The backup of {} is running", record.cluster_id)
+    lines = [format_markup("*{}:* {}{}", headline, progress.phase, completed)]
+    return message(
+        format_markup("{}: {}", headline, progress.phase), lines, command=f"holdfast run watch {record.run_id}"
+    )
 
 
 def _outcome_message(outcome: Outcome, suggestions: tuple[str, ...]) -> Message:
     headline = body(outcome).partition("\n")[0]
     duration = human_seconds((outcome.finished_at - outcome.started_at).total_seconds())
-    lines = [rich("*{}* It took {}.", headline, duration)]
-    text = rich("{}", headline)
+    lines = [format_markup("*{}* It took {}.", headline, duration)]
+    text = format_markup("{}", headline)
     if outcome.figures:
         lines.append(
-            rich("{} of database, {} stored", human_bytes(outcome.figures.raw_size), human_bytes(outcome.figures.size))
+            format_markup(
+                "{} of database, {} stored", human_bytes(outcome.figures.raw_size), human_bytes(outcome.figures.size)
+            )
         )
     if outcome.error:
-        lines.append(rich("{} (`{}`)", outcome.error.message, outcome.error.shown))
-        lines += [rich("*To do:* {}", outcome.error.hint)] if outcome.error.hint else []
-        text = rich("{} {}", text, outcome.error.message)
+        lines.append(format_markup("{} (`{}`)", outcome.error.message, outcome.error.display_code))
+        lines += [format_markup("*To do:* {}", outcome.error.hint)] if outcome.error.hint else []
+        text = format_markup("{} {}", text, outcome.error.message)
     else:
-        lines += [rich("*Next:* {}", each) for each in suggestions]
-    lines += [rich("*Warning:* {}", warning) for warning in outcome.warnings]
+        lines += [format_markup("*Next:* {}", each) for each in suggestions]
+    lines += [format_markup("*Warning:* {}", warning) for warning in outcome.warnings]
     subcommand = "run show" if outcome.job == "backup" else "restore status"
     return message(text, lines, command=f"holdfast {subcommand} {outcome.run_id}")

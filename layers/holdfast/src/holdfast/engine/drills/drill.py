@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.engine.backups.readback import read_back
-from holdfast.engine.backups.server_token import never_verified
+from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.backups.verification import compare as compare_with_manifest
 from holdfast.engine.backups.verification import find_report
@@ -37,8 +37,8 @@ from holdfast.objects.encryption import Keyring
 from holdfast.planning.drills.record_key import log_key
 from holdfast.planning.drills.tools import add_command, upstream_version
 from holdfast.planning.drills.verdict import compare, skipped
-from holdfast.planning.etcd_versions import can_bump
-from holdfast.planning.naming import MANIFEST, backup_key, parse_backup_id, token_of_run
+from holdfast.planning.etcd_versions import can_bump_revision
+from holdfast.planning.naming import MANIFEST, backup_key, initial_cluster_token, parse_backup_id
 from holdfast.planning.restores.restore_plan import revision_bump
 from holdfast.planning.text.figures import human_bytes
 from holdfast.testbed.base import RestoredEtcd, Testbed
@@ -131,8 +131,14 @@ class _Drill:
         with progress.step("verify"):
             database = self._verify(signed, snapshot)
         with progress.step("restore"):
-            bump = revision_bump(database.head.revision, self._services.clock()) if can_bump(restorer.version) else 0
-            flags = testbed.restore(restorer.path, snapshot, token=token_of_run(progress.record.drill_id), bump=bump)
+            bump = (
+                revision_bump(database.head.revision, self._services.clock())
+                if can_bump_revision(restorer.version)
+                else 0
+            )
+            flags = testbed.restore(
+                restorer.path, snapshot, token=initial_cluster_token(progress.record.drill_id), bump=bump
+            )
             progress.update(restore_flags=flags)
             snapshot.unlink()
         with progress.step("start"):
@@ -168,7 +174,7 @@ class _Drill:
         progress.update(kubernetes_version=kubernetes_version_of(services, manifest))
         check_size(services.reader, manifest.snapshot)
         progress.update(level="stored")
-        if refusal := never_verified(manifest):
+        if refusal := unverifiable_error(manifest):
             raise refusal
         return signed
 

@@ -13,7 +13,7 @@ from holdfast.executions.base import ExecutionView
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.planning.drills.record_key import drill_time, execution_name, log_key
 from holdfast.planning.text.failure import error_of
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
 _POLL_S = 1.0
 # Step Functions is eventually consistent: an execution that has just started may not be visible yet.
@@ -33,7 +33,7 @@ def resolve_drill(services: Services, cluster_id: str, typed: str) -> DrillRecor
     else:
         matches = [each for each in entries if each.drill_id.lower().startswith(part) or each.drill_id[-6:] == part]
     if len(matches) > 1:
-        ids = first_of([each.drill_id for each in matches], 5)
+        ids = join_first([each.drill_id for each in matches], 5)
         raise InvalidInputError(
             "id_ambiguous", f"{text} matches {len(matches)} drills: {ids}", hint="Type more of the id."
         )

@@ -4,13 +4,13 @@ from datetime import datetime
 
 from holdfast.engine.drills.records import find_record
 from holdfast.engine.drills.start import drill_request, start_drill
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST, resolve_backup_id
 from holdfast.errors import PermanentError
 from holdfast.models.access import Caller
 from holdfast.models.drill import DrillRecord
-from holdfast.planning.access import text_of
+from holdfast.planning.access import format_caller
 from holdfast.planning.drills.record_key import execution_name, new_drill_id
 
 
@@ -22,7 +22,7 @@ def request_drill(services: Services, caller: Caller, cluster_id: str, backup: s
     """
     services.clusters.get(cluster_id)
     backup_id = resolve_backup_id(services, cluster_id, backup)
-    request = drill_request(services, cluster_id, backup_id, typed=backup, started_by=text_of(caller))
+    request = drill_request(services, cluster_id, backup_id, typed=backup, started_by=format_caller(caller))
     drill_id = new_drill_id(at, request.model_dump_json())
     start_drill(services, request, drill_id)
     return drill_id
@@ -31,7 +31,7 @@ def request_drill(services: Services, caller: Caller, cluster_id: str, backup: s
 def poll_drill(services: Services, cluster_id: str, drill_id: str) -> DrillRecord | None:
     """Return a drill's record, or None while it is running. Raises PermanentError `drill_unknown`."""
     # Read the execution first: a drill writes its record before its execution ends.
-    execution = if_known(lambda: services.drills.view(execution_name(cluster_id, drill_id)))
+    execution = none_if_run_unknown(lambda: services.drills.view(execution_name(cluster_id, drill_id)))
     record = find_record(services.reader, cluster_id, drill_id)
     if record is None and (execution is None or execution.status != "RUNNING"):
         hint = f"List its drills: holdfast drill list {cluster_id}"

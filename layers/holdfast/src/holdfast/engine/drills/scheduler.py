@@ -20,7 +20,7 @@ from holdfast.models.drill import DrillEntry, DrillRecord, DrillRequest
 from holdfast.models.drill_schedule import ScheduledDrills
 from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.planning.drills.schedule import SCHEDULER, WEEK, choose_older, due_reason, is_in_slot, version_changed
-from holdfast.planning.schedules.groups import as_scheduled
+from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.planning.text.name_lists import summarize
 from holdfast.storage.base import ObjectReader
 
@@ -34,7 +34,9 @@ def schedule_drills(services: Services, now: datetime) -> ScheduledDrills:
     cluster fails, but only after all the others have been handled.
     """
     registered, _ = services.clusters.readable()
-    specs = [spec for spec in as_scheduled(registered) if is_in_slot(spec.id, now) and not spec.drill.paused]
+    specs = [
+        spec for spec in with_effective_schedules(registered) if is_in_slot(spec.id, now) and not spec.drill.paused
+    ]
     reader = services.reader
     started: dict[str, str] = {}
     errors: dict[str, HoldfastError] = {}

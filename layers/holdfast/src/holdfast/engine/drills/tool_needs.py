@@ -10,7 +10,7 @@ from holdfast.engine.restore.observe import load_backup_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import Manifest
-from holdfast.models.drill import StoredTool, ToolName, ToolNeed
+from holdfast.models.drill import MissingTool, StoredTool, ToolName
 from holdfast.planning.drills.tools import FUNCTION_ARCH, best_version, upstream_version, version_order
 
 _THREADS = 16
@@ -27,7 +27,7 @@ def kubernetes_version_of(services: Services, manifest: Manifest) -> str:
     return max(filter(None, versions), key=version_order, default="")
 
 
-def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[list[ToolNeed], list[str]]:
+def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[list[MissingTool], list[str]]:
     """Return the tools that are missing from `stored`, and a note for each cluster that cannot be read.
 
     Each cluster's newest verified backup determines which tools the cluster needs.
@@ -48,7 +48,7 @@ def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[lis
             if version and not best_version(available, version):
                 by_minor[name, version_order(version)[:2]][cluster] = version
     needs = [
-        ToolNeed(
+        MissingTool(
             name=name, version=max(version_by_cluster.values(), key=version_order), clusters=tuple(version_by_cluster)
         )
         for (name, _), version_by_cluster in sorted(by_minor.items())

@@ -19,7 +19,7 @@ from holdfast.models.drill import DrillRecord
 from holdfast.models.evidence import BackupEvidence, Period, RestoreEvidence
 from holdfast.models.run import Outcome
 from holdfast.planning.drills.record_key import record_key
-from holdfast.planning.evidence.report import LEVELS, Audit, StoreRecords, TrailRecords
+from holdfast.planning.evidence.report import LEVELS, AuditContext, StoreRecords, TrailRecords
 from holdfast.planning.naming import (
     GZIPPED_SNAPSHOT,
     SNAPSHOT,
@@ -50,7 +50,7 @@ class _RestoreRequest(StoredModel):
     allowed: tuple[str, ...] = ()
 
 
-def read_trail(trail: ObjectReader, loader: Loader, audit: Audit, cluster_id: str) -> TrailRecords:
+def read_trail(trail: ObjectReader, loader: Loader, audit: AuditContext, cluster_id: str) -> TrailRecords:
     window = audit.window
     first_id, last_id = f"{window.start:%Y%m%dT%H%M%S}", f"{window.end:%Y%m%dT%H%M%S}"
 
@@ -65,7 +65,7 @@ def read_trail(trail: ObjectReader, loader: Loader, audit: Audit, cluster_id: st
     )
 
 
-def read_store(services: Services, loader: Loader, audit: Audit, cluster_id: str) -> StoreRecords:
+def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_id: str) -> StoreRecords:
     reader, window = services.reader, audit.window
     existing = [entry for entry in scan_objects(reader, cluster_id) if entry.state in LEVELS]
     copies = _replica_sizes(services, loader, cluster_id)

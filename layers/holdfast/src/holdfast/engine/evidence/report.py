@@ -10,6 +10,7 @@ from pydantic import ValidationError
 from holdfast import __version__
 from holdfast.engine.evidence.cluster_records import read_store, read_trail
 from holdfast.engine.evidence.trail import Loader, entries
+from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError
 from holdfast.models.audit import ACCESS, INSTALLATION, Configuration
@@ -19,11 +20,11 @@ from holdfast.models.run import UNKNOWN_CLUSTER
 from holdfast.planning.evidence.history import History
 from holdfast.planning.evidence.period import elapsed
 from holdfast.planning.evidence.population import coverage, firings
-from holdfast.planning.evidence.report import Audit, StoreRecords, cluster_evidence, in_scope
+from holdfast.planning.evidence.report import AuditContext, StoreRecords, cluster_evidence, in_scope
 
 # The maximum number of scheduled backups in one report. Each takes up to five requests, and the evidence function times
 # out after 15 minutes.
-MAX_EXPECTED = 35_000
+MAX_EXPECTED_BACKUPS = 35_000
 _THREADS = 10
 _CLUSTER_FOLDER = re.compile(r"([a-z0-9](?:[a-z0-9-]{0,46}[a-z0-9])?)/")
 
@@ -39,12 +40,12 @@ def build_report(services: Services, period: Period, clusters: Sequence[str] = (
         loader, trail = Loader(pool), services.audit_trail
         history = History(loader.load(trail, Configuration, [each.key for each in entries(trail, Configuration)]))
         installation = InstallationFacts.model_validate(history.last_settings(INSTALLATION, period.end))
-        facts = _facts(services, loader, Audit(period, history, installation, now), sorted(set(clusters)))
+        facts = _facts(services, loader, AuditContext(period, history, installation, now), sorted(set(clusters)))
     return EvidenceReport(created_at=now, holdfast_version=__version__, facts_sha256=facts.sha256(), facts=facts)
 
 
-def known_clusters(services: Services, named: Sequence[str] = ()) -> Sequence[str]:
-    """Return `named`, or else every cluster that has records, including removed ones.
+def known_clusters(services: Services, selection: Sequence[str] = ()) -> Sequence[str]:
+    """Return `selection`, or else every cluster that has records, including removed ones.
 
     Raises PermanentError `cluster_unknown` if a named cluster has no records.
     """
@@ -52,14 +53,14 @@ def known_clusters(services: Services, named: Sequence[str] = ()) -> Sequence[st
     folders = {match[1] for folder in trail.folders("") if (match := _CLUSTER_FOLDER.fullmatch(folder))}
     recorded = {entry.subject for entry in entries(trail, Configuration)} - {ACCESS, INSTALLATION}
     known = recorded | (folders - {UNKNOWN_CLUSTER})
-    for name in named:
+    for name in selection:
         if name not in known:
             text = f"there are no records of cluster {name[:60]!r}"
             raise PermanentError("cluster_unknown", text, hint="List the clusters: holdfast cluster list")
-    return named or sorted(known)
+    return selection or sorted(known)
 
 
-def _facts(services: Services, loader: Loader, audit: Audit, selection: Sequence[str]) -> Facts:
+def _facts(services: Services, loader: Loader, audit: AuditContext, selection: Sequence[str]) -> Facts:
     cluster_ids = known_clusters(services, selection)
     _check_size(audit, cluster_ids)
     examined = (_collect_evidence(services, loader, audit, cluster_id) for cluster_id in cluster_ids)
@@ -78,24 +79,24 @@ def _facts(services: Services, loader: Loader, audit: Audit, selection: Sequence
     )
 
 
-def _check_size(audit: Audit, cluster_ids: Sequence[str]) -> None:
+def _check_size(audit: AuditContext, cluster_ids: Sequence[str]) -> None:
     spans = (span for cluster_id in cluster_ids for span in audit.history.schedules(cluster_id, audit.period))
     due = (firing for span in spans for firing in firings(span, audit.period))
-    if next(islice(due, MAX_EXPECTED, None), None):
+    if next(islice(due, MAX_EXPECTED_BACKUPS, None), None):
         raise InvalidInputError(
             "evidence_too_large",
-            f"the report would list more than {MAX_EXPECTED:,} expected backups",
+            f"the report would list more than {MAX_EXPECTED_BACKUPS:,} expected backups",
             hint="Choose a shorter period, or select clusters with --cluster.",
         )
 
 
-def _collect_evidence(services: Services, loader: Loader, audit: Audit, cluster_id: str) -> ClusterEvidence:
+def _collect_evidence(services: Services, loader: Loader, audit: AuditContext, cluster_id: str) -> ClusterEvidence:
     """Collect a cluster's evidence. A permanent store error is listed as unreadable; a transient one is raised."""
     store = StoreRecords()
     try:
         if settings := audit.history.last_settings(cluster_id, audit.now):
             # This locates the cluster's store without the registry, so it also works after the cluster was removed.
-            services.keep_to(ClusterSpec.model_validate(settings))
+            pin_storage(services, ClusterSpec.model_validate(settings))
         store = read_store(services, loader, audit, cluster_id)
     except ValidationError:
         loader.unreadable.append(f"store of {cluster_id}: this version cannot read the cluster's settings")

@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.transports.cluster_api import ApiResponse, Body, ClusterApi, Method
 
 type Object = dict[str, Any]
@@ -134,7 +134,7 @@ def _error(method: Method, path: str, response: ApiResponse) -> HoldfastError:
     if response.status == HTTPStatus.UNAUTHORIZED:
         return PermanentError("kubernetes_unauthorized", text, hint="Renew the kubeconfig's token or certificate.")
     if response.status == HTTPStatus.FORBIDDEN:
-        text = f"{text}: {plain(str(response.body.get('message', '')))}"
+        text = f"{text}: {sanitize(str(response.body.get('message', '')))}"
         return PermanentError(
             "kubernetes_forbidden", text, hint="Grant the kubeconfig's user get and list on this resource."
         )

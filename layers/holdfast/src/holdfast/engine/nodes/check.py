@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from holdfast.engine.backups.own_snapshots import in_bucket
+from holdfast.engine.backups.own_snapshots import list_bucket_snapshots
 from holdfast.engine.catalogue.signing import signing_findings
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport, observe_cluster
 from holdfast.engine.services import Services
@@ -17,7 +17,7 @@ from holdfast.models.storage import Side
 from holdfast.planning.installation.store_findings import store_findings
 
 
-class Checked(Model):
+class ClusterCheck(Model):
     """The result of a check. `choice` is the member that a backup would use, or None if no member is usable."""
 
     cluster_id: str
@@ -32,7 +32,9 @@ class Checked(Model):
         return self.choice is None or any(finding.level == "refuse" for finding in self.findings)
 
 
-def check_cluster(services: Services, spec: ClusterSpec, check_id: str, *, wait: Callable[[Pending], None]) -> Checked:
+def check_cluster(
+    services: Services, spec: ClusterSpec, check_id: str, *, wait: Callable[[Pending], None]
+) -> ClusterCheck:
     """Check a cluster, calling `wait` between polls. Raises an error if the cluster is entirely unreachable.
 
     The check takes no lease, and writes only temporary probe objects to the cluster's store.
@@ -42,7 +44,7 @@ def check_cluster(services: Services, spec: ClusterSpec, check_id: str, *, wait:
     while isinstance(observed, Pending):
         wait(observed)
         observed = observe_cluster(services, spec, check_id, observed)
-    result = checked(spec.id, observed, (*signing_findings(services.signing), *store_results))
+    result = check_result(spec.id, observed, (*signing_findings(services.signing), *store_results))
     if result.choice is None or node_transport(spec.transport) is not None:
         return result
     snapshot_findings = _snapshot_findings(services, spec, result.choice.endpoint)
@@ -65,7 +67,7 @@ def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tup
     sides: tuple[Side, ...] = ("snapshots",) if isinstance(spec.transport, EtcdTransport) else ("snapshots", "secrets")
     probes = (services.store_probe.look(spec.id, storage, side, check_id) for side in sides)
     locks = spec.lock is not None
-    return tuple(finding for facts in probes for finding in store_findings(storage, facts, locks=locks))
+    return tuple(finding for facts in probes for finding in store_findings(storage, facts, require_lock=locks))
 
 
 def _own_snapshot_findings(services: Services, spec: ClusterSpec) -> tuple[Finding, ...]:
@@ -73,7 +75,7 @@ def _own_snapshot_findings(services: Services, spec: ClusterSpec) -> tuple[Findi
     if spec.own_snapshots is None:
         return ()
     try:
-        snapshots = in_bucket(services, spec)
+        snapshots = list_bucket_snapshots(services, spec)
     except HoldfastError as error:
         level = refuse if spec.schedule is not None and spec.schedule.adopt else warn
         return (level(error.code, f"own snapshots: {error.message}", error.hint),)
@@ -81,17 +83,19 @@ def _own_snapshot_findings(services: Services, spec: ClusterSpec) -> tuple[Findi
     return (info("own_snapshots", f"own snapshots in {spec.own_snapshots.bucket}: {summary}"),)
 
 
-def checked(cluster_id: str, seen: ClusterObservation, more: tuple[Finding, ...] = ()) -> Checked:
-    findings, choice = [*seen.findings, *more], None
+def check_result(
+    cluster_id: str, observed: ClusterObservation, extra_findings: tuple[Finding, ...] = ()
+) -> ClusterCheck:
+    findings, choice = [*observed.findings, *extra_findings], None
     try:
-        choice = seen.choose()
+        choice = observed.choose()
     except RefusedError as error:
         findings.append(refuse(error.code, error.message, error.hint))
-    return Checked(
+    return ClusterCheck(
         cluster_id=cluster_id,
         findings=tuple(findings),
         choice=choice,
-        members=seen.etcd.statuses,
-        nodes=seen.surveys,
-        failures=seen.etcd.failures,
+        members=observed.etcd.statuses,
+        nodes=observed.surveys,
+        failures=observed.etcd.failures,
     )

@@ -6,14 +6,14 @@ from contextlib import closing
 from holdfast.distributions import ALL
 from holdfast.distributions.base import CertificateRequests
 from holdfast.engine.nodes.host_query import query_host
-from holdfast.engine.nodes.node_steps import report_of
+from holdfast.engine.nodes.node_steps import parse_step_report
 from holdfast.engine.restore.observe import transport_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.csr import CsrPage, CsrReport, Verdict
 from holdfast.models.run import Pending
-from holdfast.planning.restores.member_planner import no_csrs
+from holdfast.planning.restores.member_planner import csrs_unsupported_error
 from holdfast.transports.base import Transport
 
 
@@ -25,7 +25,7 @@ def require_csr_support(spec: ClusterSpec) -> None:
 def _csrs(spec: ClusterSpec) -> CertificateRequests:
     csrs = next((each.csrs for each in ALL if each.name == spec.driver), None)
     if csrs is None:
-        raise no_csrs(spec)
+        raise csrs_unsupported_error(spec)
     return csrs
 
 
@@ -34,19 +34,20 @@ def inspect_csrs(
     spec: ClusterSpec,
     look_id: str,
     *,
-    named: frozenset[str] = frozenset(),
+    expected_nodes: frozenset[str] = frozenset(),
     wait: Callable[[Pending], None],
 ) -> CsrReport:
     """List the requests through the first control-plane host that responds, or raise the last host's error.
 
-    This changes nothing, and calls `wait` between polls. `named` lists new nodes that are expected to send requests.
+    This changes nothing, and calls `wait` between polls. `expected_nodes` lists new nodes that are expected to send
+    requests.
     """
     csrs = _csrs(spec)
     with closing(services.nodes(transport_of(spec))) as transport:
         last_error: HoldfastError | None = None
         for host in transport.nodes:
             try:
-                return _CsrPager(services, csrs, transport, host, look_id, wait).report(named)
+                return _CsrPager(services, csrs, transport, host, look_id, wait).report(expected_nodes)
             except HoldfastError as error:
                 last_error = error
     if last_error is None:
@@ -95,4 +96,4 @@ class _CsrPager:
             clock=self._services.clock,
             wait=self._wait,
         )
-        return report_of(self._host, result, CsrPage)
+        return parse_step_report(self._host, result, CsrPage)

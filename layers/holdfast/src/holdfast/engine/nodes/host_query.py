@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from datetime import datetime
 
-from holdfast.engine.nodes.node_steps import first_step, poll_steps
+from holdfast.engine.nodes.node_steps import new_step, poll_steps
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import NodeStep
 from holdfast.models.run import Pending
@@ -24,10 +24,10 @@ def query_host(
 ) -> CommandResult:
     """Run a command on a host, calling `wait` between polls. `name` and `number` must be unique within `look_id`."""
     since = clock()
-    steps: tuple[NodeStep, ...] = (first_step(host, look_id, name, "list", since, attempt=number),)
+    steps: tuple[NodeStep, ...] = (new_step(host, look_id, name, "list", since, attempt=number),)
     while True:
         now = clock()
-        polled = poll_steps(transport, steps, lambda _host: command, now, patient=False)
+        polled = poll_steps(transport, steps, lambda _host: command, now, wait_for_node=False)
         if host in polled.done:
             return polled.done[host]
         if host in polled.failed:

@@ -4,14 +4,14 @@ from collections.abc import Callable
 
 from holdfast.distributions import planner_of
 from holdfast.engine.nodes.observe import observe_cluster
-from holdfast.engine.restore.observe import newest_files, observe_for_restore
+from holdfast.engine.restore.observe import newest_backup_for_node, observe_for_restore
 from holdfast.engine.services import Services
 from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
 from holdfast.models.members import MemberReport
 from holdfast.models.restore import StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.restores.members import member_report, nodes_without_files
-from holdfast.planning.restores.restore_seen import ObservedCluster
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 
 
 def inspect_members(
@@ -20,7 +20,7 @@ def inspect_members(
     """Query the members without a lease, calling `wait` between polls. Raises an error if none is reachable."""
     if isinstance(spec.transport, SshTransport | SsmTransport):
         observed = _observe_through_nodes(services, spec, look_id, wait)
-        newest = {node: newest_files(services, spec.id, node) for node in nodes_without_files(spec, observed)}
+        newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
         files = {node: backup for node, backup in newest.items() if backup}
         return member_report(planner_of(spec.driver), spec, observed, services.clock(), files)
     observed = _observe_directly(services, spec, look_id, wait)
@@ -32,7 +32,7 @@ def _observe_through_nodes(
 ) -> ObservedCluster:
     observed: StartedPoll | ObservedCluster = observe_for_restore(services, spec, look_id, None, None)
     while isinstance(observed, StartedPoll):
-        wait(observed.waits_for)
+        wait(observed.pending)
         observed = observe_for_restore(services, spec, look_id, observed, None)
     return observed
 

@@ -35,7 +35,7 @@ def files_for_new_hosts(services: Services, manifest: Manifest) -> Mapping[str, 
     for bundle in manifest.bundles:
         content = _extract(services.secrets_reader, bundle, driver.state_file)
         if content is not None:
-            return driver.for_new_hosts(content)
+            return driver.new_host_files(content)
     raise PermanentError(
         "state_file_missing",
         f"no secrets bundle of {manifest.backup_id} contains {driver.state_file}",
@@ -68,7 +68,7 @@ def next_commands(services: Services, manifest: Manifest, folder: str) -> tuple[
     """Return the commands that restore the cluster from the files in `folder`."""
     registered, _ = services.clusters.readable()
     spec = next((each for each in registered if each.id == manifest.cluster_id), None)
-    return distribution_of(manifest.source.driver).on_new_hosts(spec, folder)
+    return distribution_of(manifest.source.driver).new_host_commands(spec, folder)
 
 
 def _extract(reader: ObjectReader, bundle: SecretsBundle, name: str) -> bytes | None:

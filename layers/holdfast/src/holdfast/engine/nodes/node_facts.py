@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from holdfast.distributions.base import Distribution
-from holdfast.engine.nodes.node_steps import PollResult, first_step, poll_short_steps
+from holdfast.engine.nodes.node_steps import PollResult, new_step, poll_short_steps
 from holdfast.errors import HoldfastError, PermanentError, combine_errors
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import EtcdLayout, NodeEtcd, NodeStep, NodeSurvey
 from holdfast.models.run import Pending
-from holdfast.planning.node_facts import assemble
+from holdfast.planning.node_facts import merge_etcd_reports
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport
 
@@ -33,14 +33,14 @@ class NodeReports:
 
     @property
     def etcd(self) -> EtcdFacts:
-        return assemble(self.surveys, self.etcds, self.failures)
+        return merge_etcd_reports(self.surveys, self.etcds, self.failures)
 
     @property
     def nodes(self) -> dict[str, str]:
         """Node names by member id, for the members that responded."""
         return {each.status.member_id: each.node for each in self.etcds}
 
-    def nobody(self, cluster_id: str = "ID") -> HoldfastError:
+    def no_response_error(self, cluster_id: str = "ID") -> HoldfastError:
         """Return the error to raise if no node responded, or if etcd did not respond on any node."""
         reports = [(failure.code, failure.message) for failure in self.failures]
         hint = "Fix the problem on at least one node, then try again."
@@ -84,7 +84,7 @@ def query_nodes(
     if isinstance(reports, Pending):
         return reports
     if not reports.surveys:
-        raise reports.nobody(cluster_id)
+        raise reports.no_response_error(cluster_id)
     if not any(survey.etcd for survey in reports.surveys):
         nodes = ", ".join(f"{survey.node} ({survey.etcd_problem or survey.topology})" for survey in reports.surveys)
         raise PermanentError(
@@ -94,7 +94,7 @@ def query_nodes(
             f"If these nodes have lost their etcd: holdfast restore plan {cluster_id} latest",
         )
     if not reports.etcds:
-        raise reports.nobody(cluster_id)
+        raise reports.no_response_error(cluster_id)
     return NodeFacts(surveys=reports.surveys, etcd=reports.etcd, nodes=reports.nodes)
 
 
@@ -107,7 +107,7 @@ def inspect_nodes(
     """
     now = clock()
     if pending is None:
-        steps = tuple(first_step(node, run_id, PHASE, "survey", now) for node in transport.nodes)
+        steps = tuple(new_step(node, run_id, PHASE, "survey", now) for node in transport.nodes)
         pending = Pending(stage="survey", wait_s=1, since=now, steps=steps)
     if pending.stage == "survey":
         return _survey(transport, driver, run_id, pending, clock)
@@ -123,7 +123,7 @@ def _survey(
     def read(node: str, result: CommandResult) -> NodeSurvey:
         return driver.read_survey(node, result, asked_at=started[node], read_at=clock())
 
-    polled = poll_short_steps(transport, pending.steps, lambda _node: command, clock, patient=False)
+    polled = poll_short_steps(transport, pending.steps, lambda _node: command, clock, wait_for_node=False)
     surveys = _collect(polled, pending.surveys, read)
     failures = pending.failures + _failures(polled)
     if polled.waiting:
@@ -133,7 +133,7 @@ def _survey(
         return NodeReports(surveys, (), failures, tuple(polled.failed.values()))
     if "exec" in transport.capabilities:
         return _exec_members(transport, driver, surveys, failures)
-    steps = tuple(first_step(survey.node, run_id, PHASE, "etcd", now) for survey in members)
+    steps = tuple(new_step(survey.node, run_id, PHASE, "etcd", now) for survey in members)
     next_stage = Pending(stage="etcd", wait_s=1, since=now, steps=steps, surveys=surveys, failures=failures)
     return _query_members(transport, driver, next_stage, clock)
 
@@ -150,7 +150,7 @@ def _query_members(
     def read(node: str, result: CommandResult) -> NodeEtcd:
         return driver.read_etcd_facts(node, result, layouts[node])
 
-    polled = poll_short_steps(transport, pending.steps, command, clock, patient=False)
+    polled = poll_short_steps(transport, pending.steps, command, clock, wait_for_node=False)
     etcds = _collect(polled, pending.etcds, read)
     failures = pending.failures + _failures(polled)
     if polled.waiting:

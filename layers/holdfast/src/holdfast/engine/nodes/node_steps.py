@@ -10,7 +10,7 @@ from holdfast import distributions
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.node import NodeStep, StepFailure
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.planning.naming import step_key
 from holdfast.planning.restores.lost_nodes import UNREACHABLE_TIMEOUT
 from holdfast.transports.base import Running, Transport
@@ -19,7 +19,7 @@ from holdfast.transports.base import Running, Transport
 MAX_MISSES = 3
 # How long to wait beyond a step's own timeout. Systems Manager alone may take two minutes to deliver a command.
 GRACE = timedelta(minutes=5)
-ATTEMPTS = 3
+MAX_ATTEMPTS = 3
 # The time limit for one poll. The Lambda function times out after five minutes, and one hanging node can take almost
 # two minutes.
 POLL_TIME_LIMIT = timedelta(seconds=45)
@@ -40,7 +40,7 @@ class PollResult:
     running: dict[str, Running] = field(default_factory=dict)
 
 
-def first_step(node: str, run_id: str, phase: str, name: str, now: datetime, *, attempt: int = 1) -> NodeStep:
+def new_step(node: str, run_id: str, phase: str, name: str, now: datetime, *, attempt: int = 1) -> NodeStep:
     return NodeStep(node=node, key=step_key(run_id, phase, name, attempt), since=now, attempt=attempt)
 
 
@@ -50,12 +50,12 @@ def poll_steps(
     command_of: Callable[[str], Command],
     now: datetime,
     *,
-    patient: bool = True,
+    wait_for_node: bool = True,
     clock: Callable[[], datetime] | None = None,
 ) -> PollResult:
     """Start or poll each step. A permanent error fails only its node.
 
-    An unreachable node fails after UNREACHABLE_TIMEOUT if `patient` is set, otherwise after MAX_MISSES polls. If
+    An unreachable node fails after UNREACHABLE_TIMEOUT if `wait_for_node` is set, otherwise after MAX_MISSES polls. If
     `clock` is given, polling stops after POLL_TIME_LIMIT, and the next poll starts with the remaining steps.
     """
     polled = PollResult()
@@ -69,7 +69,7 @@ def poll_steps(
                 transport.cancel(step.node, step.replaces)
             result = transport.run(step.node, step.key, command, step.handle)
         except TransientError as error:
-            _record_miss(polled, step, error, now, wait_for_node=patient)
+            _record_miss(polled, step, error, now, wait_for_node=wait_for_node)
         except HoldfastError as error:
             polled.failed[step.node] = error
         else:
@@ -92,19 +92,24 @@ def poll_short_steps(
     command_of: Callable[[str], Command],
     clock: Callable[[], datetime],
     *,
-    patient: bool = True,
+    wait_for_node: bool = True,
 ) -> PollResult:
     """Poll short steps, and poll again immediately if some are still running.
 
     Steps with a handle (a Systems Manager command id) are polled only once, because that service is rate-limited.
     """
-    polled = poll_steps(transport, steps, command_of, clock(), patient=patient, clock=clock)
+    polled = poll_steps(transport, steps, command_of, clock(), wait_for_node=wait_for_node, clock=clock)
     for _ in range(REPOLLS):
         direct = tuple(each for each in polled.waiting if each.node in polled.running and not each.handle)
         if not direct:
             break
         repolled = poll_steps(
-            transport, direct, with_blocking_polls(command_of, REPOLL_WAIT_S), clock(), patient=patient, clock=clock
+            transport,
+            direct,
+            with_blocking_polls(command_of, REPOLL_WAIT_S),
+            clock(),
+            wait_for_node=wait_for_node,
+            clock=clock,
         )
         others = [each for each in polled.waiting if each not in direct]
         polled = PollResult(
@@ -118,7 +123,7 @@ def poll_short_steps(
 
 def with_blocking_polls(command_of: Callable[[str], Command], stay_s: int) -> Callable[[str], Command]:
     """Return the same commands, with polls that block for up to `stay_s`."""
-    return lambda node: replace(command_of(node), stay_s=stay_s)
+    return lambda node: replace(command_of(node), poll_wait_s=stay_s)
 
 
 def _record_miss(
@@ -143,7 +148,7 @@ def _timeout_error(step: NodeStep, command: Command) -> PermanentError:
     )
 
 
-def report_of[R: BaseModel](node: str, result: CommandResult, kind: type[R]) -> R:
+def parse_step_report[R: BaseModel](node: str, result: CommandResult, kind: type[R]) -> R:
     """Parse the JSON report of a node script, or raise the failure that it reports.
 
     Also raises PermanentError `node_output_truncated`, `node_step_timeout` or `node_script_failed`, and TransientError
@@ -163,7 +168,9 @@ def report_of[R: BaseModel](node: str, result: CommandResult, kind: type[R]) -> 
             raise PermanentError(
                 "node_script_failed", f"{node}: {_describe_exit(result)}", hint=_last_output(result)
             ) from None
-        text = f"{node}: the step succeeded, but its report did not arrive; got {plain(result.stdout.strip(), 100)!r}"
+        text = (
+            f"{node}: the step succeeded, but its report did not arrive; got {sanitize(result.stdout.strip(), 100)!r}"
+        )
         raise TransientError("node_answer_lost", text, hint=_last_output(result)) from None
     if isinstance(output, StepFailure):
         family, hint = distributions.FAILURES.get(output.code, (PermanentError, ""))
@@ -175,11 +182,11 @@ def _describe_exit(result: CommandResult) -> str:
     """Describe the exit of a script that left no report. Shells add 128 to a signal's number."""
     if result.exit_code > _SIGNAL_EXIT_BASE:
         return f"the step was killed before it finished (exit code {result.exit_code})"
-    output = plain(result.stdout.strip(), 100)
+    output = sanitize(result.stdout.strip(), 100)
     return f"the step failed with exit code {result.exit_code}" + (f": {output}" if output else "")
 
 
 def _last_output(result: CommandResult) -> str:
     """Return the last line of standard error as a hint."""
     lines = [line for line in result.stderr.splitlines() if line.strip()]
-    return f"Last output: {plain(lines[-1].strip(), 300)}" if lines else ""
+    return f"Last output: {sanitize(lines[-1].strip(), 300)}" if lines else ""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
-from holdfast.engine.backups.server_token import certificate_of, token_findings
+from holdfast.engine.backups.server_token import load_etcd_tls, token_findings
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes, query_nodes
 from holdfast.engine.services import Services
 from holdfast.etcd.base import EtcdCluster
@@ -24,8 +24,8 @@ class ClusterObservation:
     """A cluster's state before a backup.
 
     `nodes` maps member ids to nodes, and `unusable` maps nodes to the reason why they cannot take a snapshot. Both are
-    empty for direct connections. If a vendor's tool takes the backup, `maker` is the machine that runs the tool, and no
-    member is queried.
+    empty for direct connections. If a vendor's tool takes the backup, `tool_host` is the machine that runs the tool,
+    and no member is queried.
     """
 
     etcd: EtcdFacts
@@ -33,13 +33,13 @@ class ClusterObservation:
     surveys: tuple[NodeSurvey, ...]
     nodes: dict[str, str]
     unusable: dict[str, str]
-    maker: str = ""
+    tool_host: str = ""
 
     def choose(self) -> MemberChoice:
         """Choose the member to take the snapshot from. Raises the same errors as `choose_member`."""
-        if self.maker:
-            reason = f"the vendor's tool on {self.maker} takes the snapshot"
-            return MemberChoice(endpoint="", member_id="", name="", version="", reason=reason, node=self.maker)
+        if self.tool_host:
+            reason = f"the vendor's tool on {self.tool_host} takes the snapshot"
+            return MemberChoice(endpoint="", member_id="", name="", version="", reason=reason, node=self.tool_host)
         excluded = {member: self.unusable[node] for member, node in self.nodes.items() if node in self.unusable}
         chosen = choose_member(self.etcd, excluded)
         return chosen.model_copy(update={"node": self.nodes.get(chosen.member_id, "")})
@@ -57,7 +57,7 @@ def observe_cluster(
         return ClusterObservation(etcd=facts, findings=findings, surveys=(), nodes={}, unusable={})
     driver = distribution_of(spec.driver).for_cluster(spec)
     with closing(services.nodes(transport_spec)) as transport:
-        if driver.from_outside:
+        if driver.backs_up_externally:
             return _observe_for_vendor_tool(
                 inspect_nodes(transport, driver, run_id, pending, services.clock), driver, services
             )
@@ -79,7 +79,7 @@ def _observe_for_vendor_tool(
     if isinstance(reports, Pending):
         return reports
     if not reports.surveys:
-        raise reports.nobody()
+        raise reports.no_response_error()
     usable = [survey.node for survey in reports.surveys if not driver.why_unusable(survey, 0)]
     findings = driver.findings(reports.surveys, reports.etcd, services.clock())
     return ClusterObservation(
@@ -88,7 +88,7 @@ def _observe_for_vendor_tool(
         surveys=reports.surveys,
         nodes={},
         unusable={},
-        maker=usable[0] if usable else "",
+        tool_host=usable[0] if usable else "",
     )
 
 
@@ -105,7 +105,7 @@ def etcd_of(services: Services, spec: ClusterSpec) -> EtcdCluster:
     transport = spec.transport
     if not isinstance(transport, EtcdTransport | KubernetesTransport):
         raise TypeError(f"transport {transport.kind} does not connect to etcd")
-    return services.etcd(transport, certificate_of(services, spec))
+    return services.etcd(transport, load_etcd_tls(services, spec))
 
 
 def _no_bundle_findings() -> tuple[Finding, ...]:

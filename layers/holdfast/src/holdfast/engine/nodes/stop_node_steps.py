@@ -7,7 +7,7 @@ from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
-from holdfast.planning.naming import steps_of_run
+from holdfast.planning.naming import step_key_prefix
 from holdfast.transports.base import Transport
 
 # These errors mean that the run never reached a node, or that its nodes are no longer known.
@@ -27,7 +27,7 @@ def stop_node_steps(services: Services, cluster_id: str, run_id: str) -> tuple[s
         if transport_spec is None:
             return ()
         with closing(services.nodes(transport_spec)) as transport:
-            return _stop(services, transport, steps_of_run(run_id))
+            return _stop(services, transport, step_key_prefix(run_id))
     except HoldfastError as error:
         return () if error.code in _NOTHING_TO_STOP else (f"could not stop the steps on the nodes: {error}",)
 

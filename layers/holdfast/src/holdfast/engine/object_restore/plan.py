@@ -14,9 +14,9 @@ from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.decisions import decide
 from holdfast.planning.object_restore.summary import STEPS, findings, selection_warnings
-from holdfast.planning.restores.restore_backup_checks import signature, state
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_seen import ChosenBackup
+from holdfast.planning.restores.observed_cluster import ChosenBackup
+from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
+from holdfast.planning.restores.restore_findings import override_and_sort
 
 # Planning must fit in one function invocation. Dry runs that would start after this time are marked as deferred.
 _MAX_PLANNING_TIME = timedelta(seconds=180)
@@ -39,7 +39,7 @@ def plan_objects(
     """
     now, manifest = services.clock(), backup.manifest
     deadline = now + _MAX_PLANNING_TIME
-    with open_backup(services, spec.id, manifest.backup_id, whole=not preview) as snapshot:
+    with open_backup(services, spec.id, manifest.backup_id, full_download=not preview) as snapshot:
         selected = select(snapshot, objects)
     candidates = selected.candidates
     keys = {key for bundle in manifest.bundles for key in bundle.encryption_keys}
@@ -49,7 +49,12 @@ def plan_objects(
         items = decide(candidates, writer.lookup, objects, None if manifest.bundles and not keys else keys)
         items = tuple(_dry_run(services, writer, candidates, items, deadline))
     warnings = selection_warnings(spec.id, candidates, selected.hidden)
-    all_findings = (*state(backup), *signature(backup), *warnings, *findings(spec.id, candidates, items))
+    all_findings = (
+        *check_backup_state(backup),
+        *check_signature(backup),
+        *warnings,
+        *findings(spec.id, candidates, items),
+    )
     return RestorePlan(
         job=request.job,
         cluster_id=spec.id,
@@ -61,7 +66,7 @@ def plan_objects(
         signature=backup.signature,
         manifest_sha256=backup.manifest_sha256,
         allowed=request.allow,
-        findings=ordered(request.allow, all_findings),
+        findings=override_and_sort(request.allow, all_findings),
         steps=STEPS,
         requested_by=request.requested_by,
         objects=ObjectPlan(request=objects, route=cluster.route, contents_sha256=selected.sha256, items=items),

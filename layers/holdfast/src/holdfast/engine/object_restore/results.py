@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from holdfast.models.object_restore import ObjectReport, RestoredObject
 from holdfast.models.restore import StepRecord
-from holdfast.planning.object_restore.summary import reasons
+from holdfast.planning.object_restore.summary import format_reasons
 
 
 def results_of(records: Iterable[StepRecord]) -> dict[int, RestoredObject]:
@@ -25,4 +25,4 @@ def result_warnings(records: Iterable[StepRecord]) -> tuple[str, ...]:
         ],
         "not overwritten": [each for each in results if each.result == "kept" and each.reason],
     }
-    return tuple(f"{title}: {reasons(entries)}" for title, entries in groups.items() if entries)
+    return tuple(f"{title}: {format_reasons(entries)}" for title, entries in groups.items() if entries)

@@ -10,7 +10,7 @@ from holdfast.engine.objects.index import Entry
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.models.object_restore import ObjectRequest
-from holdfast.objects.etcd_key import Place, place_of
+from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
 from holdfast.objects.kinds import KindName
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.candidates import Candidate, Obstacle, candidate_of, restore_order
@@ -22,13 +22,13 @@ MAX_OBJECTS, MAX_BYTES = 5_000, 50_000_000
 
 
 @dataclass(frozen=True)
-class Selected:
+class Selection:
     candidates: tuple[Candidate, ...]  # in the order in which they are written
     sha256: str  # the hash of the candidates' keys and stored values
     hidden: int  # encrypted objects, which a label selector cannot match
 
 
-def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_BYTES) -> Selected:
+def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_BYTES) -> Selection:
     """Select objects. The selection does not depend on whether the encryption keys are available.
 
     Raises PermanentError `object_unknown`, InvalidInputError `object_ambiguous` and `selector_invalid`, and
@@ -40,10 +40,10 @@ def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_B
 class _SelectionBuilder:
     def __init__(self, snapshot: Snapshot, request: ObjectRequest, max_bytes: int) -> None:
         self._snapshot, self._request, self._max_bytes = snapshot, request, max_bytes
-        self._values: dict[Place, tuple[Entry, bytes]] = {}
+        self._values: dict[ParsedKey, tuple[Entry, bytes]] = {}
         self._size = self._hidden = 0
 
-    def result(self) -> Selected:
+    def result(self) -> Selection:
         chosen = list(self._by_name() if self._request.names else self._in_namespace())
         chosen += list(self._dependencies(chosen))
         if not chosen:
@@ -52,7 +52,7 @@ class _SelectionBuilder:
         digest = hashlib.sha256()
         for entry, value in (self._values[each.place] for each in chosen):
             digest.update(hashlib.sha256(entry.key).digest() + hashlib.sha256(value).digest())
-        return Selected(tuple(map(self._decrypted, chosen)), digest.hexdigest(), self._hidden)
+        return Selection(tuple(map(self._decrypted, chosen)), digest.hexdigest(), self._hidden)
 
     def _in_namespace(self) -> Iterator[Candidate]:
         wanted = Filter.parse(self._request.namespace, self._request.kind, self._request.selector)
@@ -60,10 +60,10 @@ class _SelectionBuilder:
 
         def matches(stored: StoredObject) -> bool:
             with suppress(DamagedError):  # a damaged value is selected, so that the plan reports it
-                if listed := stored.listed():
-                    if value_filter.hides(listed):
+                if listed := stored.listing_entry():
+                    if value_filter.is_hidden_by_encryption(listed):
                         self._hidden += 1
-                    return value_filter.fits(listed)
+                    return value_filter.matches(listed)
             return True
 
         return self._read(self._entries(wanted, lambda place: place.resource not in TRANSIENT_RESOURCES), matches)
@@ -72,18 +72,18 @@ class _SelectionBuilder:
         pairs = [each.split("/", 1) for each in self._request.names]
         names, namespace = {name for _, name in pairs}, self._request.namespace
 
-        def is_named(place: Place) -> bool:
+        def is_named(place: ParsedKey) -> bool:
             in_scope = not namespace or place.namespace in ("", namespace)
             return in_scope and any(
-                name == place.name and KindName(kind).may_be(place.resource) for kind, name in pairs
+                name == place.name and KindName(kind).may_match(place.resource) for kind, name in pairs
             )
 
         candidates = list(self._read(self._entries(Filter(name=min(names) if len(names) == 1 else None), is_named)))
         chosen = (self._single_match(candidates, kind, name) for kind, name in pairs)
-        return {each.place: replace(each, named=True) for each in chosen}.values()
+        return {each.place: replace(each, requested_by_name=True) for each in chosen}.values()
 
     def _single_match(self, candidates: Iterable[Candidate], kind: str, name: str) -> Candidate:
-        fits = KindName(kind).fits
+        fits = KindName(kind).matches
         matches = [
             each
             for each in candidates
@@ -104,24 +104,26 @@ class _SelectionBuilder:
         whole_namespace = not (request.names or request.kind or request.selector)
         namespaces = {request.namespace} if whole_namespace else {each.place.namespace for each in chosen}
         volumes = {str(each.spec.get("volumeName")) for each in chosen if each.group_kind == "PersistentVolumeClaim"}
-        needed = {Place("namespaces", "", name) for name in namespaces}
-        needed |= {Place("persistentvolumes", "", name) for name in volumes}
+        needed = {ParsedKey("namespaces", "", name) for name in namespaces}
+        needed |= {ParsedKey("persistentvolumes", "", name) for name in volumes}
         needed -= {each.place for each in chosen}
         for each in self._read(self._entries(Filter(namespace=""), needed.__contains__)):
-            yield (each if whole_namespace and each.place.resource == "namespaces" else replace(each, dependency=True))
+            yield (
+                each if whole_namespace and each.place.resource == "namespaces" else replace(each, is_dependency=True)
+            )
 
-    def _entries(self, wanted: Filter, accept: Callable[[Place], bool]) -> list[tuple[Place, Entry]]:
+    def _entries(self, wanted: Filter, accept: Callable[[ParsedKey], bool]) -> list[tuple[ParsedKey, Entry]]:
         """Return the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
         entries = []
         for entry in self._snapshot.entries(wanted):
-            if (place := place_of(entry.key)) and accept(place):
+            if (place := parse_etcd_key(entry.key)) and accept(place):
                 entries.append((place, entry))
                 if len(entries) > MAX_OBJECTS and not (wanted.kind or wanted.labels):
                     raise _too_many_error(self._max_bytes)
         return sorted(entries, key=lambda each: each[1].offset)
 
     def _read(
-        self, entries: Iterable[tuple[Place, Entry]], matches: Callable[[StoredObject], bool] = lambda _: True
+        self, entries: Iterable[tuple[ParsedKey, Entry]], matches: Callable[[StoredObject], bool] = lambda _: True
     ) -> Iterator[Candidate]:
         for place, entry in entries:
             value = self._snapshot.value(entry)
@@ -134,7 +136,7 @@ class _SelectionBuilder:
                 yield candidate_of(stored, place, allow_unknown_fields=self._request.allow_unknown_fields)
 
     def _decrypted(self, candidate: Candidate) -> Candidate:
-        if not (candidate.encryption and self._snapshot.keys):
+        if not (candidate.encryption and self._snapshot.load_keys):
             return candidate
         entry, value = self._values[candidate.place]
         stored = self._snapshot.to_object(entry.key, entry.revision, value)
@@ -145,7 +147,10 @@ class _SelectionBuilder:
                 return replace(candidate, obstacle=Obstacle(error.code, error.message))
         decrypted = candidate_of(stored, candidate.place, allow_unknown_fields=self._request.allow_unknown_fields)
         return replace(
-            decrypted, encryption=candidate.encryption, named=candidate.named, dependency=candidate.dependency
+            decrypted,
+            encryption=candidate.encryption,
+            requested_by_name=candidate.requested_by_name,
+            is_dependency=candidate.is_dependency,
         )
 
     def _not_found_error(self, description: str) -> PermanentError:

@@ -20,12 +20,12 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.object_restore import ObjectPlan, ObjectReport, ObjectResult, PlannedObject, RestoredObject
-from holdfast.models.restore import ChangePending, PhaseWork, RestoreStep, StepRecord
+from holdfast.models.restore import ChangePending, PhaseState, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.object_restore.candidates import DEFINITION, Candidate
-from holdfast.planning.object_restore.summary import API_SERVER, COMPARE, LINK, WRITE, reasons, tally
+from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate
+from holdfast.planning.object_restore.summary import API_SERVER, COMPARE, LINK, WRITE, format_reasons, tally
 
-BATCH_TIME = timedelta(seconds=60)
+MAX_BATCH_TIME = timedelta(seconds=60)
 # How long to wait for the API server to serve the kind of a restored CustomResourceDefinition.
 _ESTABLISH_TIMEOUT = timedelta(seconds=60)
 _UNWRITTEN_RESULTS: dict[str, ObjectResult] = {"keep": "kept", "skip": "skipped", "blocked": "failed", "lost": "lost"}
@@ -34,7 +34,7 @@ _UNWRITTEN_RESULTS: dict[str, ObjectResult] = {"keep": "kept", "skip": "skipped"
 class ObjectSteps:
     """The steps of an object restore during one invocation of the phase function."""
 
-    def __init__(self, services: Services, work: PhaseWork, plan: ObjectPlan, journal: Journal) -> None:
+    def __init__(self, services: Services, work: PhaseState, plan: ObjectPlan, journal: Journal) -> None:
         self._services, self._plan, self._journal = services, plan, journal
         self._backup_id = work.run.backup_id or ""
         self._since = work.pending.since if work.pending else services.clock()
@@ -68,7 +68,7 @@ class ObjectSteps:
     def _load(self, cluster_id: str) -> Sequence[Candidate]:
         request = self._plan.request
         keys = partial(keyring_from_bundles, self._services.secrets_reader) if request.decrypt else None
-        with open_backup(self._services, cluster_id, self._backup_id, keys=keys) as snapshot:
+        with open_backup(self._services, cluster_id, self._backup_id, load_keys=keys) as snapshot:
             selected = select(snapshot, request)
         if selected.sha256 != self._plan.contents_sha256:
             raise RefusedError(
@@ -84,17 +84,19 @@ class ObjectSteps:
         cursor: int = max((each.report.get("cursor", 0) for each in self._records if each.step == step.name), default=0)
         attempt, now = max((mark.attempt for mark in self._journal), default=0) + 1, clock()
         started = StepRecord(step=step.name, node=API_SERVER, attempt=attempt, status="started", at=now, started_at=now)
-        self._journal.note(started)
+        self._journal.append(started)
         batch: dict[int, RestoredObject] = {}
 
         def record(status: Status, error: ErrorInfo | None = None) -> None:
             report = ObjectReport(objects=batch, cursor=cursor).model_dump(mode="json", exclude_defaults=True)
             changes = {"status": status, "at": clock(), "report": report, "error": error}
-            self._journal.note(started.model_copy(update=changes))
+            self._journal.append(started.model_copy(update=changes))
 
         try:
             while cursor < len(items):
-                if clock() - now > BATCH_TIME or (step.name == WRITE.name and self._awaits_definition(cursor, writer)):
+                if clock() - now > MAX_BATCH_TIME or (
+                    step.name == WRITE.name and self._awaits_definition(cursor, writer)
+                ):
                     record("again")
                     return False
                 if result := self._process(step, cursor, writer):
@@ -124,14 +126,16 @@ class ObjectSteps:
         if not self._plan.items[position].writes or writer.lookup.resource(candidate):
             return False
         written = (self._candidates[index] for index, each in self._results.items() if each.written)
-        defined = any((each.group_kind, each.place.name) == (DEFINITION, candidate.place.resource) for each in written)
+        defined = any(
+            (each.group_kind, each.place.name) == (CRD_GROUP_KIND, candidate.place.resource) for each in written
+        )
         return defined and self._services.clock() - self._since < _ESTABLISH_TIMEOUT
 
     def _raise_for_failures(self) -> None:
         results = self._results.values()
         if failed := [each for each in results if each.result == "failed"]:
             written = sum(each.written for each in results)
-            text = f"restored {written} of {written + len(failed)} objects; failed: {reasons(failed)}"
+            text = f"restored {written} of {written + len(failed)} objects; failed: {format_reasons(failed)}"
             raise PermanentError("objects_not_restored", text)
 
 

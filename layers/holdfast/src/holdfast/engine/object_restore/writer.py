@@ -6,15 +6,15 @@ from http import HTTPStatus
 from holdfast.engine.live.cluster import LiveCluster, Object, Resource
 from holdfast.engine.object_restore.lookup import LiveLookup
 from holdfast.models.object_restore import ObjectResult, PlannedObject, RestoredObject
-from holdfast.models.words import plain
-from holdfast.planning.object_restore.candidates import Candidate, undecodable
+from holdfast.models.text import sanitize
+from holdfast.planning.object_restore.candidates import Candidate, undecodable_obstacle
 from holdfast.planning.object_restore.comparison import deviations, differences, overwrite_patch, version_of
-from holdfast.planning.object_restore.decisions import wanted_manifest, with_origin
+from holdfast.planning.object_restore.decisions import desired_manifest, with_origin
 from holdfast.planning.object_restore.generated import GeneratedObjects
 from holdfast.planning.object_restore.manifest import RESTORED_FROM
 from holdfast.planning.object_restore.opaque import with_metadata
 from holdfast.planning.object_restore.rejections import rejection_reason
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 from holdfast.transports.cluster_api import ApiResponse
 
 # A patch conflicts when a controller updates the object between the read and the write.
@@ -44,7 +44,7 @@ class LiveWriter:
         resource = self.lookup.resource(candidate)
         if resource is None or not candidate.manifest:
             return item.model_copy(update={"dry_run": "deferred"})
-        manifest = wanted_manifest(candidate, item, resource.api_version)
+        manifest = desired_manifest(candidate, item, resource.api_version)
         if not namespace_exists:
             manifest["metadata"]["namespace"] = _SUBSTITUTE_NAMESPACE
         live = self.lookup.current(candidate)
@@ -59,7 +59,7 @@ class LiveWriter:
         invalid = response.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY)
         if response.status == HTTPStatus.CONFLICT or not (namespace_exists or invalid):
             return item.model_copy(update={"dry_run": "deferred"})
-        reason = plain(rejection_reason(response.status, response.body))
+        reason = sanitize(rejection_reason(response.status, response.body))
         return item.model_copy(update={"dry_run": "rejected", "reason": reason})
 
     def write(self, candidate: Candidate, item: PlannedObject) -> RestoredObject:
@@ -75,11 +75,11 @@ class LiveWriter:
         if resource is None:
             reason = f"the cluster does not serve {candidate.api_version} {candidate.kind}"
             return result_of(item, "failed", reason, "object_version_unserved")
-        manifest = wanted_manifest(candidate, item, resource.api_version)
+        manifest = desired_manifest(candidate, item, resource.api_version)
         if item.action == "create":
             return self._create(resource, manifest, candidate.opaque, item)
         if candidate.opaque:
-            code, reason = undecodable(candidate)
+            code, reason = undecodable_obstacle(candidate)
             return result_of(item, "failed", reason, code)
         return self._update(resource, manifest, item)
 
@@ -93,7 +93,7 @@ class LiveWriter:
             else:
                 missing_owners.append(f"{reference['kind']}/{reference['name']}")
         if missing_owners:
-            created = _with_note(created, f"without its owner {first_of(missing_owners, 3)}, which is gone")
+            created = _with_note(created, f"without its owner {join_first(missing_owners, 3)}, which is gone")
         for _ in range(_PATCH_ATTEMPTS):
             if not (resource and references and (live := self._cluster.get(resource, namespace, name))):
                 return created
@@ -110,9 +110,9 @@ class LiveWriter:
         if resource is None or live is None or live["metadata"].get("deletionTimestamp"):
             return result_of(item, "failed", "was deleted again after it was restored", "object_changed")
         if item.action != "rebind" and (
-            paths := deviations(wanted_manifest(candidate, item, resource.api_version), live)
+            paths := deviations(desired_manifest(candidate, item, resource.api_version), live)
         ):
-            return _with_note(written, f"the cluster changed {first_of(paths, 3)}")
+            return _with_note(written, f"the cluster changed {join_first(paths, 3)}")
         return written
 
     def _create(self, resource: Resource, manifest: Object, opaque: bytes, item: PlannedObject) -> RestoredObject:
@@ -179,4 +179,4 @@ def _rejected(item: PlannedObject, response: ApiResponse) -> RestoredObject:
 def _with_note(result: RestoredObject, note: str) -> RestoredObject:
     if note in result.reason:
         return result
-    return result.model_copy(update={"reason": plain("; ".join(filter(None, (result.reason, note))))})
+    return result.model_copy(update={"reason": sanitize("; ".join(filter(None, (result.reason, note))))})

@@ -9,12 +9,12 @@ from tempfile import SpooledTemporaryFile
 from typing import Any
 
 from holdfast.engine.objects.index import Entry, sort_key
-from holdfast.engine.objects.listing import Unreadable, describe
+from holdfast.engine.objects.listing import UnreadableObject, describe
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError
 from holdfast.objects.difference import Manager, changed_fields, managers
 from holdfast.objects.etcd_key import is_volatile
-from holdfast.objects.stored import Listed, StoredObject
+from holdfast.objects.stored import ListingEntry, StoredObject
 
 SPOOL_BYTES = 16 * 1024 * 1024
 
@@ -40,7 +40,7 @@ class Change:
 @dataclass
 class Comparison:
     changes: list[Change] = field(default_factory=list)
-    unreadable: list[Unreadable] = field(default_factory=list)
+    unreadable: list[UnreadableObject] = field(default_factory=list)
 
     def add(self, change: Change, *, everything: bool) -> None:
         if everything or change.change not in ("status", "touched"):
@@ -48,7 +48,9 @@ class Comparison:
 
     def add_hidden(self, key: str) -> None:
         """Report an object that differs but cannot be matched against the selector, because it is encrypted."""
-        self.unreadable.append(Unreadable(key, "it differs, but its labels are encrypted; compare without a selector"))
+        self.unreadable.append(
+            UnreadableObject(key, "it differs, but its labels are encrypted; compare without a selector")
+        )
 
     def sort(self) -> None:
         self.changes.sort(key=lambda change: (change.namespace, change.kind, change.name))
@@ -78,24 +80,24 @@ def changed_keys(old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bo
 
 
 def compare(
-    old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bool = False, among: list[ChangedKey] | None = None
+    old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bool = False, only_keys: list[ChangedKey] | None = None
 ) -> Comparison:
     """Return the changes, sorted by namespace, kind and name.
 
     Events, Leases and status changes are ignored unless `everything` is set.
     """
-    keys = list(changed_keys(old, new, wanted, everything=everything)) if among is None else among
+    keys = list(changed_keys(old, new, wanted, everything=everything)) if only_keys is None else only_keys
     result = Comparison()
     for before, after in _read_pairs(old, new, keys):
         versions = [(snapshot, stored) for snapshot, stored in ((old, before), (new, after)) if stored]
         try:
             listed = [found for snapshot, stored in versions if (found := describe(snapshot, stored))]
-            if any(map(wanted.fits, listed)):
+            if any(map(wanted.matches, listed)):
                 result.add(_change(listed[-1], before, after, everything=everything), everything=everything)
-            elif any(map(wanted.hides, listed)):
+            elif any(map(wanted.is_hidden_by_encryption, listed)):
                 result.add_hidden(versions[0][1].key)
         except DamagedError as error:
-            result.unreadable.append(Unreadable(versions[0][1].key, error.message))
+            result.unreadable.append(UnreadableObject(versions[0][1].key, error.message))
     result.sort()
     return result
 
@@ -123,7 +125,9 @@ def _read_pairs(
             yield before, after
 
 
-def _change(listed: Listed, before: StoredObject | None, after: StoredObject | None, *, everything: bool) -> Change:
+def _change(
+    listed: ListingEntry, before: StoredObject | None, after: StoredObject | None, *, everything: bool
+) -> Change:
     identity = (listed.kind, listed.api_version, listed.namespace, listed.name)
     if after is None:
         return Change("removed", *identity)

@@ -12,7 +12,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.objects import Deletion, FoundObject, ObjectSearch, ObjectVersion
-from holdfast.objects.etcd_key import place_of
+from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.kinds import KindName, kind_of
 from holdfast.objects.timeline import Point, spans
 from holdfast.storage.base import ObjectReader
@@ -80,10 +80,10 @@ def _matches(
     containing = max(*literals, escape((namespace or "").encode(errors="replace")), key=len)
     glob = pattern.replace("[", "[[]")
     for key, points in history.timelines(prefix, containing):
-        place = place_of(key)
+        place = parse_etcd_key(key)
         if place is None or namespace not in (None, place.namespace) or not fnmatchcase(place.name, glob):
             continue
-        if (kind is None or kind.fits_key(place.resource)) and (versions := _versions(history, points, backups)):
+        if (kind is None or kind.matches_key(place.resource)) and (versions := _versions(history, points, backups)):
             yield FoundObject(
                 kind=kind_of(place.resource),
                 namespace=place.namespace,

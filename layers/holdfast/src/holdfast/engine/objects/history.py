@@ -18,14 +18,14 @@ from pydantic import ValidationError
 
 from holdfast.engine.objects.sorted_file import SortedFile, open_sorted, write_sorted
 from holdfast.models.objects import Deletion, HistorySummary
-from holdfast.objects.etcd_key import is_volatile, place_of
+from holdfast.objects.etcd_key import is_volatile, parse_etcd_key
 from holdfast.objects.kinds import kind_of
-from holdfast.objects.timeline import Point, Timelines
+from holdfast.objects.timeline import Point, TimelineMerger
 from holdfast.planning.naming import OBJECT_HISTORY, backup_key
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
 # How many of the newest backups to search for a stored history.
-LOOKBACK = 50
+MAX_LOOKBACK = 50
 _MAX_DELETIONS, _MAX_EXAMPLES = 5, 3
 # Resources that controllers delete routinely, so their deletions are not reported.
 _SHORT_LIVED_RESOURCES = frozenset(
@@ -61,7 +61,7 @@ class History:
 
 
 def newest_history(reader: ObjectReader, cluster_id: str, backups: Iterable[str]) -> History | None:
-    for backup in heapq.nlargest(LOOKBACK, backups):
+    for backup in heapq.nlargest(MAX_LOOKBACK, backups):
         if file := open_sorted(reader, backup_key(cluster_id, backup, OBJECT_HISTORY)):
             return History(file)
     return None
@@ -73,16 +73,16 @@ def write_history(
     base: History | None,
     indexes: Mapping[str, SortedFile],
     existing: Collection[str],
-    checked: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
+    guard: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
 ) -> str:
     """Store a new history that merges `base` with `indexes` and drops the backups that no longer exist.
 
-    Returns the id of the backup under which the history is stored. The lines pass through `checked`, which may raise an
+    Returns the id of the backup under which the history is stored. The lines pass through `guard`, which may raise an
     error to cancel the write.
     """
     kept = [each for each in (base.summary.backups if base else ()) if each in existing and each not in indexes]
     covered = sorted((*kept, *indexes))
-    timelines = Timelines([each.encode() for each in kept], sorted(each.encode() for each in indexes))
+    timelines = TimelineMerger([each.encode() for each in kept], sorted(each.encode() for each in indexes))
     sources = [_index_rows(index, backup.encode()) for backup, index in indexes.items()]
     if base:
         sources.append(_history_rows(base.file))
@@ -98,7 +98,7 @@ def write_history(
     def summary() -> object:
         return HistorySummary(backups=tuple(covered), deletions=deletions.latest(covered)).model_dump(mode="json")
 
-    write_sorted(writer, backup_key(cluster_id, covered[-1], OBJECT_HISTORY), checked(lines()), summary)
+    write_sorted(writer, backup_key(cluster_id, covered[-1], OBJECT_HISTORY), guard(lines()), summary)
     return covered[-1]
 
 
@@ -133,7 +133,7 @@ class _Deletions:
 
     def add(self, head: bytes, last: Point) -> None:
         backup, version = last
-        place = None if version else place_of(_etcd_key(head))
+        place = None if version else parse_etcd_key(_etcd_key(head))
         if place is None or place.resource in _SHORT_LIVED_RESOURCES:
             return
         is_namespace = place.resource == "namespaces"

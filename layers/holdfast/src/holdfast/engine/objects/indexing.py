@@ -10,10 +10,10 @@ from itertools import batched
 from pathlib import Path
 
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, stored_backup_ids
-from holdfast.engine.objects.history import LOOKBACK, History, newest_history, write_history
+from holdfast.engine.objects.history import MAX_LOOKBACK, History, newest_history, write_history
 from holdfast.engine.objects.index import open_index, scan, write_index
 from holdfast.engine.objects.sorted_file import SortedFile, open_sorted
-from holdfast.engine.objects.stored_backup import downloaded
+from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, none_on
 from holdfast.etcd.format.source import PageSource
@@ -26,7 +26,7 @@ _MAX_OPEN_INDEXES = 16
 _KEYS_PER_DEADLINE_CHECK = 1000
 
 
-def index_verified(
+def index_verified_backup(
     services: Services, manifest: Manifest, source: PageSource, work_dir: Path, deadline: datetime | None = None
 ) -> None:
     """Index a backup that was just read back. Never raises: a backup without an index can still be restored."""
@@ -45,7 +45,7 @@ def index_verified(
         base = _intact_history(services, cluster_id, existing)
         # Also add earlier backups that have an index but are missing from the history (history.py).
         newest = max(base.summary.backups, default="") if base else ""
-        pending = [each for each in sorted(existing)[-LOOKBACK:] if each > newest]
+        pending = [each for each in sorted(existing)[-MAX_LOOKBACK:] if each > newest]
         _extend_history(services, cluster_id, base, {backup, *pending}, existing, until_deadline)
     except Exception as error:  # noqa: BLE001 - even a bug here must not fail the backup
         _LOG.warning(
@@ -54,7 +54,7 @@ def index_verified(
 
 
 @dataclass
-class IndexedObjects:
+class IndexingResult:
     """The backups that became searchable, and the error code of each one that could not be indexed."""
 
     indexed: list[str] = field(default_factory=list)
@@ -63,16 +63,16 @@ class IndexedObjects:
 
 def index_backups(
     services: Services, cluster_id: str, work_dir: Path, on_download: Callable[[Manifest], None] = lambda _: None
-) -> IndexedObjects:
+) -> IndexingResult:
     """Create the missing or damaged indexes of verified backups, newest first. Safe to interrupt and repeat."""
-    result = IndexedObjects()
+    result = IndexingResult()
     verified = [entry.backup_id for entry in list_backups(services.reader, cluster_id) if entry.state == "verified"]
     for backup in verified:
         try:
             manifest, _ = load_manifest(services.reader, cluster_id, backup)
             if not _has_intact_index(services, manifest):
                 on_download(manifest)
-                with downloaded(services.reader, manifest.snapshot, work_dir) as source:
+                with download_snapshot(services.reader, manifest.snapshot, work_dir) as source:
                     write_index(services.writer, manifest, scan(source), work_dir)
                 result.indexed.append(backup)
         except PermanentError as error:

@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, replace
 
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError
-from holdfast.objects.stored import Listed, StoredObject
+from holdfast.objects.stored import ListingEntry, StoredObject
 
 
 @dataclass(frozen=True)
-class Unreadable:
+class UnreadableObject:
     key: str
     reason: str
 
@@ -23,40 +23,44 @@ class Listing:
     the encrypted objects to which a label selector could not be applied.
     """
 
-    objects: list[Listed] = field(default_factory=list)
+    objects: list[ListingEntry] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
-    unreadable: list[Unreadable] = field(default_factory=list)
+    unreadable: list[UnreadableObject] = field(default_factory=list)
     other_keys: list[str] = field(default_factory=list)
     hidden: int = 0
 
 
 def list_objects(
-    snapshot: Snapshot, wanted: Filter, *, count_only: bool = False, among: Iterable[StoredObject] | None = None
+    snapshot: Snapshot,
+    wanted: Filter,
+    *,
+    count_only: bool = False,
+    stored_objects: Iterable[StoredObject] | None = None,
 ) -> Listing:
     """List objects by namespace, kind and name. With `count_only`, memory does not grow with their number."""
     listing = Listing()
-    for stored in snapshot.objects(wanted) if among is None else among:
+    for stored in snapshot.objects(wanted) if stored_objects is None else stored_objects:
         try:
             listed = describe(snapshot, stored)
         except DamagedError as error:
-            listing.unreadable.append(Unreadable(stored.key, error.message))
+            listing.unreadable.append(UnreadableObject(stored.key, error.message))
             continue
         if listed is None:
             listing.other_keys += [stored.key] if wanted == Filter() else []
-        elif wanted.fits(listed):
+        elif wanted.matches(listed):
             listing.counts[listed.kind] += 1
             if not count_only:
                 listing.objects.append(listed)
-        elif wanted.hides(listed):
+        elif wanted.is_hidden_by_encryption(listed):
             listing.hidden += 1
     listing.objects.sort(key=lambda listed: (listed.namespace, listed.kind, listed.name))
     listing.other_keys.sort()
     return listing
 
 
-def describe(snapshot: Snapshot, stored: StoredObject) -> Listed | None:
-    """Return `stored.listed()`, with the kind of an encrypted custom resource taken from its definition."""
-    listed = stored.listed()
+def describe(snapshot: Snapshot, stored: StoredObject) -> ListingEntry | None:
+    """Return `stored.listing_entry()`. An encrypted custom resource gets the kind from its definition."""
+    listed = stored.listing_entry()
     if listed and listed.encryption and "." in listed.kind:
         return replace(listed, kind=snapshot.custom_kinds.get(listed.kind, listed.kind))
     return listed

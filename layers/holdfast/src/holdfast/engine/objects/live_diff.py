@@ -8,12 +8,12 @@ from typing import IO, Any, NamedTuple
 from holdfast.engine.live.cluster import LiveCluster, Resource
 from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between
 from holdfast.engine.objects.index import Entry
-from holdfast.engine.objects.listing import Unreadable, describe
+from holdfast.engine.objects.listing import UnreadableObject, describe
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.objects.difference import managers
-from holdfast.objects.etcd_key import Place, is_volatile, place_of
-from holdfast.objects.stored import Listed
+from holdfast.objects.etcd_key import ParsedKey, is_volatile, parse_etcd_key
+from holdfast.objects.stored import ListingEntry
 
 # API groups that only provide another view of objects stored under a different group.
 _ALIAS_GROUPS = ("events.k8s.io", "extensions")
@@ -23,7 +23,7 @@ _VOLATILE = (("", "events"), ("coordination.k8s.io", "leases"))
 class _SavedObject(NamedTuple):
     """An object from the backup, and the position of its value in the temporary file."""
 
-    listed: Listed
+    listed: ListingEntry
     entry: Entry
     position: int
 
@@ -41,7 +41,7 @@ class _LiveDiff:
         self._snapshot, self._cluster, self._wanted, self._spool = snapshot, cluster, wanted, spool
         self._everything = everything
         self._result = Comparison()
-        self._damaged: set[Place | None] = set()
+        self._damaged: set[ParsedKey | None] = set()
         # Keyed by API group and kind, then by namespace and name. The group is None for an encrypted built-in object.
         self._saved: defaultdict[tuple[str | None, str], dict[tuple[str, str], _SavedObject]] = defaultdict(dict)
 
@@ -53,10 +53,10 @@ class _LiveDiff:
             except PermanentError as error:
                 if error.code not in ("kubernetes_forbidden", "kubernetes_refused"):
                     raise
-                self._result.unreadable.append(Unreadable(resource.path(), error.message))
+                self._result.unreadable.append(UnreadableObject(resource.path(), error.message))
         unavailable = {each.partition("/")[0] for each in self._cluster.unavailable}
         self._result.unreadable += (
-            Unreadable(f"/apis/{each}", "the API is unavailable") for each in sorted(unavailable)
+            UnreadableObject(f"/apis/{each}", "the API is unavailable") for each in sorted(unavailable)
         )
         for (group, _), objects in self._saved.items():
             if group not in unavailable:
@@ -73,8 +73,8 @@ class _LiveDiff:
             try:
                 listed = describe(snapshot, stored)
             except DamagedError as error:
-                self._result.unreadable.append(Unreadable(stored.key, error.message))
-                self._damaged.add(place_of(entry.key))
+                self._result.unreadable.append(UnreadableObject(stored.key, error.message))
+                self._damaged.add(parse_etcd_key(entry.key))
                 continue
             if listed:
                 saved = _SavedObject(listed, entry, self._spool.tell())
@@ -87,7 +87,7 @@ class _LiveDiff:
             resource.group not in _ALIAS_GROUPS
             and (self._everything or (resource.group, resource.plural) not in _VOLATILE)
             and (namespace is None or resource.namespaced == bool(namespace))
-            and (kind is None or kind.fits(resource.kind, resource.plural, resource.api_version))
+            and (kind is None or kind.matches(resource.kind, resource.plural, resource.api_version))
         )
 
     def _compare_kind(self, resource: Resource) -> None:
@@ -106,14 +106,18 @@ class _LiveDiff:
                 continue
             if saved is None and self._is_damaged(resource, meta.get("namespace", ""), meta["name"]):
                 continue
-            if labels is None or labels.fits(meta.get("labels") or {}) or (saved and self._wanted.fits(saved.listed)):
+            if (
+                labels is None
+                or labels.matches(meta.get("labels") or {})
+                or (saved and self._wanted.matches(saved.listed))
+            ):
                 self._compare_object(saved, live)
         self._report_removed(objects)
 
     def _is_damaged(self, resource: Resource, namespace: str, name: str) -> bool:
         """Return whether the backup has an unreadable copy of the object. Keys of built-in kinds have no API group."""
         resources = (resource.plural, f"{resource.plural}.{resource.group}")
-        return any(Place(each, namespace, name) in self._damaged for each in resources)
+        return any(ParsedKey(each, namespace, name) in self._damaged for each in resources)
 
     def _compare_object(self, saved: _SavedObject | None, live: dict[str, Any]) -> None:
         change = change_between(None, live, everything=self._everything)
@@ -127,7 +131,7 @@ class _LiveDiff:
             try:
                 before = None if stored.encryption else stored.decoded()[0]
             except DamagedError as error:
-                self._result.unreadable.append(Unreadable(stored.key, error.message))
+                self._result.unreadable.append(UnreadableObject(stored.key, error.message))
                 return
             if before is None:
                 change = replace(change, change="changed", fields=None, by=managers({}, live)[:1])
@@ -137,15 +141,15 @@ class _LiveDiff:
 
     def _report_removed(self, objects: dict[tuple[str, str], _SavedObject]) -> None:
         for listed, entry, _ in objects.values():
-            if self._wanted.fits(listed):
+            if self._wanted.matches(listed):
                 self._result.changes.append(
                     Change("removed", listed.kind, listed.api_version, listed.namespace, listed.name)
                 )
-            elif self._wanted.hides(listed):
+            elif self._wanted.is_hidden_by_encryption(listed):
                 self._result.add_hidden(entry.key.decode(errors="backslashreplace"))
 
 
-def _group(listed: Listed) -> str | None:
+def _group(listed: ListingEntry) -> str | None:
     if listed.api_version:
         return listed.api_version.rpartition("/")[0]
     return listed.resource.partition(".")[2] or None

@@ -4,7 +4,7 @@ import hashlib
 import json
 from typing import Literal
 
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.access import Caller
@@ -19,7 +19,7 @@ def permit_reveal(services: Services, caller: Caller) -> None:
     if services.access.get() is None:
         text = "only an admin may reveal Secrets, and no access file is stored"
         raise RefusedError("access_denied", text, hint="Store one: holdfast access apply -f FILE")
-    permit(services, caller, "administer")
+    authorize(services, caller, "administer")
 
 
 def record_reveal(

@@ -12,10 +12,10 @@ from holdfast.engine.objects.sorted_file import SortedFile, sort_lines
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
-from holdfast.objects.etcd_key import Place, place_of
+from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
 from holdfast.objects.kinds import KindName
 from holdfast.objects.selector import Selector
-from holdfast.objects.stored import Listed, StoredObject, encryption_of
+from holdfast.objects.stored import ListingEntry, StoredObject, encryption_of
 from holdfast.planning.text.name_lists import summarize
 
 if TYPE_CHECKING:
@@ -38,52 +38,52 @@ class Filter:
         """Build a filter from user input. Raises InvalidInputError `selector_invalid`."""
         return cls(namespace, KindName(kind) if kind else None, Selector(selector) if selector.strip() else None)
 
-    def may_fit(self, place: Place | None) -> bool:
+    def may_match(self, place: ParsedKey | None) -> bool:
         """Return whether the key could match, in which case the value is worth reading."""
         if place is None:
             return self == Filter()
         return (
             self.namespace in (None, place.namespace)
             and self.name in (None, place.name)
-            and (self.kind is None or self.kind.may_be(place.resource))
+            and (self.kind is None or self.kind.may_match(place.resource))
         )
 
-    def fits(self, found: Listed) -> bool:
+    def matches(self, entry: ListingEntry) -> bool:
         return (
-            self.namespace in (None, found.namespace)
-            and (self.kind is None or self.kind.fits(found.kind, found.resource, found.api_version))
-            and (self.labels is None or (not found.encryption and self.labels.fits(found.labels)))
+            self.namespace in (None, entry.namespace)
+            and (self.kind is None or self.kind.matches(entry.kind, entry.resource, entry.api_version))
+            and (self.labels is None or (not entry.encryption and self.labels.matches(entry.labels)))
         )
 
-    def hides(self, found: Listed) -> bool:
+    def is_hidden_by_encryption(self, entry: ListingEntry) -> bool:
         """Return whether the object fails to match only because its labels are encrypted."""
-        return self.labels is not None and bool(found.encryption) and replace(self, labels=None).fits(found)
+        return self.labels is not None and bool(entry.encryption) and replace(self, labels=None).matches(entry)
 
 
 @dataclass
 class Snapshot:
     """A database with Kubernetes objects. Without `index`, every query scans all of `source`.
 
-    `keys` loads the encryption keys. It is called once, when the first encrypted value is read. `list_command` appears
-    in hints.
+    `load_keys` loads the encryption keys. It is called once, when the first encrypted value is read. `list_command`
+    appears in hints.
     """
 
     source: PageSource
     index: SortedFile | None = None
-    keys: "Callable[[], Keyring] | None" = None
+    load_keys: "Callable[[], Keyring] | None" = None
     list_command: str = "holdfast snapshot list FILE"
 
     def entries(self, wanted: Filter) -> Iterator[Entry]:
         """Yield the keys that may match, in the order of `sort_key`."""
         entries = read_entries(self.index, wanted.name, wanted.namespace) if self.index else scan(self.source)
-        matches = (entry for entry in entries if wanted.may_fit(place_of(entry.key)))
+        matches = (entry for entry in entries if wanted.may_match(parse_etcd_key(entry.key)))
         return matches if self.index else map(Entry.from_line, sort_lines(map(Entry.to_line, matches)))
 
     def objects(self, wanted: Filter) -> Iterator[StoredObject]:
-        """Yield the values whose keys may match, in no particular order. The caller applies `Filter.fits`."""
+        """Yield the values whose keys may match, in no particular order. The caller applies `Filter.matches`."""
         if self.index:
             return self.read(self.entries(wanted))
-        matches = (each for each in live_keys(self.source) if wanted.may_fit(place_of(each.key)))
+        matches = (each for each in live_keys(self.source) if wanted.may_match(parse_etcd_key(each.key)))
         return (self.to_object(each.key, each.revision, each.value) for each in matches)
 
     def read(self, entries: Iterable[Entry]) -> Iterator[StoredObject]:
@@ -122,7 +122,7 @@ class Snapshot:
         first: StoredObject | None = None
         places: list[str] = []
         for stored in self.objects(wanted):
-            if (listed := stored.listed()) and wanted.fits(listed):
+            if (listed := stored.listing_entry()) and wanted.matches(listed):
                 first = first or stored
                 places.append(f"{listed.resource} in {listed.namespace}" if listed.namespace else listed.resource)
         if first is None:
@@ -140,11 +140,11 @@ class Snapshot:
         """Map resource names, such as moorings.quay.example.com, to kinds, which encrypted objects do not reveal."""
         kinds: dict[str, str] = {}
         for stored in self.objects(Filter("", KindName(_DEFINITIONS))):
-            if stored.place and stored.place.resource == _DEFINITIONS:
+            if stored.parsed_key and stored.parsed_key.resource == _DEFINITIONS:
                 with suppress(DamagedError):  # listings report the damage
-                    kinds[stored.place.name] = stored.defined_kind()
+                    kinds[stored.parsed_key.name] = stored.defined_kind()
         return kinds
 
     @cached_property
     def _keyring(self) -> "Keyring | None":
-        return self.keys() if self.keys else None
+        return self.load_keys() if self.load_keys else None

@@ -29,8 +29,8 @@ def open_backup(
     cluster_id: str,
     backup: str,
     *,
-    keys: "Callable[[Manifest], Keyring] | None" = None,
-    whole: bool = False,
+    load_keys: "Callable[[Manifest], Keyring] | None" = None,
+    full_download: bool = False,
     work_dir: Path | None = None,
     on_unindexed: Callable[[Manifest], None] = lambda _: None,
 ) -> Iterator[Snapshot]:
@@ -38,23 +38,24 @@ def open_backup(
 
     Raises the same errors as `load_signed` and `read_back`.
 
-    With `whole`, the snapshot is downloaded to `work_dir` and compared with the signed manifest. Partial reads do not
-    allow that comparison. A snapshot without a usable index is also downloaded in full, after a call to `on_unindexed`.
+    With `full_download`, the snapshot is downloaded to `work_dir` and compared with the signed manifest. Partial reads
+    do not allow that comparison. A snapshot without a usable index is also downloaded in full, after a call to
+    `on_unindexed`.
     """
     manifest = load_signed(services, cluster_id, backup).manifest
-    keyring = (lambda: keys(manifest)) if keys else None
+    keyring = (lambda: load_keys(manifest)) if load_keys else None
     command = f"holdfast object list {cluster_id} {backup}"
-    if not whole:
+    if not full_download:
         if index := none_on("object_index_invalid", lambda: open_index(services.reader, manifest)):
             yield Snapshot(_frames(services.reader, manifest.snapshot), index, keyring, command)
             return
         on_unindexed(manifest)
-    with downloaded(services.reader, manifest.snapshot, work_dir or Path(gettempdir())) as source:
+    with download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir())) as source:
         yield Snapshot(source, None, keyring, command)
 
 
 @contextmanager
-def downloaded(
+def download_snapshot(
     reader: ObjectReader, snapshot: SnapshotObject, work_dir: Path, progress: Callable[[int], None] | None = None
 ) -> Iterator[FileSource]:
     """Unpack a snapshot into an unnamed temporary file. Raises `disk_short`, or any error from `read_back`."""

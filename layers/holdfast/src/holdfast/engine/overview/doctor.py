@@ -29,11 +29,11 @@ class DoctorReport(Model):
     findings: tuple[Finding, ...]
 
     @property
-    def wrong(self) -> bool:
+    def has_refusals(self) -> bool:
         return any(finding.level == "refuse" for finding in self.findings)
 
 
-def examine(
+def inspect_installation(
     probe: InstallationProbe,
     clusters: ClusterRegistry | None,
     stack: str,

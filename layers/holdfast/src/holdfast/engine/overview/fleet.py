@@ -4,16 +4,16 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from holdfast.engine.runs import MAX_FAILED_POLLS, if_known
+from holdfast.engine.runs import MAX_FAILED_POLLS, none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, TransientError
 from holdfast.executions.base import ExecutionView
-from holdfast.models.fleet import AT_ONCE, MAX_CLUSTERS, Fleet, FleetBackup, FleetRequest
+from holdfast.models.fleet import DEFAULT_CONCURRENCY, MAX_CLUSTERS, Fleet, FleetBackup, FleetRequest
 from holdfast.models.run import ErrorInfo, RunRecord, ScheduleEvent, StartedRun
 from holdfast.planning.naming import backup_id, fleet_id, run_id
-from holdfast.planning.schedules.groups import of_group
+from holdfast.planning.schedules.groups import group_members
 from holdfast.planning.text.failure import error_of
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
 _THREADS = 16
 # Each poll reads the record of every unfinished backup, so the interval grows with the number of backups.
@@ -21,20 +21,22 @@ _READS_PER_SECOND = 100
 _MIN_WAIT_S = 2.0
 
 
-def clusters_of(services: Services, group: str) -> tuple[str, ...]:
+def clusters_in_group(services: Services, group: str) -> tuple[str, ...]:
     """Return a group's cluster ids in backup order. Raises PermanentError `group_unknown`."""
     specs, _ = services.clusters.readable()
-    return tuple(each.id for each in of_group(specs, group))
+    return tuple(each.id for each in group_members(specs, group))
 
 
-def start_fleet(services: Services, named: Sequence[str], seed: str, *, at_once: int | None = None) -> Fleet:
+def start_fleet(services: Services, cluster_ids: Sequence[str], seed: str, *, concurrency: int | None = None) -> Fleet:
     """Start a backup of each named cluster (default: all clusters).
 
     Raises PermanentError `cluster_unknown` or InvalidInputError `fleet_too_large` before anything starts.
     """
-    clusters = _select_clusters(services, named)
+    clusters = _select_clusters(services, cluster_ids)
     backup = backup_id(services.clock(), "manual", seed)
-    request = FleetRequest(clusters=clusters, at_once=min(at_once or AT_ONCE, len(clusters)), suffix=backup)
+    request = FleetRequest(
+        clusters=clusters, at_once=min(concurrency or DEFAULT_CONCURRENCY, len(clusters)), suffix=backup
+    )
     services.fleets.start(fleet_id(backup), request.model_dump_json())
     return _fleet(request, backup, ended=False, backups=[_waiting_backup(each, backup) for each in clusters])
 
@@ -42,7 +44,7 @@ def start_fleet(services: Services, named: Sequence[str], seed: str, *, at_once:
 def start_group(services: Services, event: ScheduleEvent) -> StartedRun:
     """Back up a group's clusters one after another. A redelivered event does not start a second execution."""
     leader = services.clusters.get(event.cluster)
-    clusters = _select_clusters(services, clusters_of(services, leader.group or ""))
+    clusters = _select_clusters(services, clusters_in_group(services, leader.group or ""))
     backup = backup_id(event.scheduled_time, event.kind, f"group {leader.group}")
     request = FleetRequest(clusters=clusters, at_once=1, kind=event.kind, suffix=backup)
     name = fleet_id(backup)
@@ -60,7 +62,7 @@ def _select_clusters(services: Services, cluster_ids: Sequence[str]) -> tuple[st
     clusters = tuple(dict.fromkeys(cluster_ids)) or tuple(registered)
     unknown = [each for each in clusters if each not in registered]
     if unknown:
-        text = f"not registered: {first_of(unknown, 10)}; no backup was started"
+        text = f"not registered: {join_first(unknown, 10)}; no backup was started"
         raise PermanentError("cluster_unknown", text, hint="List the clusters: holdfast cluster list")
     if len(clusters) > MAX_CLUSTERS:
         raise InvalidInputError(
@@ -114,7 +116,7 @@ def _poll(services: Services, fleet: str, ended: Mapping[str, FleetBackup]) -> F
         if cluster in ended:
             return ended[cluster]
         run = run_id(cluster, backup)
-        record = if_known(lambda: services.runs.get(cluster, run))
+        record = none_if_run_unknown(lambda: services.runs.get(cluster, run))
         if record is not None and record.outcome is not None:
             return FleetBackup.of(record.outcome)
         if finished:

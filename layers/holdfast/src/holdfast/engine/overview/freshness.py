@@ -23,8 +23,15 @@ from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSumma
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.drills.results import drill_findings, restored_backup
 from holdfast.planning.naming import DAMAGED, GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, VERIFIED, backup_prefix
-from holdfast.planning.schedules.freshness import CLOCK_SKEW, ObservedBackup, changes, codes, freshness, unknown
-from holdfast.planning.schedules.groups import as_scheduled
+from holdfast.planning.schedules.freshness import (
+    CLOCK_SKEW,
+    ObservedBackup,
+    changes,
+    codes,
+    freshness,
+    unknown_freshness,
+)
+from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
 THREADS = 16
@@ -33,7 +40,7 @@ MAX_BACKUPS_CHECKED = 20
 # S3 replicates most objects within minutes, but guarantees nothing without Replication Time Control.
 COPY_GRACE = timedelta(hours=6)
 
-type CopiesOf = Callable[[str], ObjectReader | None]
+type ReplicaReaderFactory = Callable[[str], ObjectReader | None]
 
 
 def check_freshness(
@@ -43,7 +50,7 @@ def check_freshness(
 
     An error in one cluster becomes a finding of that cluster. Raises PermanentError `cluster_unknown`.
     """
-    specs, unreadable = registered(services, clusters)
+    specs, unreadable = registered_specs(services, clusters)
     reader, now = services.reader, services.clock()
     copies_of = services.copies if copies else _no_copies
 
@@ -51,21 +58,21 @@ def check_freshness(
         return cluster_freshness(reader, spec, now, copies_of)
 
     with ThreadPoolExecutor(max_workers=threads) as pool:
-        results = [*pool.map(check_one, specs), *(unknown(name, error) for name, error in unreadable.items())]
+        results = [*pool.map(check_one, specs), *(unknown_freshness(name, error) for name, error in unreadable.items())]
     return FreshnessReport(checked_at=now, clusters=tuple(sorted(results, key=lambda each: each.cluster_id)))
 
 
-def registered(
+def registered_specs(
     services: Services, clusters: Sequence[str] | None
 ) -> tuple[Sequence[ClusterSpec], dict[str, PermanentError]]:
     """Return the specs of the named clusters (default: all), and the errors of any unreadable specs."""
     if clusters is None:
         specs, unreadable = services.clusters.readable()
-        return as_scheduled(specs), unreadable
+        return with_effective_schedules(specs), unreadable
     requested = [services.clusters.get(name) for name in clusters]
     if not any(spec.group and spec.schedule is None for spec in requested):
         return requested, {}
-    scheduled = {spec.id: spec for spec in as_scheduled(services.clusters.readable()[0])}
+    scheduled = {spec.id: spec for spec in with_effective_schedules(services.clusters.readable()[0])}
     return [scheduled.get(spec.id, spec) for spec in requested], {}
 
 
@@ -74,18 +81,22 @@ def _no_copies(_cluster_id: str) -> None:
 
 
 def cluster_freshness(
-    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: CopiesOf = _no_copies
+    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: ReplicaReaderFactory = _no_copies
 ) -> Freshness:
     try:
         return _check_cluster(reader, spec, now, copies_of)
     except HoldfastError as error:
-        return unknown(spec.id, error)
+        return unknown_freshness(spec.id, error)
     except Exception as error:  # noqa: BLE001 - an error in one cluster must not hide the others
         hint = f"For a stack trace: holdfast freshness {spec.id} --debug"
-        return unknown(spec.id, PermanentError("unclassified", f"{type(error).__name__}: {error}"[:500], hint=hint))
+        return unknown_freshness(
+            spec.id, PermanentError("unclassified", f"{type(error).__name__}: {error}"[:500], hint=hint)
+        )
 
 
-def _check_cluster(reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: CopiesOf) -> Freshness:
+def _check_cluster(
+    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: ReplicaReaderFactory
+) -> Freshness:
     entries, findings = _entries(reader, spec.id)
     complete, defects = _complete_backups(reader, [entry for entry in entries if entry.state == "verified"])
     present = [entry for entry in entries if entry.backup_id not in defects]
@@ -136,7 +147,7 @@ def _complete_backups(
             defects[entry.backup_id] = defect
             continue
         complete.append(ObservedBackup(entry.backup_id, entry.taken_at, snapshot.modified))
-        if not complete[-1].from_the_future:
+        if not complete[-1].is_future_dated:
             break
     return complete, defects
 
@@ -162,7 +173,7 @@ def _missing_findings(cluster_id: str, defects: dict[str, str]) -> list[Finding]
     return [refuse("backup_object_gone", f"{newest}: {defect}{more}", hint)]
 
 
-def _replica_findings(copies_of: CopiesOf, present: Sequence[BackupEntry], now: datetime) -> list[Finding]:
+def _replica_findings(copies_of: ReplicaReaderFactory, present: Sequence[BackupEntry], now: datetime) -> list[Finding]:
     """Check the replica of the newest verified backup that S3 has had time to replicate."""
     due = [entry for entry in present if entry.state == "verified" and entry.taken_at <= now - COPY_GRACE]
     if not due:
@@ -207,11 +218,11 @@ def report_changes(services: Services, report: FreshnessReport) -> bool:
     return True
 
 
-def summary(report: FreshnessReport, *, told: bool) -> FreshnessSummary:
+def summary(report: FreshnessReport, *, notified: bool) -> FreshnessSummary:
     return FreshnessSummary(
         checked=len(report.clusters),
         late=sum(each.late for each in report.clusters),
         suspicious=sum(each.suspicious for each in report.clusters),
         unknown=sum(each.state == "unknown" for each in report.clusters),
-        told=told,
+        told=notified,
     )

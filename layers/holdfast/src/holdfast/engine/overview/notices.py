@@ -5,10 +5,11 @@ Lambda retries a failed delivery twice. Receivers can recognize duplicates by th
 
 from collections.abc import Callable
 
+from holdfast.engine.optional_services import webhook_sender
 from holdfast.engine.services import Services
 from holdfast.models.notice import Notice, SnsEvent
 from holdfast.planning.text.notices import (
-    SIGNATURE,
+    SIGNATURE_HEADER,
     amazon_q_body,
     is_routine,
     notice_of,
@@ -39,5 +40,5 @@ def _relay(services: Services, event: SnsEvent, secret: str, render: Callable[[N
     webhook = services.credentials.webhook(secret)
     for record in event.Records:
         body = render(notice_of(record.Sns))
-        signature_header = {SIGNATURE: signature(webhook.key.get_secret_value(), body)} if webhook.key else {}
-        services.postman.post(webhook, body, _HEADERS | signature_header)
+        signature_header = {SIGNATURE_HEADER: signature(webhook.key.get_secret_value(), body)} if webhook.key else {}
+        webhook_sender(services).post(webhook, body, _HEADERS | signature_header)

@@ -10,14 +10,15 @@ from typing import Literal
 
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.objects.find import recent_deletions
-from holdfast.engine.overview.freshness import THREADS, registered
-from holdfast.engine.overview.status import UNFINISHED, cluster_status, severity_key, unreadable_status
+from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.overview.freshness import THREADS, registered_specs
+from holdfast.engine.overview.status import CHANGE_UNFINISHED, cluster_status, severity_key, unreadable_status
 from holdfast.engine.restore.acceptance import restore_refusal
 from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import name_of, plan_if_intact, run_of
+from holdfast.engine.restore.run_state import owning_execution, plan_if_intact, run_of
 from holdfast.engine.restore.step_states import StepState, step_states
 from holdfast.engine.run_spec import pin_run_storage
-from holdfast.engine.runs import Observation, if_known
+from holdfast.engine.runs import Observation, none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.backup import BackupEntry
@@ -45,7 +46,7 @@ def fleet_report(services: Services, clusters: Sequence[str] | None = None) -> F
 
     Raises PermanentError `cluster_unknown` or InvalidInputError `report_too_large`.
     """
-    specs, unreadable = registered(services, clusters)
+    specs, unreadable = registered_specs(services, clusters)
     count = len(specs) + len(unreadable)
     if count > MAX_CLUSTERS:
         raise InvalidInputError(
@@ -72,7 +73,7 @@ def _cluster_report(services: Services, spec: ClusterSpec) -> ClusterReport:
 def _refusal(services: Services, spec: ClusterSpec, status: ClusterStatus) -> ErrorInfo | None:
     """Return why a restore would be refused now, or None if it would be accepted or there is no backup."""
     for finding in status.findings:
-        if finding.code == UNFINISHED:
+        if finding.code == CHANGE_UNFINISHED:
             return ErrorInfo(code=finding.code, family="refused", message=finding.text, hint=finding.hint)
     for run in status.runs:
         if run.job != "backup" and run.phase not in _PHASES_BEFORE_CHANGES:
@@ -100,7 +101,7 @@ def _with_history(services: Services, spec: ClusterSpec, report: ClusterReport) 
     last_restore = next((each for each in records if each.job in _RESTORE_JOBS and each.outcome), None)
     return report.model_copy(
         update={
-            "days": backup_days(schedule_request(spec), entries, records, services.clock(), all_runs=has_all_runs),
+            "days": backup_days(schedule_request(spec), entries, records, services.clock(), runs_complete=has_all_runs),
             "backups": _figures(entries, records),
             "runs": tuple(_run_report(services, record) for record in records[:_SHOWN_RUNS]),
             "last_restore": _run_summary(last_restore, last_restore.status) if last_restore else None,
@@ -141,11 +142,11 @@ def _figures_from_run(backup_id: str, figures: Figures) -> BackupFigures:
 def _run_report(services: Services, record: RunRecord) -> RunReport:
     outcome = record.outcome
     is_backup = record.job == "backup"
-    executions = services.executions if is_backup else services.changes
-    execution = None if outcome else if_known(lambda: executions.view(name_of(record)))
+    executions = services.executions if is_backup else restore_executions(services)
+    execution = None if outcome else none_if_run_unknown(lambda: executions.view(owning_execution(record)))
     observed = Observation(record, execution)
     steps = () if is_backup else _result_or_error(lambda: _step_reports(services, record))
-    return _run_summary(record, record.status if outcome or observed.at_work else "lost").model_copy(
+    return _run_summary(record, record.status if outcome or observed.is_running else "lost").model_copy(
         update={
             "phases": tuple(_phase_report(observed, name) for name in observed.phases) if is_backup else (),
             "steps": () if isinstance(steps, ErrorInfo) else steps,
@@ -172,7 +173,7 @@ def _run_summary(record: RunRecord, status: RunStatus | Literal["lost"]) -> RunR
 
 def _phase_report(observed: Observation, name: str) -> PhaseReport:
     outcome = observed.record.outcome if observed.record else None
-    if name not in observed.entered:
+    if name not in observed.entered_phases:
         return PhaseReport(name=name, state="open")
     if name == observed.phase and (outcome is None or outcome.status != "succeeded"):
         return PhaseReport(name=name, state="failed" if outcome else "at work")

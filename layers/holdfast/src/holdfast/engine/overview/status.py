@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
-from holdfast.engine.overview.freshness import THREADS, cluster_freshness, registered
+from holdfast.engine.overview.freshness import THREADS, cluster_freshness, registered_specs
 from holdfast.engine.registry.unfinished import find_unfinished
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError
 from holdfast.models.cluster import ClusterSpec
@@ -18,13 +18,13 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.run import RunRecord
 from holdfast.models.status import ClusterStatus, FleetStatus, RunAtWork
 from holdfast.planning.schedules.firings import Cron, parse_expression
-from holdfast.planning.schedules.freshness import unknown
+from holdfast.planning.schedules.freshness import unknown_freshness
 from holdfast.planning.schedules.schedule import schedule_request
 from holdfast.planning.text.last_runs import CHANGE_FAILED, last_failures
 
 # Four days of runs, at one backup per hour.
 _RECENT_RUNS = 100
-UNFINISHED = "change_unfinished"
+CHANGE_UNFINISHED = "change_unfinished"
 
 
 def fleet_status(services: Services, clusters: Sequence[str] | None = None) -> FleetStatus:
@@ -32,7 +32,7 @@ def fleet_status(services: Services, clusters: Sequence[str] | None = None) -> F
 
     An error in one cluster becomes a finding of that cluster. Raises PermanentError `cluster_unknown`.
     """
-    specs, unreadable = registered(services, clusters)
+    specs, unreadable = registered_specs(services, clusters)
     with ThreadPoolExecutor(max_workers=THREADS) as pool:
         statuses = list(pool.map(lambda spec: cluster_status(services, spec), specs))
     statuses += [unreadable_status(name, error) for name, error in unreadable.items()]
@@ -41,7 +41,7 @@ def fleet_status(services: Services, clusters: Sequence[str] | None = None) -> F
 
 def unreadable_status(cluster_id: str, error: HoldfastError) -> ClusterStatus:
     """Return the status of a cluster whose spec this release cannot read."""
-    return ClusterStatus.model_validate(dict(unknown(cluster_id, error)))
+    return ClusterStatus.model_validate(dict(unknown_freshness(cluster_id, error)))
 
 
 def cluster_status(services: Services, spec: ClusterSpec) -> ClusterStatus:
@@ -69,7 +69,7 @@ def _next_backup(spec: ClusterSpec, now: datetime) -> tuple[datetime | None, tim
     if schedule is None or not schedule.enabled:
         return None, None
     firings = parse_expression(schedule.expression, schedule.timezone)
-    return (firings.following(now), None) if isinstance(firings, Cron) else (None, firings.interval)
+    return (firings.next_firing(now), None) if isinstance(firings, Cron) else (None, firings.interval)
 
 
 def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], tuple[Finding, ...]]:
@@ -83,18 +83,18 @@ def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], t
     failures = last_failures(records)
     if change is None:
         return backups, failures
-    if change.at_work:
-        return (_active_run(change.record, change.what, change.hint), *backups), failures
-    text = f"the {change.record.job} {change.record.run_id} {change.what}"
+    if change.is_running:
+        return (_active_run(change.record, change.status_text, change.hint), *backups), failures
+    text = f"the {change.record.job} {change.record.run_id} {change.status_text}"
     backup_failures = (each for each in failures if each.code != CHANGE_FAILED)  # reported below
-    return backups, (refuse(UNFINISHED, text, change.hint), *backup_failures)
+    return backups, (refuse(CHANGE_UNFINISHED, text, change.hint), *backup_failures)
 
 
 def _is_running_backup(services: Services, record: RunRecord) -> bool:
     """Return whether a backup is running. A run without an outcome may have died, so its execution is checked."""
     if record.job != "backup" or record.outcome is not None:
         return False
-    view = if_known(lambda: services.executions.view(record.run_id))
+    view = none_if_run_unknown(lambda: services.executions.view(record.run_id))
     return view is not None and view.status == "RUNNING"
 
 
@@ -116,7 +116,7 @@ def _active_run(record: RunRecord, text: str, hint: str) -> RunAtWork:
 
 def severity_key(cluster: Freshness) -> tuple[int, int, str]:
     """Return a sort key that puts clusters with an unfinished or failed restore first, then those without a backup."""
-    if any(finding.code in (UNFINISHED, CHANGE_FAILED) for finding in cluster.findings):
+    if any(finding.code in (CHANGE_UNFINISHED, CHANGE_FAILED) for finding in cluster.findings):
         rank = 0
     elif cluster.state == "never":
         rank = 1

@@ -11,8 +11,8 @@ from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.rancher.base import Object, Rancher
 from holdfast.rancher.conflicts import concurrent_request, outcome_unknown, replaced
 from holdfast.rancher.models import ManagedCluster, Operation, Progress
-from holdfast.rancher.reading import CLUSTERS, at, text_at
-from holdfast.rancher.snapshots import LONG_AGO, parse_time
+from holdfast.rancher.parsing import CLUSTERS, text_at, value_at
+from holdfast.rancher.snapshots import MIN_TIME, parse_time
 from holdfast.rancher.v3_operations import (
     BACKUPS,
     backup_progress,
@@ -28,7 +28,7 @@ _ATTEMPTS = 10
 _ABANDONED_AFTER = timedelta(hours=1)
 
 
-def backups(rancher: Rancher, cluster: ManagedCluster) -> list[Object]:
+def list_backup_objects(rancher: Rancher, cluster: ManagedCluster) -> list[Object]:
     """List the cluster's backup objects. Raises RefusedError `rancher_cannot` if Rancher no longer has that kind."""
     try:
         objects = rancher.v3_objects(BACKUPS, clusterId=cluster.id)
@@ -47,7 +47,7 @@ def last_request(rancher: Rancher, cluster: ManagedCluster, kind: str) -> Operat
     """Return the unfinished restore, or the newest manually requested snapshot."""
     if kind == "restore":
         return requested_restore(_cluster_object(rancher, cluster))
-    manual = [each for each in backups(rancher, cluster) if each.get("manual") is True]
+    manual = [each for each in list_backup_objects(rancher, cluster) if each.get("manual") is True]
     newest = max(manual, key=lambda each: (text_at(each, "created"), name_of(each)), default=None)
     return Operation(kind="save", operation=name_of(newest)) if newest else None
 
@@ -62,17 +62,21 @@ def active_operations(
         if work is not None:
             yield work, restore_progress(current, work)
         return
-    for each in backups(rancher, cluster):
-        started = parse_time(text_at(each, "created")) or LONG_AGO
+    for each in list_backup_objects(rancher, cluster):
+        started = parse_time(text_at(each, "created")) or MIN_TIME
         if now is None or now - started < _ABANDONED_AFTER:
             yield Operation(kind="save", operation=name_of(each)), backup_progress(each)
 
 
 def request_operation(
-    rancher: Rancher, cluster: ManagedCluster, work: Operation, *, seen: Operation | None
+    rancher: Rancher, cluster: ManagedCluster, work: Operation, *, last_seen: Operation | None
 ) -> Operation:
     """Request `work` from Rancher. See `rancher_work.request_operation` for details."""
-    return _restore(rancher, cluster, work, seen) if work.kind == "restore" else _save(rancher, cluster, work, seen)
+    return (
+        _restore(rancher, cluster, work, last_seen)
+        if work.kind == "restore"
+        else _save(rancher, cluster, work, last_seen)
+    )
 
 
 def _save(rancher: Rancher, cluster: ManagedCluster, work: Operation, last_seen: Operation | None) -> Operation:
@@ -137,7 +141,7 @@ def poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progress
         if _snapshot_name(requested_restore(current)) not in ("", work.snapshot):
             raise replaced(cluster.name)
         return restore_progress(current, work)
-    resource = next((each for each in backups(rancher, cluster) if name_of(each) == work.operation), None)
+    resource = next((each for each in list_backup_objects(rancher, cluster) if name_of(each) == work.operation), None)
     if resource is None:
         raise replaced(cluster.name)
     return backup_progress(resource)
@@ -145,7 +149,7 @@ def poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progress
 
 def _cluster_object(rancher: Rancher, cluster: ManagedCluster) -> Object:
     resource = rancher.get(CLUSTERS, cluster.id)
-    if resource is None or not at(resource, "spec", "rancherKubernetesEngineConfig"):
+    if resource is None or not value_at(resource, "spec", "rancherKubernetesEngineConfig"):
         hint = "Check that the cluster still exists and is visible to the token's user."
         raise PermanentError("rancher_not_found", f"Rancher has no configuration for {cluster.name}", hint=hint)
     return resource

@@ -2,24 +2,24 @@
 
 from collections.abc import Sequence
 
-from holdfast.engine.rancher.rancher_actions import backups
+from holdfast.engine.rancher.rancher_actions import list_backup_objects
 from holdfast.engine.rancher.rancher_list import list_clusters
 from holdfast.engine.registry.discover import slug
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.planning.text.name_lists import first_of
-from holdfast.rancher.addresses import behind_rancher
+from holdfast.planning.text.name_lists import join_first
+from holdfast.rancher.addresses import split_proxy_url
 from holdfast.rancher.base import Rancher
 from holdfast.rancher.models import ManagedCluster, RancherSnapshot
 from holdfast.rancher.snapshots import SNAPSHOTS, snapshots_of
-from holdfast.rancher.v3_operations import snapshots_by_action
+from holdfast.rancher.v3_operations import v3_snapshots
 
 LATEST = "latest"
 
 
-def rancher_of(services: Services, cluster_id: str) -> tuple[KubernetesAccess, str]:
+def rancher_access(services: Services, cluster_id: str) -> tuple[KubernetesAccess, str]:
     """Return the credentials for the Rancher that proxies a registered cluster, and the cluster's Rancher id.
 
     Raises RefusedError `rancher_unknown` if the cluster is not reached through Rancher.
@@ -28,7 +28,7 @@ def rancher_of(services: Services, cluster_id: str) -> tuple[KubernetesAccess, s
     route = f"over {spec.transport.kind}"
     if isinstance(spec.transport, KubernetesTransport):
         access = services.credentials.kubernetes(spec.transport.credentials)
-        proxy = behind_rancher(access.server)
+        proxy = split_proxy_url(access.server)
         if proxy is not None:
             return access.model_copy(update={"server": proxy[0]}), proxy[1]
         route = f"at {access.server}"
@@ -39,7 +39,7 @@ def rancher_of(services: Services, cluster_id: str) -> tuple[KubernetesAccess, s
     )
 
 
-def managed_cluster(rancher: Rancher, wanted: str) -> ManagedCluster:
+def find_cluster(rancher: Rancher, wanted: str) -> ManagedCluster:
     """Find a cluster by Rancher id, name, or the Holdfast id derived from the name.
 
     Raises InvalidInputError `rancher_cluster_unknown` unless exactly one matches, or RefusedError `rancher_outdated`.
@@ -55,25 +55,25 @@ def managed_cluster(rancher: Rancher, wanted: str) -> ManagedCluster:
     raise InvalidInputError(
         "rancher_cluster_unknown",
         f"{rancher.url}: {problem}",
-        hint=f"Choose one of {first_of(names, 10)}" if names else "No clusters are visible to this user",
+        hint=f"Choose one of {join_first(names, 10)}" if names else "No clusters are visible to this user",
     )
 
 
-def snapshots(rancher: Rancher, cluster: ManagedCluster) -> tuple[RancherSnapshot, ...]:
+def list_snapshots(rancher: Rancher, cluster: ManagedCluster) -> tuple[RancherSnapshot, ...]:
     """List the cluster's snapshots, newest first."""
     if cluster.asked_by == "action":
-        return snapshots_by_action(backups(rancher, cluster))
+        return v3_snapshots(list_backup_objects(rancher, cluster))
     return snapshots_of(cluster, rancher.objects(SNAPSHOTS)) if rancher.knows(SNAPSHOTS) else ()
 
 
-def chosen_snapshot(found: Sequence[RancherSnapshot], typed: str) -> RancherSnapshot:
+def find_snapshot(available: Sequence[RancherSnapshot], query: str) -> RancherSnapshot:
     """Find a snapshot by part of its name or file name.
 
     "latest" selects the newest restorable snapshot. A copy in a bucket is preferred, because any server can fetch it.
     Raises InvalidInputError `rancher_snapshot_unknown` or PermanentError `rancher_snapshot_unfit`.
     """
-    if typed == LATEST:
-        restorable = [each for each in found if not each.why_not and each.taken_at]
+    if query == LATEST:
+        restorable = [each for each in available if not each.why_not and each.taken_at]
         if restorable:
             newest = [each for each in restorable if each.file == restorable[0].file]
             return next((each for each in newest if each.place.startswith("s3://")), newest[0])
@@ -81,12 +81,12 @@ def chosen_snapshot(found: Sequence[RancherSnapshot], typed: str) -> RancherSnap
         raise InvalidInputError(
             "rancher_snapshot_unknown", text, hint="List all snapshots: holdfast rancher snapshots ID"
         )
-    matches = [each for each in found if typed in (each.name, each.file)] or [
-        each for each in found if typed in each.name or typed in each.file
+    matches = [each for each in available if query in (each.name, each.file)] or [
+        each for each in available if query in each.name or query in each.file
     ]
     if len(matches) != 1:
-        problem = f"{len(matches)} snapshots match {typed[:80]!r}" if matches else f"no snapshot matches {typed[:80]!r}"
-        names = first_of([each.name for each in matches or found], 5)
+        problem = f"{len(matches)} snapshots match {query[:80]!r}" if matches else f"no snapshot matches {query[:80]!r}"
+        names = join_first([each.name for each in matches or available], 5)
         hint = f"Choose one of {names}" if names else "Rancher has no snapshots of this cluster"
         raise InvalidInputError("rancher_snapshot_unknown", problem, hint=hint)
     if matches[0].why_not:

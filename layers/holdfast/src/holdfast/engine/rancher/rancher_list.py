@@ -5,7 +5,7 @@ import re
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.rancher.base import Rancher
 from holdfast.rancher.models import ManagedCluster
-from holdfast.rancher.reading import CLUSTERS, PROVISIONED, clusters_of, text_at
+from holdfast.rancher.parsing import CLUSTERS, PROVISIONED, clusters_of, text_at
 
 _MIN_VERSION = (2, 6)  # the first release that provisions K3s and RKE2
 

@@ -15,18 +15,18 @@ from holdfast.errors import PermanentError, RefusedError, TransientError
 from holdfast.rancher.base import Object, Rancher
 from holdfast.rancher.conflicts import concurrent_request, outcome_unknown, replaced
 from holdfast.rancher.models import ManagedCluster, Operation, Progress, RancherSnapshot
-from holdfast.rancher.operations import FEATURE, FEATURES, SETTING, SETTINGS, disabled_reason
-from holdfast.rancher.reading import CLUSTERS, PROVISIONED, text_at
-from holdfast.rancher.work import (
+from holdfast.rancher.operation_requests import (
     CONTROL_PLANES,
     OPERATIONS,
     deadline_minutes,
-    operation,
     operation_progress,
+    operation_resource,
     progress_of,
-    requested,
-    with_work,
+    requested_operation,
+    with_operation,
 )
+from holdfast.rancher.operations import FEATURE, FEATURES, SETTING, SETTINGS, disabled_reason
+from holdfast.rancher.parsing import CLUSTERS, PROVISIONED, text_at
 
 POLL_S = 5.0
 _ATTEMPTS = 10
@@ -85,7 +85,7 @@ def last_request(rancher: Rancher, cluster: ManagedCluster, kind: str) -> Operat
     """
     if cluster.asked_by == "action":
         return actions.last_request(rancher, cluster, kind)
-    return requested(_configuration(rancher, cluster), kind) if cluster.asked_by == "counter" else None
+    return requested_operation(_configuration(rancher, cluster), kind) if cluster.asked_by == "counter" else None
 
 
 def current_operation(
@@ -117,33 +117,33 @@ def _operations(
 
 
 def request_operation(
-    rancher: Rancher, cluster: ManagedCluster, work: Operation, *, seen: Operation | None
+    rancher: Rancher, cluster: ManagedCluster, work: Operation, *, last_seen: Operation | None
 ) -> Operation:
-    """Request `work` and return it with its identifier. `seen` is the latest request at the time the user confirmed.
+    """Request `work` and return it with its identifier. `last_seen` was the latest request when the user confirmed.
 
     Raises RefusedError `rancher_asked_meanwhile` if another request of this kind has been made since then. For an
     imported cluster, also raises `rancher_operations_off`, or `rancher_too_old` if Rancher lacks the operation.
     """
     if cluster.asked_by == "action":
-        return actions.request_operation(rancher, cluster, work, seen=seen)
+        return actions.request_operation(rancher, cluster, work, last_seen=last_seen)
     if cluster.asked_by != "counter":
         return _create_operation(rancher, cluster, work)
-    number = (seen.number if seen else 0) + 1
+    number = (last_seen.number if last_seen else 0) + 1
     work = work.model_copy(update={"number": number})
     conflict: TransientError | None = None
     for _ in range(_ATTEMPTS):
         configuration = _reread_configuration(rancher, cluster, conflict)
-        current = requested(configuration, work.kind)
+        current = requested_operation(configuration, work.kind)
         if current == work:  # an earlier attempt succeeded, but its response was lost
             return work
-        if current != seen:
+        if current != last_seen:
             raise concurrent_request(cluster.name)
         try:
-            stored = rancher.update(PROVISIONED, cluster.place, with_work(configuration, work))
+            stored = rancher.update(PROVISIONED, cluster.place, with_operation(configuration, work))
         except TransientError as error:  # Rancher itself updates this object constantly
             conflict = error
             continue
-        if requested(stored, work.kind) != work:
+        if requested_operation(stored, work.kind) != work:
             raise concurrent_request(cluster.name)
         return work
     raise conflict or concurrent_request(cluster.name)
@@ -184,7 +184,7 @@ def _create_operation(rancher: Rancher, cluster: ManagedCluster, work: Operation
             hint="Restore it with Holdfast instead: holdfast restore plan ID latest",
         )
     try:
-        resource = rancher.create(OPERATIONS[work.kind], operation(cluster, work))
+        resource = rancher.create(OPERATIONS[work.kind], operation_resource(cluster, work))
     except TransientError as error:
         raise outcome_unknown(error) from None
     return work.model_copy(update={"operation": text_at(resource, "metadata", "name")})
@@ -230,7 +230,7 @@ def _poll(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Progres
         if resource is None:
             raise replaced(cluster.name)
         return operation_progress(resource)
-    if requested(_configuration(rancher, cluster), work.kind) != work:
+    if requested_operation(_configuration(rancher, cluster), work.kind) != work:
         raise replaced(cluster.name)
     return progress_of(_control_plane(rancher, cluster), work)
 

@@ -12,7 +12,7 @@ from holdfast.credentials.client_pair import not_after
 from holdfast.credentials.decoding import find_object
 from holdfast.credentials.failures import KUBERNETES
 from holdfast.credentials.formats import parse_kubernetes_access
-from holdfast.credentials.kubeconfig import kubeconfig_of
+from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.credentials.writer import SecretWriter
 from holdfast.engine.registry.etcd_client import decode_input, known_transport, script_error
 from holdfast.models.base import ClusterId, Model, Utc
@@ -35,7 +35,7 @@ class StoredKubeconfig(Model):
     not_after: Utc | None
 
 
-def program(cluster_id: str, file: str) -> str:
+def kubeconfig_script(cluster_id: str, file: str) -> str:
     """Return a script, to run as root, that prints the kubeconfig. An empty `file` selects the default paths."""
     return f"cluster_id={quote(cluster_id)}\nfile={quote(file)}\nroot=\n{node.script('kubeconfig')}"
 
@@ -74,7 +74,7 @@ def store_kubeconfig(
     access = parse_kubernetes_access(name, embedded if isinstance(embedded, str) else text)
     if server:
         access = parse_kubernetes_access(name, json.dumps(_fields(access) | {"server": server}))
-    new = writer.put(name, kubeconfig_of(cluster_id, access), replace=replace)
+    new = writer.put(name, build_kubeconfig(cluster_id, access), replace=replace)
     return StoredKubeconfig(
         cluster_id=cluster_id,
         secret=name,

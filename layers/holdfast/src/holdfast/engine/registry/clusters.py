@@ -12,13 +12,13 @@ from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, SshTransport, Transport
 from holdfast.models.schedule import Purpose, ScheduleRequest
 from holdfast.planning.installation.cluster_target import same_target
-from holdfast.planning.installation.storage_places import overlapping_cluster, places_of
+from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
 from holdfast.planning.schedules.groups import refuse_second_leader
 from holdfast.planning.schedules.schedule import schedule_request, watch_request
 from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
 
-class Applied(Model):
+class ApplyResult(Model):
     """The result of applying a spec. `watch` is the version watch's schedule; `warnings` are likely mistakes."""
 
     cluster_id: str
@@ -28,7 +28,7 @@ class Applied(Model):
     warnings: tuple[str, ...] = ()
 
 
-def apply_cluster(services: Services, spec: ClusterSpec, *, replace: bool = False, abandon: str = "") -> Applied:
+def apply_cluster(services: Services, spec: ClusterSpec, *, replace: bool = False, abandon: str = "") -> ApplyResult:
     """Store a spec and update its schedules. The credentials are read too, to catch a wrong secret name.
 
     Unless `replace` is set, raises RefusedError `cluster_exists` if the id belongs to a different cluster, and
@@ -62,7 +62,9 @@ def apply_cluster(services: Services, spec: ClusterSpec, *, replace: bool = Fals
     if before != spec:
         record_configuration(services, spec.id, spec, created=before is None)
     warnings = schedule_warnings(spec)
-    return Applied(cluster_id=spec.id, change=_change(before, spec), schedule=request, watch=watch, warnings=warnings)
+    return ApplyResult(
+        cluster_id=spec.id, change=_change(before, spec), schedule=request, watch=watch, warnings=warnings
+    )
 
 
 def _refuse_overlap(others: Sequence[ClusterSpec], spec: ClusterSpec) -> None:
@@ -124,7 +126,7 @@ def _keep_window(before: ClusterSpec | None, spec: ClusterSpec) -> ClusterSpec:
 
 def _refuse_different_cluster(before: ClusterSpec, spec: ClusterSpec) -> None:
     same_driver = before.driver == spec.driver
-    shared_endpoints = set(before.transport.places) & set(spec.transport.places)
+    shared_endpoints = set(before.transport.addresses) & set(spec.transport.addresses)
     if same_driver and shared_endpoints:
         return
     changed_field = "driver" if not same_driver else "endpoints"
@@ -137,7 +139,7 @@ def _refuse_different_cluster(before: ClusterSpec, spec: ClusterSpec) -> None:
 
 def _refuse_moved_storage(before: ClusterSpec, spec: ClusterSpec) -> None:
     """Refuse a new storage location, because existing backups would no longer be found."""
-    if places_of(before) == places_of(spec):
+    if storage_locations(before) == storage_locations(spec):
         return
     raise RefusedError(
         "storage_moved",

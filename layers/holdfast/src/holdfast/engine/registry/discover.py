@@ -14,7 +14,7 @@ from functools import cached_property
 from hashlib import sha256
 from typing import Literal
 
-from holdfast.credentials.kubeconfig import kubeconfig_of
+from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.credentials.writer import SecretWriter
 from holdfast.engine.rancher.rancher_list import list_clusters
 from holdfast.engine.registry.clusters import apply_cluster
@@ -23,9 +23,9 @@ from holdfast.errors import HoldfastError, PermanentError, RefusedError, Transie
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec, KubernetesTransport
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.rancher.addresses import behind_rancher, proxied
+from holdfast.rancher.addresses import proxy_url, split_proxy_url
 from holdfast.rancher.base import Rancher
-from holdfast.rancher.models import ManagedCluster, Origin, OwnSnapshots
+from holdfast.rancher.models import ManagedCluster, Origin, SnapshotSettings
 
 _THREADS = 16
 _MAX_ID_LENGTH = 48
@@ -37,7 +37,7 @@ STATES: tuple[State, ...] = ("left out", "failed", "vanished", "new", "created",
 _WRITABLE_STATES = ("new", "registered")
 
 
-class Found(Model):
+class DiscoveredCluster(Model):
     """A discovered cluster with its actual or proposed spec.
 
     `why` explains any problem. `key` is the state of the cluster's secret: "missing", "same" if the secret has
@@ -52,7 +52,7 @@ class Found(Model):
     distribution: str = ""
     version: str = ""
     origin: Origin | None = None
-    own_snapshots: OwnSnapshots | None = None
+    own_snapshots: SnapshotSettings | None = None
     key: Literal["missing", "same", "other"] = "missing"
     spec: ClusterSpec | None = None
 
@@ -73,7 +73,7 @@ class _KnownCluster:
 
 def discover_rancher(
     services: Services, rancher: Rancher, settings: Mapping[str, object], *, files: Sequence[ClusterSpec] | None = None
-) -> tuple[Found, ...]:
+) -> tuple[DiscoveredCluster, ...]:
     """Return Rancher's clusters in display order, without changing anything.
 
     `settings` are additional fields for new specs. If `files` is given, its specs are treated as the registered ones,
@@ -90,7 +90,7 @@ def discover_rancher(
     return _in_display_order((*discovered, *discovery.vanished()))
 
 
-def _in_display_order(clusters: Iterable[Found]) -> tuple[Found, ...]:
+def _in_display_order(clusters: Iterable[DiscoveredCluster]) -> tuple[DiscoveredCluster, ...]:
     return tuple(sorted(clusters, key=lambda each: (STATES.index(each.state), each.name, each.rancher_id)))
 
 
@@ -103,10 +103,10 @@ def _known_cluster(services: Services, spec: ClusterSpec) -> _KnownCluster:
         raise
     except HoldfastError as error:
         return _KnownCluster(spec, detail=error.message)
-    proxy = behind_rancher(access.server)
+    proxy = split_proxy_url(access.server)
     if proxy is None:
         return _KnownCluster(spec, detail=f"at {access.server}")
-    return _KnownCluster(spec, proxied(*proxy), _token(access))
+    return _KnownCluster(spec, proxy_url(*proxy), _token(access))
 
 
 def _token(access: KubernetesAccess) -> str:
@@ -143,8 +143,8 @@ class _Discovery:
     registered: tuple[_KnownCluster, ...]
     unreadable: frozenset[str]
 
-    def classify(self, cluster: ManagedCluster) -> Found:
-        discovered = Found(
+    def classify(self, cluster: ManagedCluster) -> DiscoveredCluster:
+        discovered = DiscoveredCluster(
             state="left out",
             name=cluster.name,
             rancher_id=cluster.id,
@@ -154,7 +154,7 @@ class _Discovery:
             origin=cluster.origin,
             own_snapshots=cluster.own_snapshots,
         )
-        server = proxied(self.rancher.url, cluster.id)
+        server = proxy_url(self.rancher.url, cluster.id)
         existing = next(
             (each for each in (*self.registered, *self.known) if self._rancher_id(each) == cluster.id), None
         )
@@ -167,7 +167,7 @@ class _Discovery:
             return discovered
         try:
             cluster_id = self._derive_id(cluster, server)
-            self._refuse_foreign_secret(secret_of(cluster_id), server)
+            self._refuse_foreign_secret(default_secret_name(cluster_id), server)
         except PermanentError as error:
             return discovered.model_copy(update={"why": error.message})
         return discovered.model_copy(
@@ -176,7 +176,7 @@ class _Discovery:
 
     def _rancher_id(self, known: _KnownCluster) -> str | None:
         """Return a registered cluster's id in this Rancher, or None if it is reached another way."""
-        proxy = behind_rancher(known.server)
+        proxy = split_proxy_url(known.server)
         return proxy[1] if proxy is not None and proxy[0] in self.addresses else None
 
     @cached_property
@@ -188,15 +188,15 @@ class _Discovery:
         servers.
         """
         ids = {each.id for each in self.clusters if len(each.id) >= _RANDOM_ID_LENGTH}
-        proxies = (behind_rancher(each.server) for each in (*self.known, *self.registered))
+        proxies = (split_proxy_url(each.server) for each in (*self.known, *self.registered))
         return frozenset({self.rancher.url, *(each[0] for each in proxies if each is not None and each[1] in ids)})
 
-    def vanished(self) -> Iterator[Found]:
+    def vanished(self) -> Iterator[DiscoveredCluster]:
         existing = {each.id for each in self.clusters}
         for known in self.registered:
             rancher_id = self._rancher_id(known)
             if rancher_id is not None and rancher_id not in existing:
-                yield Found(
+                yield DiscoveredCluster(
                     state="vanished",
                     name=known.spec.id,
                     rancher_id=rancher_id,
@@ -241,13 +241,13 @@ class _Discovery:
             if error.code == "secret_not_found":
                 return
             raise
-        proxy = behind_rancher(access.server)
-        if proxy is None or proxied(*proxy) != server:
+        proxy = split_proxy_url(access.server)
+        if proxy is None or proxy_url(*proxy) != server:
             raise RefusedError("secret_exists", f"secret {name} already exists and points to another server")
 
     def _spec(self, cluster_id: str, cluster: ManagedCluster) -> ClusterSpec:
         overrides = self.settings.get("transport")
-        transport = {"kind": "kubernetes", "credentials": secret_of(cluster_id), "via": "pod"}
+        transport = {"kind": "kubernetes", "credentials": default_secret_name(cluster_id), "via": "pod"}
         fields = {"id": cluster_id, "driver": cluster.driver, **self.settings}
         schedule, own_snapshots = fields.get("schedule"), cluster.own_snapshots
         if own_snapshots is not None and not own_snapshots.schedule and isinstance(schedule, dict):
@@ -257,7 +257,7 @@ class _Discovery:
         )
 
 
-def secret_of(cluster_id: str) -> str:
+def default_secret_name(cluster_id: str) -> str:
     return f"holdfast/{cluster_id}/kubernetes"
 
 
@@ -275,31 +275,31 @@ def register(
     services: Services,
     writer: SecretWriter,
     rancher: Rancher,
-    found: Sequence[Found],
+    clusters: Sequence[DiscoveredCluster],
     *,
     renew: bool = False,
-    keep: Callable[[ClusterSpec], object] | None = None,
-) -> tuple[Found, ...]:
+    save: Callable[[ClusterSpec], object] | None = None,
+) -> tuple[DiscoveredCluster, ...]:
     """Register each new cluster, storing its secret first. A failure does not stop the others.
 
-    `renew` updates the token and address in existing secrets. If `keep` is given, the specs are passed to it instead of
+    `renew` updates the token and address in existing secrets. If `save` is given, the specs are passed to it instead of
     being stored in the registry.
     """
 
-    def register_one(cluster: Found) -> Found:
+    def register_one(cluster: DiscoveredCluster) -> DiscoveredCluster:
         spec = cluster.spec
         if spec is None or not isinstance(spec.transport, KubernetesTransport) or cluster.state not in _WRITABLE_STATES:
             return cluster
         key = cluster.key
         try:
             if key == "missing" or (renew and key == "other"):
-                secret = kubeconfig_of(spec.id, rancher.access(cluster.rancher_id))
+                secret = build_kubeconfig(spec.id, rancher.access(cluster.rancher_id))
                 writer.put(spec.transport.credentials, secret, replace=True)
                 key = "same"
             if cluster.state == "new":
-                keep(spec) if keep else apply_cluster(services, spec)
+                save(spec) if save else apply_cluster(services, spec)
         except HoldfastError as error:
             return cluster.model_copy(update={"state": "failed", "why": error.message, "key": key})
         return cluster.model_copy(update={"key": key} | ({"state": "created"} if cluster.state == "new" else {}))
 
-    return _in_display_order(map(register_one, found))
+    return _in_display_order(map(register_one, clusters))

@@ -11,8 +11,8 @@ from cryptography import x509
 from pydantic import SecretStr, TypeAdapter, ValidationError
 
 from holdfast import node
-from holdfast.credentials.decoding import find_object, text_of
-from holdfast.credentials.failures import ETCD_TLS, Format, secret_malformed
+from holdfast.credentials.decoding import decode_text, find_object
+from holdfast.credentials.failures import ETCD_TLS, SecretFormat, secret_malformed
 from holdfast.credentials.formats import parse_etcd_tls
 from holdfast.credentials.writer import SecretWriter, secret_exists
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, none_on
@@ -41,7 +41,7 @@ MAX_SECRET_BYTES = 65_536
 _RESULT_LINE = re.compile(r'^\{"(?:source|code)":.*\}$', re.MULTILINE)
 
 
-class StoredClient(Model):
+class StoredCertificate(Model):
     """A stored certificate.
 
     `source` is "issued" for a new certificate, and "given" for one that the user supplied. For an existing certificate
@@ -56,7 +56,7 @@ class StoredClient(Model):
     not_after: Utc
 
 
-def program(days: int, namespace: str = "") -> str:
+def certificate_script(days: int, namespace: str = "") -> str:
     """Return a script, to run as root, that prints a certificate and its key. `namespace` is for etcd in pods."""
     return f"days={days}\nroot=\nnamespace={quote(namespace)}\n{node.script('etcd_client')}"
 
@@ -93,9 +93,9 @@ def refuse_existing(writer: SecretWriter, name: str, *, replace: bool) -> None:
         raise secret_exists(name)
 
 
-def store_client(
+def store_certificate(
     writer: SecretWriter, cluster_id: str, name: str, data: bytes, *, replace: bool, now: Callable[[], datetime]
-) -> StoredClient:
+) -> StoredCertificate:
     """Store the script's output or a user's file.
 
     Raises the script's error, `node_output_unreadable`, `secret_malformed`, `secret_expired`, and the same errors as
@@ -113,7 +113,7 @@ def store_client(
             hint="Renew it on the node: kubeadm certs renew apiserver-etcd-client",
         )
     new = writer.put(name, _as_secret(tls), replace=replace)
-    return StoredClient(
+    return StoredCertificate(
         cluster_id=cluster_id,
         secret=name,
         change="created" if new else "replaced",
@@ -123,20 +123,20 @@ def store_client(
     )
 
 
-def decode_input(name: str, data: bytes, form: Format, nothing: str) -> str:
+def decode_input(name: str, data: bytes, secret_format: SecretFormat, empty_message: str) -> str:
     """Decode a script's output or a user's file, dropping the output of login scripts.
 
-    Raises PermanentError `secret_malformed`. If `data` is empty, raises `node_output_unreadable` with `nothing` as its
-    message.
+    Raises PermanentError `secret_malformed`. If `data` is empty, raises `node_output_unreadable` with `empty_message`
+    as its message.
     """
     if not data.strip():
         raise PermanentError(
-            "node_output_unreadable", nothing, hint="Check the errors of the previous command in the pipe."
+            "node_output_unreadable", empty_message, hint="Check the errors of the previous command in the pipe."
         )
-    text = text_of(data)
+    text = decode_text(data)
     if text is None or len(data) > MAX_SECRET_BYTES:
         reason = "it is not UTF-8 text" if text is None else f"it is larger than {MAX_SECRET_BYTES // 1024} KiB"
-        raise secret_malformed(name, reason, form)
+        raise secret_malformed(name, reason, secret_format)
     line = _RESULT_LINE.search(text)
     return line[0] if line else text
 

@@ -8,7 +8,7 @@ from contextlib import closing
 from typing import Literal
 
 from holdfast.distributions import distribution_of
-from holdfast.distributions.base import Distribution, Managed
+from holdfast.distributions.base import DiscoveredCluster, Distribution
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.registry.clusters import apply_cluster
@@ -18,7 +18,7 @@ from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec, ScheduleSpec
 from holdfast.models.run import Pending
-from holdfast.planning.schedules.groups import leads
+from holdfast.planning.schedules.groups import is_group_leader
 
 # Fields that the user chooses. They do not identify a cluster.
 _USER_FIELDS = {
@@ -59,17 +59,22 @@ def find_managed(
     def id_of(name: str) -> str:
         return slug(f"{admin.id}-{name}") if slug(name) in taken else slug(name)
 
-    def describe(managed: Managed) -> ManagedCluster:
+    def describe(managed: DiscoveredCluster) -> ManagedCluster:
         existing = next((each for each in registered if _is_same_cluster(each, managed, admin)), None)
         if existing is not None:
             return ManagedCluster(state="registered", name=managed.name, cluster_id=existing.id, spec=existing)
         cluster_id = id_of(managed.name)
         if managed.spec is None:
-            draft = dict(managed.draft) | ({"description": managed_by(admin)} if managed.draft else {})
+            draft = dict(managed.draft) | ({"description": managed_description(admin)} if managed.draft else {})
             return ManagedCluster(
-                state="incomplete", name=managed.name, cluster_id=cluster_id, spec=None, why=managed.lacks, draft=draft
+                state="incomplete",
+                name=managed.name,
+                cluster_id=cluster_id,
+                spec=None,
+                why=managed.missing,
+                draft=draft,
             )
-        changes = {"description": managed_by(admin), "schedule": None if leads(admin) else schedule}
+        changes = {"description": managed_description(admin), "schedule": None if is_group_leader(admin) else schedule}
         return ManagedCluster(
             state="new", name=managed.name, cluster_id=cluster_id, spec=managed.spec.model_copy(update=changes)
         )
@@ -78,22 +83,22 @@ def find_managed(
     return tuple(describe(managed) for managed in sorted(reported, key=lambda each: each.name))
 
 
-def managed_by(admin: ClusterSpec) -> str:
+def managed_description(admin: ClusterSpec) -> str:
     return f"Managed by {admin.id}"
 
 
-def _is_same_cluster(registered: ClusterSpec, managed: Managed, admin: ClusterSpec) -> bool:
+def _is_same_cluster(registered: ClusterSpec, managed: DiscoveredCluster, admin: ClusterSpec) -> bool:
     """Return whether the two are the same cluster. If `managed` has no spec, match by id and description."""
     if managed.spec is None:
         candidate_ids = {slug(f"{admin.id}-{managed.name}")}
-        candidate_ids |= {slug(managed.name)} if registered.description == managed_by(admin) else set()
+        candidate_ids |= {slug(managed.name)} if registered.description == managed_description(admin) else set()
         return registered.id in candidate_ids
     return _identity(registered) == _identity(managed.spec)
 
 
 def _identity(spec: ClusterSpec) -> tuple[object, ...]:
     """Return the parts of a spec that identify its cluster."""
-    return spec.transport.places, spec.model_dump_json(exclude=_USER_FIELDS)
+    return spec.transport.addresses, spec.model_dump_json(exclude=_USER_FIELDS)
 
 
 def _query_admin(
@@ -102,10 +107,10 @@ def _query_admin(
     look_id: str,
     wait: Callable[[Pending], None],
     id_of: Callable[[str], str],
-) -> tuple[Managed, ...]:
+) -> tuple[DiscoveredCluster, ...]:
     """Query the first host that responds, or raise the last host's error."""
     driver: Distribution = distribution_of(admin.driver).for_cluster(admin)
-    command, transport_spec = driver.managed_question(admin), node_transport(admin.transport)
+    command, transport_spec = driver.discovery_command(admin), node_transport(admin.transport)
     last_error: HoldfastError = RefusedError(
         "manages_no_clusters",
         f"{admin.id} uses transport {admin.transport.kind}, which cannot run commands on its hosts",
@@ -121,7 +126,7 @@ def _query_admin(
                 reported = query_host(
                     transport, host, command, look_id=look_id, name="managed", clock=services.clock, wait=wait
                 )
-                return driver.managed(admin, host, reported, id_of)
+                return driver.read_managed_clusters(admin, host, reported, id_of)
             except HoldfastError as error:
                 last_error = error
     raise last_error
@@ -129,28 +134,28 @@ def _query_admin(
 
 def register_managed(
     services: Services,
-    found: tuple[ManagedCluster, ...],
+    clusters: tuple[ManagedCluster, ...],
     *,
-    keep: Callable[[ManagedCluster], object] | None = None,
+    save: Callable[[ManagedCluster], object] | None = None,
 ) -> tuple[ManagedCluster, ...]:
     """Register each new cluster, continuing after failures.
 
-    If `keep` is given, the clusters, including incomplete ones, are passed to it instead of being registered.
+    If `save` is given, the clusters, including incomplete ones, are passed to it instead of being registered.
     """
 
     def register_one(cluster: ManagedCluster) -> ManagedCluster:
         should_register = cluster.state == "new" or (
-            keep is not None and cluster.state == "incomplete" and bool(cluster.draft)
+            save is not None and cluster.state == "incomplete" and bool(cluster.draft)
         )
         if not should_register:
             return cluster
         try:
-            if keep is not None:
-                keep(cluster)
+            if save is not None:
+                save(cluster)
             elif cluster.spec is not None:
                 apply_cluster(services, cluster.spec)
         except HoldfastError as error:
             return cluster.model_copy(update={"state": "failed", "why": error.message})
         return cluster.model_copy(update={"state": "created"}) if cluster.state == "new" else cluster
 
-    return tuple(map(register_one, found))
+    return tuple(map(register_one, clusters))

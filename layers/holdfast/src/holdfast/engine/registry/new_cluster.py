@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from pydantic import SecretStr
 
 from holdfast import node
-from holdfast.distributions import MARKS, distribution_of
+from holdfast.distributions import MARKER_PATHS, distribution_of
 from holdfast.engine.registry.etcd_client import script_error
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.command import Command, CommandResult
@@ -22,14 +22,14 @@ from holdfast.transports.steps import assignments
 _BEGIN_MARKER = "holdfast-begin\n"
 
 # Runs a script on one host through the operator's SSH, and returns its output.
-type Run = Callable[[str], bytes]
+type ScriptRunner = Callable[[str], bytes]
 
 
 @dataclass(frozen=True)
 class Host:
-    """A host. `where` is its SSH target as the operator typed it; `host_keys` are pinned in the cluster's file."""
+    """A host. `ssh_target` is its SSH target as the operator typed it; `host_keys` are pinned in the cluster's file."""
 
-    where: str
+    ssh_target: str
     hostname: str
     drivers: tuple[str, ...]
     host_keys: tuple[str, ...]
@@ -47,18 +47,18 @@ class NewKey:
         return SecretStr(json.dumps({"private_key": self.private.get_secret_value()}))
 
 
-def read_host(where: str, run: Run) -> Host:
+def read_host(ssh_target: str, run: ScriptRunner) -> Host:
     """Identify a host. Raises PermanentError `node_sudo_refused` or `node_output_unreadable`."""
-    marks = "\n".join(f"{name} {path}" for name, path in MARKS)
-    text = _script_output(where, run(_program(Command(node.script("ssh_host"), {"marks": marks}))))
+    marks = "\n".join(f"{name} {path}" for name, path in MARKER_PATHS)
+    text = _script_output(ssh_target, run(_program(Command(node.script("ssh_host"), {"marks": marks}))))
     fields: dict[str, list[str]] = {}
     for line in text.splitlines():
         name, _, value = line.partition("=")
         fields.setdefault(name, []).append(value)
     if "hostname" not in fields:
-        raise _unreadable(where)
+        raise _unreadable(ssh_target)
     return Host(
-        where=where,
+        ssh_target=ssh_target,
         hostname=fields["hostname"][0],
         drivers=tuple(dict.fromkeys(fields.get("driver", ()))),
         host_keys=tuple(fields.get("host-key", ()))[:8],
@@ -67,8 +67,8 @@ def read_host(where: str, run: Run) -> Host:
 
 def driver_for(hosts: Iterable[Host]) -> str:
     """Return the distribution that all hosts run. Raises InvalidInputError `distribution_unknown`."""
-    drivers_by_host = {host.where: host.drivers for host in hosts}
-    common = [name for name, _ in MARKS if all(name in drivers for drivers in drivers_by_host.values())]
+    drivers_by_host = {host.ssh_target: host.drivers for host in hosts}
+    common = [name for name, _ in MARKER_PATHS if all(name in drivers for drivers in drivers_by_host.values())]
     if common:
         return common[0]
     summary = "; ".join(f"{target}: {', '.join(drivers) or 'none'}" for target, drivers in drivers_by_host.items())
@@ -79,15 +79,15 @@ def driver_for(hosts: Iterable[Host]) -> str:
     )
 
 
-def survey_host(where: str, driver: str, run: Run) -> NodeSurvey:
+def survey_host(ssh_target: str, driver: str, run: ScriptRunner) -> NodeSurvey:
     """Survey a host as a backup would. Raises PermanentError `no_etcd_here`, and the same errors as `read_host`."""
     distribution = distribution_of(driver)
     asked_at = datetime.now(UTC)
-    text = _script_output(where, run(_program(distribution.survey())))
-    survey = distribution.read_survey(where, CommandResult(0, text), asked_at=asked_at, read_at=datetime.now(UTC))
+    text = _script_output(ssh_target, run(_program(distribution.survey())))
+    survey = distribution.read_survey(ssh_target, CommandResult(0, text), asked_at=asked_at, read_at=datetime.now(UTC))
     if survey.etcd is None:
         reason = survey.etcd_problem or f"no {driver} etcd is running on this host"
-        raise PermanentError("no_etcd_here", f"{where}: {reason}", hint="Specify only control-plane nodes.")
+        raise PermanentError("no_etcd_here", f"{ssh_target}: {reason}", hint="Specify only control-plane nodes.")
     return survey
 
 
@@ -98,15 +98,15 @@ def new_key(cluster_id: str) -> NewKey:
     return NewKey(SecretStr(private), f"{public} {comment}", comment)
 
 
-def allow_key(where: str, user: str, key: NewKey, run: Run, *, options: str = "restrict") -> None:
+def authorize_key(ssh_target: str, user: str, key: NewKey, run: ScriptRunner, *, options: str = "restrict") -> None:
     """Authorize the key for `user`. Raises PermanentError `ssh_key_not_allowed`."""
     values = {"user": user, "line": f"{options} {key.line}", "comment": key.comment}
-    text = _script_output(where, run(_program(Command(node.script("allow_key"), values))))
+    text = _script_output(ssh_target, run(_program(Command(node.script("allow_key"), values))))
     if "allowed=yes" not in text.splitlines():
         reason = text.partition("failed=")[2].strip()[:200] or "the host gave no reason"
         raise PermanentError(
             "ssh_key_not_allowed",
-            f"{where}: the new SSH key could not be added to the authorized keys of {user}: {reason}",
+            f"{ssh_target}: the new SSH key could not be added to the authorized keys of {user}: {reason}",
             hint="Fix the cause, then run the same command again. Nothing else was changed on the host.",
         )
 

@@ -10,8 +10,9 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 
-from holdfast.engine.leases import REGISTRAR, take_lease
-from holdfast.engine.runs import if_known
+from holdfast.engine.leases import REGISTRATION_OWNER_PREFIX, take_lease
+from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.run import RunRecord
@@ -30,7 +31,7 @@ def registration_lease(services: Services, cluster_id: str, *, abandon: str = ""
 
     Raises RefusedError `cluster_at_work` or TransientError `cluster_being_changed`.
     """
-    owner = f"{REGISTRAR}{secrets.token_hex(4)}"
+    owner = f"{REGISTRATION_OWNER_PREFIX}{secrets.token_hex(4)}"
     try:
         take_lease(services, cluster_id, owner, _REGISTRATION_LEASE)
     except LeaseHeldError as error:
@@ -46,7 +47,7 @@ def registration_lease(services: Services, cluster_id: str, *, abandon: str = ""
 
 def _lease_held_error(services: Services, cluster_id: str, error: LeaseHeldError) -> RefusedError:
     """Return the error for a lease that is held by a backup, or by a run that has no record yet."""
-    record = if_known(lambda: services.runs.get(cluster_id, error.owner))
+    record = none_if_run_unknown(lambda: services.runs.get(cluster_id, error.owner))
     if record is None or record.outcome is not None:
         return error
     expiry_note = f" If the run has died, its lease expires at {moment(error.expires_at)}." if error.expires_at else ""
@@ -58,12 +59,12 @@ def _lease_held_error(services: Services, cluster_id: str, error: LeaseHeldError
 
 
 @dataclass(frozen=True)
-class Unfinished:
+class UnfinishedRun:
     """A restore or other change that is running, or that ended halfway. `hint` has the commands that finish it."""
 
     record: RunRecord
-    at_work: bool
-    what: str
+    is_running: bool
+    status_text: str
     hint: str
 
 
@@ -71,11 +72,11 @@ def refuse_unfinished(services: Services, cluster_id: str, *, abandon: str = "")
     """Raise RefusedError `cluster_at_work` for the newest unfinished run, if any."""
     unfinished = find_unfinished(services, services.runs.list(cluster_id, _RECENT_RUNS), abandon=abandon)
     if unfinished:
-        text = f"the run {unfinished.record.run_id} of {cluster_id} {unfinished.what}"
+        text = f"the run {unfinished.record.run_id} of {cluster_id} {unfinished.status_text}"
         raise RefusedError("cluster_at_work", text, hint=unfinished.hint)
 
 
-def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon: str = "") -> Unfinished | None:
+def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon: str = "") -> UnfinishedRun | None:
     """Return the first unfinished run in `records`, which are sorted newest first.
 
     A failed run is ignored if `abandon` names that run or a later one, or if a later restore or member replacement
@@ -88,21 +89,21 @@ def find_unfinished(services: Services, records: Iterable[RunRecord], *, abandon
         supersedes_earlier = record.status == "succeeded" and record.job not in ("approve-csrs", "restore-objects")
         ignore_failures = ignore_failures or supersedes_earlier or record.run_id == abandon
         if status := _running_status(services, record):
-            return Unfinished(record, True, *status)
+            return UnfinishedRun(record, True, *status)
         # A failed object restore leaves a working cluster, and a new run can replace it.
         if not ignore_failures and record.job != "restore-objects" and (status := _halfway_status(services, record)):
-            return Unfinished(record, False, *status)
+            return UnfinishedRun(record, False, *status)
     return None
 
 
 def _running_status(services: Services, record: RunRecord) -> tuple[str, str] | None:
     """Return the status and a hint for a running change, or None if its execution has ended."""
     # The restore engine is imported only for clusters that have had a restore: `holdfast status` must start quickly.
-    from holdfast.engine.restore.run_state import name_of
+    from holdfast.engine.restore.run_state import owning_execution
 
     if record.outcome is not None:
         return None
-    view = if_known(lambda: services.changes.view(name_of(record)))
+    view = none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
     if view is None or view.status != "RUNNING":
         return None
     run = record.run_id
@@ -136,7 +137,7 @@ def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | 
         return f"ended, and its journal cannot be read: {error}", f"{error.hint} {abandon_hint}".strip()
     if plan is None or not journal.marks:
         return None
-    if past_no_return(plan, journal) and not journal.goes_back:
+    if past_no_return(plan, journal) and not journal.rollback_started:
         return (
             "ended past its point of no return",
             f"To continue it: holdfast restore resume {run.run_id}. {abandon_hint}",

@@ -4,21 +4,21 @@ Runs, dry runs and the fleet page share them, so that they always agree.
 """
 
 from holdfast.distributions import planner_of
-from holdfast.engine.restore.observe import chosen_backup, transport_of
+from holdfast.engine.restore.observe import load_chosen_backup, transport_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.backups.backup_plan import refuse_on
-from holdfast.planning.restores.restore_backup_checks import signature, state
+from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
 
 
-def refuse_by_spec(spec: ClusterSpec, request: ChangeRequest) -> None:
+def require_spec_allows(spec: ClusterSpec, request: ChangeRequest) -> None:
     """Raise RefusedError `restore_needs_nodes` or `mode_unsupported` if the cluster file rules out the request."""
     if request.objects:
         return  # an object restore uses the Kubernetes API, so it works with any distribution and transport
-    planner_of(spec.driver).refuse_at_once(spec, request)
+    planner_of(spec.driver).precheck(spec, request)
     transport_of(spec)
 
 
@@ -29,9 +29,9 @@ def restore_refusal(services: Services, spec: ClusterSpec, backup: str) -> Error
     """
     request = ChangeRequest(cluster=spec.id, backup=backup)
     try:
-        refuse_by_spec(spec, request)
-        chosen = chosen_backup(services, spec.id, backup)
-        refuse_on((*state(chosen), *signature(chosen)))
+        require_spec_allows(spec, request)
+        chosen = load_chosen_backup(services, spec.id, backup)
+        raise_if_refused((*check_backup_state(chosen), *check_signature(chosen)))
     except TransientError:
         raise
     except HoldfastError as error:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from datetime import timedelta
 
+from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.break_glass import break_glass_reason, needs_second_person
 from holdfast.engine.restore.run_state import (
     APPROVAL,
@@ -11,7 +12,7 @@ from holdfast.engine.restore.run_state import (
     find_approval,
     load_plan,
     put_bound,
-    refuse_lost,
+    require_ownership,
     run_of,
 )
 from holdfast.engine.run_spec import pin_run_storage
@@ -32,7 +33,7 @@ def request_approval(services: Services, run: ChangeRun, token: str) -> Approval
     execution is stopped in this state and then redriven.
     """
     record = services.runs.get(run.cluster_id, run.run_id)
-    refuse_lost(services, run, record)
+    require_ownership(services, run, record)
     pin_run_storage(services, run, record)
     now = services.clock()
     digest = load_plan(services, run, record).digest
@@ -65,11 +66,11 @@ def deadline_text(question: ApprovalRequest) -> str:
     return f"needs approval by {question.expires_at:%Y-%m-%d %H:%M}Z"
 
 
-def plan_to_approve(found: ChangeStatus) -> RestorePlan:
+def plan_to_approve(status: ChangeStatus) -> RestorePlan:
     """Return the plan that awaits approval. Raises PermanentError `nothing_to_approve`."""
-    if found.record.question is None or found.plan is None:
-        raise _nothing_to_approve(found.record)
-    return found.plan
+    if status.record.question is None or status.plan is None:
+        raise _nothing_to_approve(status.record)
+    return status.plan
 
 
 def approve(
@@ -78,26 +79,26 @@ def approve(
     run_id: str,
     *,
     approved_by: str,
-    typed: str,
+    confirmation: str,
     digest: str,
-    alone: str = "",
-    before: Callable[[], None] = lambda: None,
+    self_approval_reason: str = "",
+    on_checks_passed: Callable[[], None] = lambda: None,
 ) -> Approval:
     """Approve a run, so that it continues.
 
-    `digest` identifies the plan that the approver saw. `alone` is the approver's reason for approving their own request
-    under the break-glass rule. `before` is called once all checks have passed.
+    `digest` identifies the plan that the approver saw. `self_approval_reason` is the approver's reason for approving
+    their own request under the break-glass rule. `on_checks_passed` is called once all checks have passed.
 
-    Raises RefusedError `approval_mismatch` if `typed` is not the cluster id. Raises `plan_changed` unless `digest`, the
-    stored plan and the approval request all refer to the same plan. If the four-eyes rule applies, raises any error
-    from `break_glass_reason`. Also raises PermanentError `nothing_to_approve` or `question_closed`.
+    Raises RefusedError `approval_mismatch` if `confirmation` is not the cluster id. Raises `plan_changed` unless
+    `digest`, the stored plan and the approval request all refer to the same plan. If the four-eyes rule applies, raises
+    any error from `break_glass_reason`. Also raises PermanentError `nothing_to_approve` or `question_closed`.
     """
     record = services.runs.get(cluster_id, run_id)
     question = _pending_request(record)
-    if typed != cluster_id:
+    if confirmation != cluster_id:
         raise RefusedError(
             "approval_mismatch",
-            f"the run would change {cluster_id}, but you typed {typed[:60]!r}",
+            f"the run would change {cluster_id}, but you typed {confirmation[:60]!r}",
             hint="Type the id of the cluster to change.",
         )
     pin_run_storage(services, record)
@@ -109,24 +110,30 @@ def approve(
             hint="Abort the run, check who wrote to the bucket, and start a new run.",
         )
     if needs_second_person(services, approved_by):
-        alone = break_glass_reason(services, run_of(record), plan, approved_by, alone, announce=True)
+        self_approval_reason = break_glass_reason(
+            services, run_of(record), plan, approved_by, self_approval_reason, announce=True
+        )
     else:
-        alone = ""
+        self_approval_reason = ""
     approval = Approval(
-        cluster=cluster_id, digest=digest, approved_by=approved_by, approved_at=services.clock(), alone=alone
+        cluster=cluster_id,
+        digest=digest,
+        approved_by=approved_by,
+        approved_at=services.clock(),
+        alone=self_approval_reason,
     )
-    before()
-    services.changes.answer(question.token, approval.model_dump_json())
+    on_checks_passed()
+    restore_executions(services).answer(question.token, approval.model_dump_json())
     return approval
 
 
 def decline(services: Services, cluster_id: str, run_id: str, *, declined_by: str) -> None:
     """End a run that awaits approval. Raises PermanentError `nothing_to_approve` or `question_closed`."""
     question = _pending_request(services.runs.get(cluster_id, run_id))
-    services.changes.decline(question.token, "Holdfast.Declined", f"{declined_by} aborted it")
+    restore_executions(services).decline(question.token, "Holdfast.Declined", f"{declined_by} aborted it")
 
 
-def accept(
+def accept_approval(
     services: Services, run: ChangeRun, plan: RestorePlan, approval: Approval | None, record: RunRecord | None = None
 ) -> None:
     """Verify that either `approval` or the stored approval is for exactly this plan.

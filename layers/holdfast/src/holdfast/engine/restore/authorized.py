@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Literal
 
 from holdfast.engine.idempotency import scoped_key
-from holdfast.engine.permission import permit
+from holdfast.engine.permission import authorize
 from holdfast.engine.restore.approval import approve, decline
 from holdfast.engine.restore.commands import abort_change, resume_change, start_change
 from holdfast.engine.restore.run_state import find_plan, run_of
@@ -18,37 +18,44 @@ from holdfast.models.access import Caller
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import StartedRun
-from holdfast.planning.access import text_of, via
+from holdfast.planning.access import format_caller, interface_of
 
 
 def start_for(services: Services, caller: Caller, request: ChangeRequest, seed: str, *, key: str = "") -> StartedRun:
     """Start a run. Raises RefusedError `access_denied`, and the same errors as `start_change`."""
-    person = permit(services, caller, "restore").person
-    started = start_change(services, request, seed, requested_by=text_of(caller), key=scoped_key(caller, key))
+    person = authorize(services, caller, "restore").person
+    started = start_change(services, request, seed, requested_by=format_caller(caller), key=scoped_key(caller, key))
     if started.new:
         _record_decision(services, caller, person, request.cluster, started.run_id, "start", None)
     return started
 
 
 def approve_for(
-    services: Services, caller: Caller, cluster_id: str, run_id: str, *, typed: str, digest: str, alone: str = ""
+    services: Services,
+    caller: Caller,
+    cluster_id: str,
+    run_id: str,
+    *,
+    confirmation: str,
+    digest: str,
+    self_approval_reason: str = "",
 ) -> Approval:
     """Approve a run. Raises RefusedError `access_denied`, and the same errors as `approve`."""
-    person = permit(services, caller, "approve").person
+    person = authorize(services, caller, "approve").person
 
     def record_approval() -> None:
-        _record_decision(services, caller, person, cluster_id, run_id, "approve", digest, alone)
+        _record_decision(services, caller, person, cluster_id, run_id, "approve", digest, self_approval_reason)
 
-    approver = text_of(caller)
+    approver = format_caller(caller)
     return approve(
         services,
         cluster_id,
         run_id,
         approved_by=approver,
-        typed=typed,
+        confirmation=confirmation,
         digest=digest,
-        alone=alone,
-        before=record_approval,
+        self_approval_reason=self_approval_reason,
+        on_checks_passed=record_approval,
     )
 
 
@@ -56,8 +63,8 @@ def abort_for(
     services: Services, caller: Caller, cluster_id: str, run_id: str, *, sleep: Callable[[float], None]
 ) -> StartedRun | None:
     """Abort a run; both restorers and approvers may do so. Raises the same errors as `abort_change`."""
-    person = permit(services, caller, "restore", "approve").person
-    rollback = abort_change(services, cluster_id, run_id, aborted_by=text_of(caller), sleep=sleep)
+    person = authorize(services, caller, "restore", "approve").person
+    rollback = abort_change(services, cluster_id, run_id, aborted_by=format_caller(caller), sleep=sleep)
     _record_decision(services, caller, person, cluster_id, run_id, "abort", _digest(services, cluster_id, run_id))
     return rollback
 
@@ -67,8 +74,8 @@ def decline_for(services: Services, caller: Caller, cluster_id: str, run_id: str
 
     Unlike `abort_for`, this never stops a run that has just been approved.
     """
-    person = permit(services, caller, "restore", "approve").person
-    decline(services, cluster_id, run_id, declined_by=text_of(caller))
+    person = authorize(services, caller, "restore", "approve").person
+    decline(services, cluster_id, run_id, declined_by=format_caller(caller))
     _record_decision(services, caller, person, cluster_id, run_id, "abort", _digest(services, cluster_id, run_id))
 
 
@@ -76,7 +83,7 @@ def resume_for(
     services: Services, caller: Caller, cluster_id: str, run_id: str, *, sleep: Callable[[float], None]
 ) -> StartedRun:
     """Resume a run. Raises the same errors as `resume_change`."""
-    person = permit(services, caller, "restore").person
+    person = authorize(services, caller, "restore").person
     started = resume_change(services, cluster_id, run_id, sleep=sleep)
     _record_decision(services, caller, person, cluster_id, run_id, "resume", _digest(services, cluster_id, run_id))
     return started
@@ -99,8 +106,8 @@ def _record_decision(
     digest: str | None,
     reason: str = "",
 ) -> None:
-    by = text_of(caller)
+    by = format_caller(caller)
     decision = RunDecision(
-        what=action, at=services.clock(), by=by, person=person, via=via(by), digest=digest, reason=reason
+        what=action, at=services.clock(), by=by, person=person, via=interface_of(by), digest=digest, reason=reason
     )
     services.runs.note(cluster_id, run_id, decision)

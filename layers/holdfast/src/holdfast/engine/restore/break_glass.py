@@ -13,9 +13,9 @@ from holdfast.models.access import AccessSpec, BreakGlass
 from holdfast.models.approval import RunDecision
 from holdfast.models.restore import ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
-from holdfast.models.words import plain
-from holdfast.planning.access import break_glass_rule, via
-from holdfast.planning.restores.four_eyes import person, refuse_own_request
+from holdfast.models.text import sanitize
+from holdfast.planning.access import break_glass_rule, interface_of
+from holdfast.planning.restores.four_eyes import person_name, refuse_own_request
 
 
 def needs_second_person(services: Services, approved_by: str) -> bool:
@@ -23,7 +23,7 @@ def needs_second_person(services: Services, approved_by: str) -> bool:
 
     The rule always applies in Slack, so that a single unlocked phone is not enough to start a restore.
     """
-    return services.four_eyes or via(approved_by) == "slack"
+    return services.four_eyes or interface_of(approved_by) == "slack"
 
 
 def break_glass_reason(
@@ -64,7 +64,7 @@ def _announce(
     now = services.clock()
     earliest_start = now + timedelta(minutes=rule.wait_minutes)
     text = (
-        f"{approved_by} requested this run and wants to approve it alone, because: {plain(reason)}. It can start at "
+        f"{approved_by} requested this run and wants to approve it alone, because: {sanitize(reason)}. It can start at "
         f"{earliest_start:%H:%M} UTC. To prevent that: holdfast restore abort {run.run_id}"
     )
     # Notify first, so that the waiting period never starts unannounced.
@@ -85,8 +85,8 @@ def _announce(
         what="announce",
         at=services.clock(),
         by=approved_by,
-        person=person(approved_by, access),
-        via=via(approved_by),
+        person=person_name(approved_by, access),
+        via=interface_of(approved_by),
         digest=plan.digest,
         reason=reason,
     )
@@ -102,7 +102,7 @@ def _rule(access: AccessSpec | None, plan: RestorePlan, approved_by: str, reason
     try:
         refuse_own_request(plan.requested_by, approved_by, access)
     except RefusedError as error:
-        rule = break_glass_rule(access, person(approved_by, access))
+        rule = break_glass_rule(access, person_name(approved_by, access))
         if error.code != "approval_own_request" or rule is None or not reason.strip():
             raise
         return rule

@@ -6,31 +6,32 @@ from typing import Any
 from pydantic import ValidationError
 
 from holdfast.engine.idempotency import start_once
-from holdfast.engine.restore.acceptance import refuse_by_spec
+from holdfast.engine.optional_services import restore_executions
+from holdfast.engine.restore.acceptance import require_spec_allows
 from holdfast.engine.restore.approval import approval_hint, decline
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.outcome import stop_unreported
-from holdfast.engine.restore.rollback import is_rolled_back, refuse_rolled_back, rolled_back
+from holdfast.engine.restore.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
 from holdfast.engine.restore.run_state import (
     ChangeStatus,
     find_plan,
-    name_of,
+    owning_execution,
     plan_to_resume,
     refuse_past_no_return,
     refuse_succeeded,
-    run_in_progress,
+    run_in_progress_error,
     run_of,
 )
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.run_spec import pin_run_storage
-from holdfast.engine.runs import if_known
+from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError
 from holdfast.executions.base import ExecutionView
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.run import RunRecord, StartedRun
-from holdfast.models.words import plain
-from holdfast.planning.naming import backup_id, keyed_run_id, run_id
+from holdfast.models.text import sanitize
+from holdfast.planning.naming import backup_id, idempotent_run_id, run_id
 
 # When an execution is stopped, an event triggers a function that records its outcome. If the outcome has not arrived
 # after this many polls, the event was lost or the function failed.
@@ -40,7 +41,7 @@ _MAX_RECORD_POLLS = 20
 _MAX_NAME_LENGTH = 80
 
 
-def request_of(**fields: Any) -> ChangeRequest:
+def change_request(**fields: Any) -> ChangeRequest:
     """Build a request. Raises InvalidInputError `input_invalid`, for example if an id is malformed."""
     try:
         return ChangeRequest(**fields)
@@ -56,15 +57,15 @@ def start_change(
     """Start a run on behalf of `requested_by` (default: the owner of the credentials).
 
     `seed` distinguishes runs that start in the same second. With an idempotency `key`, the run's name depends only on
-    the key. Raises PermanentError `cluster_unknown`, and any error from `refuse_by_spec` and `Identity.caller`.
+    the key. Raises PermanentError `cluster_unknown`, and any error from `require_spec_allows` and `Identity.caller`.
     """
     spec = services.clusters.get(request.cluster)
-    refuse_by_spec(spec, request)
-    request = request.model_copy(update={"requested_by": plain(requested_by or services.identity.caller())})
+    require_spec_allows(spec, request)
+    request = request.model_copy(update={"requested_by": sanitize(requested_by or services.identity.caller())})
     if key:
-        return start_once(services.changes, keyed_run_id(spec.id, key), _input(request))
+        return start_once(restore_executions(services), idempotent_run_id(spec.id, key), _input(request))
     name = run_id(spec.id, backup_id(services.clock(), "manual", seed))
-    return StartedRun(run_id=name, new=services.changes.start(name, _input(request)))
+    return StartedRun(run_id=name, new=restore_executions(services).start(name, _input(request)))
 
 
 def resume_change(services: Services, cluster_id: str, run: str, *, sleep: Callable[[float], None]) -> StartedRun:
@@ -78,7 +79,7 @@ def resume_change(services: Services, cluster_id: str, run: str, *, sleep: Calla
     pin_run_storage(services, record)
     if record.outcome is None:
         if _is_running(_execution(services, record)):
-            raise run_in_progress(record)
+            raise run_in_progress_error(record)
         _wait_for_outcome(services, record, sleep)
     plan = plan_to_resume(services, run_of(record), record)
     refuse_rolled_back(plan, Journal(services, run_of(record)))
@@ -101,7 +102,7 @@ def abort_change(
         _refuse_rolled_back(services, record)
     else:
         if _is_running(_execution(services, record)):
-            services.changes.stop(name_of(record), f"{aborted_by} aborted it")
+            restore_executions(services).stop(owning_execution(record), f"{aborted_by} aborted it")
         _wait_for_outcome(services, record, sleep)
         if find_plan(services, run_of(record)) is None:
             return None
@@ -112,14 +113,14 @@ def _refuse_rolled_back(services: Services, record: RunRecord) -> None:
     """Refuse a second rollback, which would have no effect other than blocking a new run."""
     run = run_of(record)
     plan, journal = find_plan(services, run, record), Journal(services, run)
-    if plan and journal.goes_back and is_rolled_back(plan, journal):
-        raise rolled_back(plan)
+    if plan and journal.rollback_started and is_rolled_back(plan, journal):
+        raise rolled_back_error(plan)
 
 
 def wait_for_record(services: Services, cluster_id: str, run: str, *, sleep: Callable[[float], None]) -> None:
     """Wait briefly until a new run has a record, so that `latest` refers to it. A timeout is not an error."""
     for _ in range(_MAX_RECORD_POLLS):
-        if if_known(lambda: services.runs.get(cluster_id, run)):
+        if none_if_run_unknown(lambda: services.runs.get(cluster_id, run)):
             return
         sleep(_POLL_S)
 
@@ -139,7 +140,7 @@ def _start_execution(services: Services, request: ChangeRequest, run: str) -> St
     for number in range(2, 1000):
         suffix = f"-{number}"
         name = f"{run[: _MAX_NAME_LENGTH - len(suffix)]}{suffix}"
-        if services.changes.start(name, _input(request)):
+        if restore_executions(services).start(name, _input(request)):
             return StartedRun(run_id=run, new=True, execution=name)
     raise PermanentError(
         "executions_refused", f"{run} has reached the limit of 999 executions", hint="Start a new run."
@@ -151,7 +152,7 @@ def _input(request: ChangeRequest) -> str:
 
 
 def _execution(services: Services, record: RunRecord) -> ExecutionView | None:
-    return if_known(lambda: services.changes.view(name_of(record)))
+    return none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
 
 
 def _is_running(view: ExecutionView | None) -> bool:
@@ -166,21 +167,21 @@ def _wait_for_outcome(services: Services, record: RunRecord, sleep: Callable[[fl
         sleep(_POLL_S)
     view = _execution(services, record)
     if _is_running(view):
-        raise run_in_progress(record)
+        raise run_in_progress_error(record)
     stop_unreported(services, run_of(record), view)
 
 
-def next_steps(found: ChangeStatus) -> tuple[str, ...]:
+def next_steps(status: ChangeStatus) -> tuple[str, ...]:
     """Return what the user can do next, with the commands."""
-    run, outcome = found.record.run_id, found.record.outcome
-    if outcome is None and found.record.question is not None:
+    run, outcome = status.record.run_id, status.record.outcome
+    if outcome is None and status.record.question is not None:
         return (
-            f"it {approval_hint(run, found.record.question)}",
+            f"it {approval_hint(run, status.record.question)}",
             f"to cancel it: holdfast restore abort {run}",
         )
     if outcome is None:
         follow = f"it is running; to follow it: holdfast run watch {run}"
-        if found.plan is None or past_no_return(found.plan, found.records):
+        if status.plan is None or past_no_return(status.plan, status.records):
             return (follow,)
         return follow, f"to stop it and roll back: holdfast restore abort {run}"
     if outcome.error and outcome.error.hint:
@@ -188,7 +189,7 @@ def next_steps(found: ChangeStatus) -> tuple[str, ...]:
     if outcome.status != "succeeded" or outcome.job == "restore-objects":
         return ()
     fresh = (f"a fresh backup has started: holdfast run watch {outcome.followed_by}",) if outcome.followed_by else ()
-    return *fresh, f"to check the members and nodes: holdfast cluster check {found.record.cluster_id}"
+    return *fresh, f"to check the members and nodes: holdfast cluster check {status.record.cluster_id}"
 
 
 def steps_after_approval(plan: RestorePlan) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from contextlib import closing
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import put_manifest
-from holdfast.engine.backups.node_snapshot import URLS, snapshot_by_node
+from holdfast.engine.backups.node_snapshot import URLS, poll_node_snapshot
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.restore.observe import transport_of
 from holdfast.engine.restore.run_state import EMERGENCY, load_bound, put_bound
@@ -26,7 +26,7 @@ from holdfast.planning.backups.backup_plan import plan_backup
 from holdfast.planning.backups.member_choice import choose_member
 from holdfast.planning.naming import backup_id, backup_prefix, run_key
 from holdfast.planning.node_facts import unusable_nodes
-from holdfast.planning.restores.restore_seen import ObservedCluster
+from holdfast.planning.restores.observed_cluster import ObservedCluster
 
 # Only errors from Holdfast's own services are retried. A step that fails on a node has already used up its retries.
 _RETRYABLE_CODES = (
@@ -40,7 +40,7 @@ _RETRYABLE_CODES = (
 _OLD_DATA_DIR = "/var/lib/holdfast-old"
 
 
-class Emergency(Model):
+class EmergencyPlans(Model):
     """The contents of a run's `emergency.json`."""
 
     backup: BackupPlan
@@ -48,66 +48,66 @@ class Emergency(Model):
 
 
 def emergency_plan(
-    services: Services, spec: ClusterSpec, seen: ObservedCluster, run: ChangeRun
+    services: Services, spec: ClusterSpec, observed: ObservedCluster, run: ChangeRun
 ) -> BackupPlan | EndpointFailure | None:
     """Plan a backup from the best reachable member.
 
     Returns None if no member is reachable. Returns an EndpointFailure if no reachable member is on a node that can
     upload a backup.
     """
-    if seen.etcd is None:
+    if observed.etcd is None:
         return None
-    largest = max((status.db_size for status in seen.etcd.statuses), default=0)
+    largest = max((status.db_size for status in observed.etcd.statuses), default=0)
     driver = distribution_of(spec.driver)
-    unusable = unusable_nodes(seen.surveys, largest, driver.why_unusable)
-    excluded = {member: unusable[node] for member, node in seen.nodes.items() if node in unusable}
+    unusable = unusable_nodes(observed.surveys, largest, driver.why_unusable)
+    excluded = {member: unusable[node] for member, node in observed.nodes.items() if node in unusable}
     try:
-        chosen = choose_member(seen.etcd, excluded)
+        chosen = choose_member(observed.etcd, excluded)
     except RefusedError as error:
         return EndpointFailure.of("", error)
     plan = plan_backup(
         spec,
-        seen.etcd,
-        chosen.model_copy(update={"node": seen.nodes[chosen.member_id]}),
+        observed.etcd,
+        chosen.model_copy(update={"node": observed.nodes[chosen.member_id]}),
         findings=(),
-        surveys=seen.surveys,
+        surveys=observed.surveys,
         run_id=run.run_id,
         backup=backup_id(run.started_at, "manual", f"{run.run_id} emergency"),
         kind="manual",
         now=services.clock(),
         # Back up an unhealthy cluster too, even if a rollout is stuck or the API is down.
-        force=driver.pairs,
-        pairs=driver.pairs,
+        force=driver.snapshot_includes_bundle,
+        saves_pair=driver.snapshot_includes_bundle,
     )
     # The IAM role of the Started state cannot write to the secrets bucket, so the bundle stays on its node.
     return plan.model_copy(update={"keep_at": f"{_OLD_DATA_DIR}/{run.run_id}/emergency"}) if plan.pair else plan
 
 
-def begin(services: Services, run: ChangeRun, made: Emergency) -> BackupState:
-    put_bound(services, run, EMERGENCY, made.model_dump_json(indent=2).encode())
+def begin(services: Services, run: ChangeRun, plans: EmergencyPlans) -> BackupState:
+    put_bound(services, run, EMERGENCY, plans.model_dump_json(indent=2).encode())
     return BackupState(
         run=BackupRun(
             run_id=run.run_id,
             cluster_id=run.cluster_id,
-            backup_id=made.backup.backup_id,
+            backup_id=plans.backup.backup_id,
             kind="manual",
             started_at=run.started_at,
         )
     )
 
 
-def load(services: Services, run: ChangeRun) -> Emergency:
+def load(services: Services, run: ChangeRun) -> EmergencyPlans:
     """Load both plans. Raises RefusedError `plan_changed` if they were tampered with."""
-    return Emergency.model_validate_json(load_bound(services, run, EMERGENCY))
+    return EmergencyPlans.model_validate_json(load_bound(services, run, EMERGENCY))
 
 
-def take(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan, state: BackupState) -> BackupState:
+def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan, state: BackupState) -> BackupState:
     """Poll the backup once. If the returned state has nothing pending, the backup is sealed."""
     existing = find_backup(services.reader, run.cluster_id, state.run.backup_id)
     if existing and existing.state != "unsealed":
         return state.model_copy(update={"pending": None})
     with closing(services.nodes(transport_of(spec))) as transport:
-        state = snapshot_by_node(services, transport, distribution_of(spec.driver), plan, state)
+        state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state)
     if state.pending is None and state.snapshot is not None:
         stored = load_bound(services, run, EMERGENCY)
         put_manifest(services, plan, state, state.snapshot, plan_sha256=hashlib.sha256(stored).hexdigest())
@@ -119,12 +119,12 @@ def is_final(error: HoldfastError) -> bool:
     return isinstance(error, PermanentError) or error.code not in _RETRYABLE_CODES
 
 
-def give_up(services: Services, run: ChangeRun, plan: BackupPlan) -> None:
+def abandon(services: Services, run: ChangeRun, plan: BackupPlan) -> None:
     services.writer.abort_uploads(backup_prefix(run.cluster_id, plan.backup_id))
-    forget_urls(services, run)
+    clear_urls(services, run)
 
 
-def forget_urls(services: Services, run: ChangeRun) -> None:
+def clear_urls(services: Services, run: ChangeRun) -> None:
     """Clear the presigned URLs of an unfinished backup. The upload itself is aborted by the cluster's next backup."""
     key = run_key(run.cluster_id, run.run_id, URLS)
     if any(info.size for info in services.reader.list(key)):

@@ -4,10 +4,18 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import timedelta
 
+from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.journal import Journal, Mark
-from holdfast.engine.restore.run_state import BEFORE_APPROVAL, ChangeStatus, change_status, find_plan, name_of, run_of
+from holdfast.engine.restore.run_state import (
+    BEFORE_APPROVAL,
+    ChangeStatus,
+    change_status,
+    find_plan,
+    owning_execution,
+    run_of,
+)
 from holdfast.engine.run_spec import pin_run_storage
-from holdfast.engine.runs import if_known, until_ended
+from holdfast.engine.runs import none_if_run_unknown, poll_until_ended
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
 from holdfast.executions.base import ExecutionView
@@ -48,12 +56,12 @@ class ObservedChange:
         return self.record is not None or self.execution is not None
 
     @property
-    def at_work(self) -> bool:
+    def is_running(self) -> bool:
         return self.execution is not None and self.execution.status == "RUNNING"
 
     @property
     def ended(self) -> bool:
-        return self.record is not None and self.record.outcome is not None and not self.at_work
+        return self.record is not None and self.record.outcome is not None and not self.is_running
 
 
 def follow_change(
@@ -73,15 +81,15 @@ def follow_change(
         observed = _observe(services, cluster_id, run_id, execution, observed.plan if observed else None)
         return observed
 
-    return until_ended(poll, cluster_id, run_id, sleep=sleep, just_started=just_started, poll_s=POLL_S)
+    return poll_until_ended(poll, cluster_id, run_id, sleep=sleep, just_started=just_started, poll_s=POLL_S)
 
 
 def _observe(
     services: Services, cluster_id: str, run_id: str, execution: str, plan: RestorePlan | None
 ) -> ObservedChange:
-    record = if_known(lambda: services.runs.get(cluster_id, run_id))
+    record = none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
     name = execution or (record.execution if record else "") or run_id
-    view = if_known(lambda: services.changes.view(name))
+    view = none_if_run_unknown(lambda: restore_executions(services).view(name))
     if record is None or record.job == "backup":
         return ObservedChange(record, view)
     run = run_of(record)
@@ -103,7 +111,7 @@ def _record_before_takeover(
     execution's name.
     """
     if view is not None and view.status != "RUNNING":
-        refused = if_known(lambda: services.runs.get(record.cluster_id, execution))
+        refused = none_if_run_unknown(lambda: services.runs.get(record.cluster_id, execution))
         if refused is not None:
             return refused
     return record.model_copy(update={"outcome": None, "status": "running"})
@@ -115,16 +123,16 @@ def wait_for_plan(
     run_id: str,
     *,
     sleep: Callable[[float], None],
-    planning: Callable[[str], None] = lambda _: None,
+    on_phase: Callable[[str], None] = lambda _: None,
 ) -> ChangeStatus:
     """Wait until the run has finished planning, and return its status.
 
-    `planning` is called with each new phase. Raises PermanentError `run_unknown` or `not_a_change`, and TransientError
+    `on_phase` is called with each new phase. Raises PermanentError `run_unknown` or `not_a_change`, and TransientError
     `plan_unfinished` after PLAN_TIMEOUT.
     """
     last_phase, waited = "", 0.0
     while True:
-        status = if_known(lambda: change_status(services, cluster_id, run_id))
+        status = none_if_run_unknown(lambda: change_status(services, cluster_id, run_id))
         if status is None and waited >= _RECORD_TIMEOUT.total_seconds():
             return change_status(services, cluster_id, run_id)
         if status is not None and not _is_planning(services, status):
@@ -137,7 +145,7 @@ def wait_for_plan(
             )
         phase = status.record.progress.phase if status else BEFORE_APPROVAL[0]
         if phase != last_phase:
-            planning(phase)
+            on_phase(phase)
             last_phase = phase
         sleep(POLL_S)
         waited += POLL_S
@@ -147,5 +155,5 @@ def _is_planning(services: Services, status: ChangeStatus) -> bool:
     record = status.record
     if record.outcome or record.question or status.approval or record.progress.phase not in BEFORE_APPROVAL:
         return False
-    execution = if_known(lambda: services.changes.view(name_of(record)))
+    execution = none_if_run_unknown(lambda: restore_executions(services).view(owning_execution(record)))
     return execution is not None and execution.status == "RUNNING"

@@ -9,7 +9,7 @@ from holdfast.planning.object_restore.summary import impact
 from holdfast.planning.restores.restore_loss import WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 
-UNCOUNTED = "everything written since the backup (amount unknown)"
+UNKNOWN_LOSS = "everything written since the backup (amount unknown)"
 
 
 def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
@@ -17,7 +17,7 @@ def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
     if plan.objects:
         yield from impact(plan.objects)
     elif plan.job == "restore" and plan.backup_id:
-        yield "lost", next((each.text for each in plan.findings if each.code == WRITTEN_SINCE), UNCOUNTED)
+        yield "lost", next((each.text for each in plan.findings if each.code == WRITTEN_SINCE), UNKNOWN_LOSS)
     if plan.job in ("restore", "restore-objects") and plan.backup_id:
         taken_at, _ = parse_backup_id(plan.backup_id)
         yield "backup", f"taken {minute(taken_at)}, {age((plan.made_at - taken_at).total_seconds())} before this plan"
@@ -29,7 +29,7 @@ def _downtime(plan: RestorePlan) -> str:
     """Describe the measured downtime and the plan's timeouts."""
     total = human_seconds(sum(step.timeout_s for step in _downtime_steps(plan)))
     limits = f"the step timeouts add up to {total}"
-    measured = distribution_of(plan.driver).api_away
+    measured = distribution_of(plan.driver).api_downtime
     if not measured:
         return f"not measured on {plan.driver}; {limits}"
     sizes = (each.values.get("raw_size", "") for step in plan.steps for each in step.commands if step.grant)

@@ -60,7 +60,7 @@ class Journal:
     def __iter__(self) -> Iterator[Mark]:
         return iter(self.marks)
 
-    def note(self, record: StepRecord) -> None:
+    def append(self, record: StepRecord) -> None:
         mark = Mark(record.step, record.node, record.attempt, record.undo, record.status)
         if mark in self._marks:
             return
@@ -122,7 +122,7 @@ class Journal:
         return last + 1 if failed else last
 
     @property
-    def goes_back(self) -> bool:
+    def rollback_started(self) -> bool:
         """Whether a rollback has begun."""
         return any(mark.undo for mark in self._marks)
 
@@ -131,7 +131,7 @@ class Journal:
         last = {mark.node: mark for mark in self._done(step.name)}
         return {node: self._read(mark).report for node, mark in last.items()}
 
-    def held_at(self, step: RestoreStep) -> int:
+    def agreement_attempt(self, step: RestoreStep) -> int:
         """Return the attempt number for recording the comparison between nodes: the highest attempt on any node."""
         return max((mark.attempt for mark in self._done(step.name)), default=1)
 
@@ -147,7 +147,7 @@ class Journal:
             return 0
         return max((mark.attempt for mark in self._marks_for(step, ALL_NODES)), default=0)
 
-    def still_down(self) -> tuple[str, ...]:
+    def still_down_warnings(self) -> tuple[str, ...]:
         """Return warnings for components that are down after a rollback. They may have been down before the run."""
         undone = sorted(mark for mark in self._marks if mark.undo and mark.status == "done")
         down = [(mark.node, name) for mark in undone for name in self._read(mark).report.get("down", ())]
@@ -184,7 +184,7 @@ def refuse_rollback_begun(journal: Journal, run_id: str) -> None:
 
     Such a run cannot be resumed, because the journal still marks its undone steps as done.
     """
-    if journal.goes_back:
+    if journal.rollback_started:
         raise RefusedError(
             "run_taken_back",
             f"the rollback of the run {run_id} has begun, so the run cannot be resumed",

@@ -11,7 +11,7 @@ from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_o
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
-from holdfast.engine.nodes.node_steps import ATTEMPTS, first_step, poll_steps, report_of
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
 from holdfast.engine.restore.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
@@ -24,7 +24,7 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.naming import run_key
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.waiting import next_wait
 
 PHASE = "Started"
@@ -62,28 +62,28 @@ def observe_for_restore(
     services: Services,
     spec: ClusterSpec,
     run_id: str,
-    seen: StartedPoll | None,
+    poll: StartedPoll | None,
     backup: ChosenBackup | None,
     *,
-    as_it_is: bool = False,
+    omit_backup_layout: bool = False,
 ) -> StartedPoll | ObservedCluster:
     """Poll the nodes once. Unreachable nodes are listed in `failures`; this raises only if all are unreachable.
 
     A new host has no etcd yet, and so no layout (the member's URLs and file paths). It is inspected with the layout
-    that the backup recorded for the node of the same name. The result includes that layout too, unless `as_it_is` is
-    set.
+    that the backup recorded for the node of the same name. The result includes that layout too, unless
+    `omit_backup_layout` is set.
     """
     driver = distribution_of(spec.driver).for_cluster(spec)
     transport_spec = transport_of(spec)
     now = services.clock()
     with closing(services.nodes(transport_spec)) as transport:
-        surveyed = seen.told if seen else None
-        if seen is None or surveyed is None:
-            reports = inspect_nodes(transport, driver, run_id, seen.nodes if seen else None, services.clock)
+        surveyed = poll.told if poll else None
+        if poll is None or surveyed is None:
+            reports = inspect_nodes(transport, driver, run_id, poll.nodes if poll else None, services.clock)
             if isinstance(reports, Pending):
-                return StartedPoll(wait_s=reports.wait_s, since=seen.since if seen else now, nodes=reports)
+                return StartedPoll(wait_s=reports.wait_s, since=poll.since if poll else now, nodes=reports)
             if not reports.surveys:
-                raise reports.nobody()
+                raise reports.no_response_error()
             surveyed = Pending(
                 stage="told",
                 wait_s=1,
@@ -92,22 +92,22 @@ def observe_for_restore(
                 etcds=reports.etcds,
                 failures=reports.failures,
             )
-            steps = tuple(first_step(survey.node, run_id, PHASE, "facts", now) for survey in reports.surveys)
-            seen = StartedPoll(wait_s=1, since=now, told=surveyed, steps=steps)
+            steps = tuple(new_step(survey.node, run_id, PHASE, "facts", now) for survey in reports.surveys)
+            poll = StartedPoll(wait_s=1, since=now, told=surveyed, steps=steps)
         surveys = {survey.node: survey for survey in _surveys_with_layout(surveyed, backup)}
 
         def command(node_name: str) -> Command:
             return driver.restore_facts(surveys[node_name])
 
-        polled = poll_steps(transport, seen.steps, command, now, patient=False, clock=services.clock)
-    facts, failures = dict(seen.facts), list(seen.failures)
-    attempts = {step.node: step.attempt for step in seen.steps}
+        polled = poll_steps(transport, poll.steps, command, now, wait_for_node=False, clock=services.clock)
+    facts, failures = dict(poll.facts), list(poll.failures)
+    attempts = {step.node: step.attempt for step in poll.steps}
     for node_name, result in polled.done.items():
         try:
-            facts[node_name] = report_of(node_name, result, RestoreFacts)
+            facts[node_name] = parse_step_report(node_name, result, RestoreFacts)
         except TransientError as error:
-            if attempts[node_name] < ATTEMPTS:
-                retry = first_step(node_name, run_id, PHASE, "facts", now, attempt=attempts[node_name] + 1)
+            if attempts[node_name] < MAX_ATTEMPTS:
+                retry = new_step(node_name, run_id, PHASE, "facts", now, attempt=attempts[node_name] + 1)
                 polled.waiting.append(retry)
             else:
                 failures.append(EndpointFailure.of(node_name, error))
@@ -115,11 +115,11 @@ def observe_for_restore(
             failures.append(EndpointFailure.of(node_name, error))
     failures += [EndpointFailure.of(node_name, error) for node_name, error in sorted(polled.failed.items())]
     if polled.waiting:
-        wait = next_wait((now - seen.since).total_seconds())
+        wait = next_wait((now - poll.since).total_seconds())
         steps = tuple(polled.waiting)
         changes = {"wait_s": wait, "steps": steps, "facts": facts, "failures": tuple(failures)}
-        return seen.model_copy(update=changes)
-    return _observed_cluster(surveyed, facts, tuple(failures), None if as_it_is else backup)
+        return poll.model_copy(update=changes)
+    return _observed_cluster(surveyed, facts, tuple(failures), None if omit_backup_layout else backup)
 
 
 def _surveys_with_layout(surveyed: Pending, backup: ChosenBackup | None) -> tuple[NodeSurvey, ...]:
@@ -156,7 +156,7 @@ def _observed_cluster(
     )
 
 
-def chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
+def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
     """Load a backup for a restore, verifying the manifest's signature first.
 
     Raises PermanentError `backup_unknown`, and the same errors as `load_signed`.
@@ -165,7 +165,7 @@ def chosen_backup(services: Services, cluster_id: str, backup_id: str) -> Chosen
     return replace(backup, failed_drill=failed_drill_of(services.reader, cluster_id, backup_id, services.clock()))
 
 
-def stored_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
+def load_backup_for_display(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
     """Load a backup for display, without verifying its signature."""
     manifest, body = load_manifest(services.reader, cluster_id, backup_id)
     return _build_chosen_backup(services, SignedManifest(manifest, body, "unchecked"))
@@ -193,7 +193,7 @@ def _build_chosen_backup(services: Services, signed: SignedManifest) -> ChosenBa
     )
 
 
-def newest_files(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
+def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
     """Return the newest backup that has the node's files, or None. Verified backups are preferred to sealed ones."""
     # The catalogue may be lost together with the node, so scan the bucket instead.
     entries = scan_objects(services.reader, cluster_id)
@@ -202,7 +202,7 @@ def newest_files(services: Services, cluster_id: str, node: str) -> ChosenBackup
             if entry.state != state:
                 continue
             try:
-                backup = chosen_backup(services, cluster_id, entry.backup_id)
+                backup = load_chosen_backup(services, cluster_id, entry.backup_id)
             except PermanentError as error:
                 if error.code not in _UNUSABLE_BACKUP_CODES:
                     raise

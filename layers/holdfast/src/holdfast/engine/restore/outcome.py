@@ -10,7 +10,7 @@ from holdfast import distributions
 from holdfast.distributions import distribution_of
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.object_restore.results import result_warnings
-from holdfast.engine.restore.emergency import forget_urls
+from holdfast.engine.restore.emergency import clear_urls
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.rollback import current_step_name, refuse_rolled_back
@@ -19,14 +19,14 @@ from holdfast.engine.restore.run_state import (
     find_approval,
     find_record,
     is_approved,
-    is_over,
-    name_of,
-    other_execution,
+    is_ended_or_superseded,
+    owning_execution,
     plan_if_intact,
     plan_to_resume,
     refuse_superseded,
-    run_in_progress,
+    run_in_progress_error,
     run_of,
+    superseding_execution,
     take_over,
 )
 from holdfast.engine.restore.step_states import past_no_return
@@ -37,26 +37,26 @@ from holdfast.executions.base import ExecutionView
 from holdfast.models.plan import Finding
 from holdfast.models.restore import (
     CHANGE_PHASES,
-    ChangeEnded,
-    ChangeFailed,
+    ChangeEndedEvent,
+    ChangeFailedEvent,
     ChangeReport,
     ChangeRequest,
     ChangeRun,
     ChangeState,
-    Decided,
     EndedState,
     ExecutionContext,
     Failure,
+    FailureDecision,
     RestorePlan,
     RestoreStep,
 )
 from holdfast.models.run import UNKNOWN_CLUSTER, CaughtError, Outcome, Progress, StatusChangeEvent
 from holdfast.planning.naming import run_key
 from holdfast.planning.object_restore.summary import PREDICTIONS
-from holdfast.planning.restores.restore_end import advice, at_step, caught_error, failed_phase, rerun_command
+from holdfast.planning.restores.restore_advice import caught_error, failed_phase, rerun_command, with_advice, with_step
 
 
-def decide(services: Services, event: ChangeFailed) -> Failure:
+def decide(services: Services, event: ChangeFailedEvent) -> Failure:
     """Run the Failed state: stop the running steps, and decide whether to roll back.
 
     Changes nothing if the run has ended or another execution owns it.
@@ -68,7 +68,7 @@ def decide(services: Services, event: ChangeFailed) -> Failure:
     roll_back = False
     if run is not None:
         pin_run_storage(services, run)
-    if run is not None and not is_over(services, run):
+    if run is not None and not is_ended_or_superseded(services, run):
         if run.job != "restore-objects":
             stop_node_steps(services, run.cluster_id, run.run_id)
         plan, journal = plan_if_intact(services, run), Journal(services, run)
@@ -77,7 +77,7 @@ def decide(services: Services, event: ChangeFailed) -> Failure:
     return Failure(error=error, phase=phase, goes_back=roll_back, redrives=event.execution.redrives)
 
 
-def end(services: Services, event: ChangeEnded) -> Outcome | ChangeState:
+def end(services: Services, event: ChangeEndedEvent) -> Outcome | ChangeState:
     """Run the Ended state: report the outcome, or resume the run if the execution was redriven.
 
     A redrive raises RefusedError if the run is owned by another execution, was rolled back, or has no plan.
@@ -96,8 +96,8 @@ def _continue_redriven(services: Services, run: ChangeRun, execution: ExecutionC
     Raises the same errors as `resume_or_abort`.
     """
     record = services.runs.get(run.cluster_id, run.run_id)
-    if name_of(record) != run.execution:
-        raise run_in_progress(record)
+    if owning_execution(record) != run.execution:
+        raise run_in_progress_error(record)
     plan = plan_to_resume(services, run)
     abort = ChangeRequest.model_validate(execution.input).abort is not None
     if not abort:
@@ -119,7 +119,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
     if plan and plan.objects:
         manual_tasks = result_warnings(Journal(services, run).records())
     else:
-        manual_tasks = distribution_of(plan.driver).left_to_do(plan) if plan else ()
+        manual_tasks = distribution_of(plan.driver).follow_up_actions(plan) if plan else ()
     follow_up, backup_warnings = start_backup_after(services, run, plan)
     outcome = Outcome(
         run_id=run.run_id,
@@ -151,7 +151,7 @@ def _round_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None
     repeating_steps = {step.name for step in plan.steps if step.rounds} if plan else set()
     if plan is None or not repeating_steps:
         return ()
-    return distribution_of(plan.driver).left_by_rounds(Journal(services, run).records_of(repeating_steps))
+    return distribution_of(plan.driver).unfinished_work(Journal(services, run).records_of(repeating_steps))
 
 
 def _step_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
@@ -199,9 +199,9 @@ def stop_unreported(services: Services, run: ChangeRun, view: ExecutionView | No
 def _conclude_stopped(
     services: Services, run: ChangeRun | None, execution: ExecutionContext, error: CaughtError
 ) -> Outcome:
-    failure = decide(services, ChangeFailed(execution=execution, run=run, error=error))
+    failure = decide(services, ChangeFailedEvent(execution=execution, run=run, error=error))
     without_rollback = failure.model_copy(update={"goes_back": False})
-    return _conclude(services, run, execution, EndedState(run=run, decided=Decided(told=without_rollback)))
+    return _conclude(services, run, execution, EndedState(run=run, decided=FailureDecision(told=without_rollback)))
 
 
 def find_run(services: Services, execution: ExecutionContext) -> ChangeRun | None:
@@ -250,7 +250,7 @@ def _report_superseded(services: Services, run: ChangeRun, state: EndedState) ->
 
 
 def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionContext, state: EndedState) -> Outcome:
-    if run and other_execution(services, run):
+    if run and superseding_execution(services, run):
         return _report_superseded(services, run, state)
     failure = state.decided.told
     rollback_error = caught_error(state.rollback) if state.rollback else None
@@ -258,15 +258,15 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
     journal = Journal(services, run) if run else None
     begun = bool(journal and journal.marks)
     current_step = current_step_name(plan, journal) if plan and journal and failure.phase in CHANGE_PHASES else ""
-    error = advice(
-        failure.error if plan and plan.objects else at_step(failure.error, current_step),
+    error = with_advice(
+        failure.error if plan and plan.objects else with_step(failure.error, current_step),
         run.job if run else "restore",
         run.run_id if run else execution.name,
-        begun=begun,
-        past=bool(plan and journal and past_no_return(plan, journal)),
-        taken_back=failure.goes_back and rollback_error is None,
-        half=bool(journal and journal.goes_back),
-        again=rerun_command(plan) if plan else "",
+        started=begun,
+        past_no_return=bool(plan and journal and past_no_return(plan, journal)),
+        rolled_back=failure.goes_back and rollback_error is None,
+        rollback_started=bool(journal and journal.rollback_started),
+        retry_command=rerun_command(plan) if plan else "",
     )
     rollback_warning = (
         f"some steps could not be rolled back: {rollback_error.code}: {rollback_error.message}"
@@ -285,8 +285,12 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
         error=error,
         warnings=(
             *((rollback_warning,) if rollback_warning else ()),
-            *(journal.still_down() if journal else ()),
-            *(distribution_of(plan.driver).left_open(plan, journal) if plan and journal and not plan.objects else ()),
+            *(journal.still_down_warnings() if journal else ()),
+            *(
+                distribution_of(plan.driver).unreverted_changes(plan, journal)
+                if plan and journal and not plan.objects
+                else ()
+            ),
             *_clear_urls(services, run),
         ),
     )
@@ -297,7 +301,7 @@ def _clear_urls(services: Services, run: ChangeRun | None) -> tuple[str, ...]:
     """Clear the presigned URLs of an unfinished emergency backup. Return a warning if that fails."""
     try:
         if run:
-            forget_urls(services, run)
+            clear_urls(services, run)
     except HoldfastError as error:
         return (f"the presigned URLs of an emergency backup are still stored: {error}",)
     return ()

@@ -8,24 +8,24 @@ from contextlib import closing, suppress
 
 from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.object_restore.steps import ObjectSteps
-from holdfast.engine.restore.approval import accept
+from holdfast.engine.restore.approval import accept_approval
 from holdfast.engine.restore.journal import ALL_NODES, Journal
 from holdfast.engine.restore.rollback import current_step_name as current_step_name
-from holdfast.engine.restore.rollback import is_over
 from holdfast.engine.restore.rollback import is_rolled_back as is_rolled_back
+from holdfast.engine.restore.rollback import is_step_finished
 from holdfast.engine.restore.rollback import steps_to_undo as steps_to_undo
-from holdfast.engine.restore.run_state import enter, find_record, load_plan, refuse_lost
+from holdfast.engine.restore.run_state import enter_phase, find_record, load_plan, require_ownership
 from holdfast.engine.restore.step_states import past_no_return
-from holdfast.engine.restore.steps import WAIT_WINDOW, Failed, StepWork, step_error
+from holdfast.engine.restore.steps import WAIT_WINDOW, NodeFailure, StepRunner, step_error
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec, NodeTransport
-from holdfast.models.restore import ChangePending, FailedRollback, PhaseWork, RestorePlan, RestoreStep, StepRecord
+from holdfast.models.restore import ChangePending, FailedRollback, PhaseState, RestorePlan, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo, Progress
-from holdfast.planning.restores.agreement import check
+from holdfast.planning.restores.agreement import check_agreement
 from holdfast.planning.restores.lost_nodes import unreachable_nodes
-from holdfast.planning.restores.restore_end import STEP_LABEL
+from holdfast.planning.restores.restore_advice import STEP_LABEL
 from holdfast.state.failures import LeaseHeldError
 from holdfast.transports.base import Transport
 
@@ -34,7 +34,7 @@ WAITING_FOR_BACKUP = "backup-at-work"
 _BACKUP_POLL_S = 15
 
 
-def advance(services: Services, work: PhaseWork) -> PhaseWork:
+def advance(services: Services, work: PhaseState) -> PhaseState:
     """Start or poll the steps of a phase once.
 
     If a step fails, raises PermanentError with the step's error code. Raises `approval_missing` or
@@ -47,16 +47,16 @@ def advance(services: Services, work: PhaseWork) -> PhaseWork:
     plan = load_plan(services, run, record)
     journal = Journal(services, run)
     steps = steps_to_undo(plan, journal) if work.phase == "Rollback" else plan.steps_of(work.phase)
-    done = sum(1 for step in steps if is_over(journal, step, undo=work.phase == "Rollback"))
-    refuse_lost(services, run, record)
+    done = sum(1 for step in steps if is_step_finished(journal, step, undo=work.phase == "Rollback"))
+    require_ownership(services, run, record)
     if work.phase == "Rollback":
         _refuse_past_no_return(plan, journal)
     else:
-        accept(services, run, plan, work.approval, record)
+        accept_approval(services, run, plan, work.approval, record)
     progress = Progress(phase=work.phase, done=done, total=len(steps), unit="steps")
     before = _with_node_progress(progress, work.pending)
     try:
-        enter(services, run, before)
+        enter_phase(services, run, before)
     except LeaseHeldError as error:
         if journal.marks or not _is_backup(services, run.cluster_id, error.owner):
             raise
@@ -105,7 +105,7 @@ def _is_backup(services: Services, cluster_id: str, run_id: str) -> bool:
         return True
 
 
-def _wait_for_backup(services: Services, work: PhaseWork) -> PhaseWork:
+def _wait_for_backup(services: Services, work: PhaseState) -> PhaseState:
     """Wait for a backup that acquired the lease while this run was awaiting approval.
 
     The run never waits for another restore or replacement, because their changes could invalidate the approved plan.
@@ -121,7 +121,7 @@ def _refuse_past_no_return(plan: RestorePlan, journal: Journal) -> None:
     Once the rollback has begun, a journal record of such a step is harmless, because the execution that wrote the
     record was stopped before the step's script started.
     """
-    if past_no_return(plan, journal) and not journal.goes_back:
+    if past_no_return(plan, journal) and not journal.rollback_started:
         raise RefusedError(
             "past_no_return",
             f"the run {plan.run_id} has passed its point of no return: the old data has been moved aside",
@@ -131,7 +131,7 @@ def _refuse_past_no_return(plan: RestorePlan, journal: Journal) -> None:
 
 class _Phase:
     def __init__(
-        self, services: Services, transport: Transport, work: PhaseWork, plan: RestorePlan, journal: Journal
+        self, services: Services, transport: Transport, work: PhaseState, plan: RestorePlan, journal: Journal
     ) -> None:
         self._services, self._transport, self._work = services, transport, work
         self._plan, self._journal = plan, journal
@@ -141,10 +141,10 @@ class _Phase:
     def run_steps(self, steps: tuple[RestoreStep, ...]) -> ChangePending | None:
         """Run the steps in order. The first failure ends the phase."""
         for step in steps:
-            if is_over(self._journal, step, undo=False):
+            if is_step_finished(self._journal, step, undo=False):
                 continue
             step_work = self._step(step)
-            pending = step_work.move(self._pending(step))
+            pending = step_work.advance(self._pending(step))
             if step_work.failed:
                 raise step_error(step, step_work.failed, STEP_LABEL)
             if pending:
@@ -156,8 +156,8 @@ class _Phase:
         """Roll back each step on as many nodes as possible, then raise if any node failed."""
         for step in steps:
             step_work = self._step(step, undo=True)
-            step_work.without = self._skipped_nodes(step)
-            pending = step_work.move(self._pending(step))
+            step_work.skipped_nodes = self._skipped_nodes(step)
+            pending = step_work.advance(self._pending(step))
             self.failed_rollbacks += tuple(
                 FailedRollback(step=step.name, node=each.node, error=ErrorInfo.of(each.error))
                 for each in step_work.failed
@@ -167,7 +167,7 @@ class _Phase:
         if self.failed_rollbacks:
             first = self.failed_rollbacks[0]
             failed = [
-                Failed(each.node, _as_exception(each.error))
+                NodeFailure(each.node, _as_exception(each.error))
                 for each in self.failed_rollbacks
                 if each.step == first.step
             ]
@@ -179,8 +179,8 @@ class _Phase:
         unreachable = (each.node for each in self.failed_rollbacks if each.error.code == "node_unreachable")
         return frozenset((*unreachable, *(each.node for each in self.failed_rollbacks if each.step == step.name)))
 
-    def _step(self, step: RestoreStep, *, undo: bool = False) -> StepWork:
-        return StepWork(
+    def _step(self, step: RestoreStep, *, undo: bool = False) -> StepRunner:
+        return StepRunner(
             self._services,
             self._transport,
             self._work.run,
@@ -188,8 +188,8 @@ class _Phase:
             self._journal,
             step,
             undo=undo,
-            looks=self._work.looks,
-            stays_until=self._wait_until,
+            poll_count=self._work.looks,
+            wait_until=self._wait_until,
         )
 
     def _pending(self, step: RestoreStep) -> ChangePending | None:
@@ -201,15 +201,15 @@ class _Phase:
         if self._journal.is_agreed(step):
             return
         now = self._services.clock()
-        attempt = self._journal.held_at(step)
+        attempt = self._journal.agreement_attempt(step)
         record = StepRecord(step=step.name, node=ALL_NODES, attempt=attempt, status="done", at=now, started_at=now)
         try:
             for name in step.agree:
-                check(name, step, self._journal.reports(step), self._plan)
+                check_agreement(name, step, self._journal.reports(step), self._plan)
         except HoldfastError as error:
-            self._journal.note(record.model_copy(update={"status": "failed", "error": ErrorInfo.of(error)}))
+            self._journal.append(record.model_copy(update={"status": "failed", "error": ErrorInfo.of(error)}))
             raise
-        self._journal.note(record)
+        self._journal.append(record)
 
 
 def _as_exception(error: ErrorInfo) -> HoldfastError:

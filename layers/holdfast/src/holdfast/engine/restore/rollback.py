@@ -6,7 +6,7 @@ A run cannot be resumed once its rollback has begun, and cannot be aborted once 
 from holdfast.engine.restore.journal import Journal, refuse_rollback_begun
 from holdfast.errors import RefusedError
 from holdfast.models.restore import RestorePlan, RestoreStep
-from holdfast.planning.restores.restore_end import rerun_command
+from holdfast.planning.restores.restore_advice import rerun_command
 
 
 def steps_to_undo(plan: RestorePlan, journal: Journal) -> tuple[RestoreStep, ...]:
@@ -16,17 +16,22 @@ def steps_to_undo(plan: RestorePlan, journal: Journal) -> tuple[RestoreStep, ...
 
 def is_rolled_back(plan: RestorePlan, journal: Journal) -> bool:
     """Return whether every started step is rolled back."""
-    return all(is_over(journal, step, undo=True) for step in steps_to_undo(plan, journal))
+    return all(is_step_finished(journal, step, undo=True) for step in steps_to_undo(plan, journal))
 
 
 def current_step_name(plan: RestorePlan, journal: Journal) -> str:
     """Return the name of the last step that has started but not finished, or ""."""
     return next(
-        (step.name for step in reversed(_started_steps(plan, journal)) if not is_over(journal, step, undo=False)), ""
+        (
+            step.name
+            for step in reversed(_started_steps(plan, journal))
+            if not is_step_finished(journal, step, undo=False)
+        ),
+        "",
     )
 
 
-def is_over(journal: Journal, step: RestoreStep, *, undo: bool) -> bool:
+def is_step_finished(journal: Journal, step: RestoreStep, *, undo: bool) -> bool:
     """Return whether the step is done on all its nodes. With `undo`, return whether it is rolled back instead."""
     if undo:
         return all(journal.is_undone(step, each.node) for each in step.commands if journal.was_started(step, each.node))
@@ -35,12 +40,12 @@ def is_over(journal: Journal, step: RestoreStep, *, undo: bool) -> bool:
 
 def refuse_rolled_back(plan: RestorePlan, journal: Journal) -> None:
     """Raise RefusedError `run_taken_back` if the run was fully or partly rolled back."""
-    if journal.goes_back and is_rolled_back(plan, journal):
-        raise rolled_back(plan)
+    if journal.rollback_started and is_rolled_back(plan, journal):
+        raise rolled_back_error(plan)
     refuse_rollback_begun(journal, plan.run_id)
 
 
-def rolled_back(plan: RestorePlan) -> RefusedError:
+def rolled_back_error(plan: RestorePlan) -> RefusedError:
     """Return the error for a run that has nothing left to resume or roll back."""
     return RefusedError(
         "run_taken_back",

@@ -16,7 +16,7 @@ from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.rollback import refuse_rolled_back
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.run_spec import pin_run_storage
-from holdfast.engine.runs import if_known, public_record
+from holdfast.engine.runs import none_if_run_unknown, public_record
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.approval import Approval, RunDecision
@@ -24,14 +24,14 @@ from holdfast.models.base import Model
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StepRecord
 from holdfast.models.run import Progress, RunRecord
 from holdfast.planning.naming import run_key
-from holdfast.planning.restores.restore_end import start_command
+from holdfast.planning.restores.restore_advice import start_command
 
 # Includes the phases of the emergency backup.
 BEFORE_APPROVAL = ("Started", "Snapshot", "Secrets", "Seal", "Approval")
 PLAN, RUNBOOK, APPROVAL, EMERGENCY, REPORT = "plan.json", "runbook.md", "approval.json", "emergency.json", "report.json"
 # Every poll renews the lease. The time between polls is at most a minute plus the duration of one function call. A run
 # that awaits approval holds no lease, so that backups can continue.
-LEASE = timedelta(minutes=20)
+LEASE_DURATION = timedelta(minutes=20)
 
 
 def put_bound(services: Services, run: ChangeRun, name: str, body: bytes) -> None:
@@ -96,13 +96,13 @@ def find_approval(services: Services, run: ChangeRun, record: RunRecord | None =
     return Approval.model_validate_json(body)
 
 
-def enter(services: Services, run: ChangeRun, progress: Progress) -> None:
-    """Record the progress and acquire the cluster's lease. Call `refuse_lost` first.
+def enter_phase(services: Services, run: ChangeRun, progress: Progress) -> None:
+    """Record the progress and acquire the cluster's lease. Call `require_ownership` first.
 
     Raises LeaseHeldError while another run holds the lease.
     """
     services.runs.progress(run.cluster_id, run.run_id, progress)
-    take_lease(services, run.cluster_id, run.run_id, LEASE)
+    take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
 
 
 def record_of(run: ChangeRun, spec: str = "") -> RunRecord:
@@ -128,25 +128,25 @@ def run_of(record: RunRecord) -> ChangeRun:
             hint=f"To see it: holdfast run show {record.run_id}",
         )
     fields = record.model_dump(include={"run_id", "cluster_id", "job", "backup_id", "started_at"})
-    return ChangeRun.model_validate(fields | {"execution": name_of(record)})
+    return ChangeRun.model_validate(fields | {"execution": owning_execution(record)})
 
 
-def name_of(record: RunRecord) -> str:
+def owning_execution(record: RunRecord) -> str:
     """Return the name of the execution that owns the run."""
     return record.execution or record.run_id
 
 
 def find_record(services: Services, cluster_id: str, run_id: str) -> RunRecord | None:
-    return if_known(lambda: services.runs.get(cluster_id, run_id))
+    return none_if_run_unknown(lambda: services.runs.get(cluster_id, run_id))
 
 
-def other_execution(services: Services, run: ChangeRun) -> str:
+def superseding_execution(services: Services, run: ChangeRun) -> str:
     """Return the execution that has superseded `run.execution`, or ""."""
     record = find_record(services, run.cluster_id, run.run_id)
-    return name_of(record) if record and name_of(record) != run.execution else ""
+    return owning_execution(record) if record and owning_execution(record) != run.execution else ""
 
 
-def refuse_lost(services: Services, run: ChangeRun, record: RunRecord | None = None) -> None:
+def require_ownership(services: Services, run: ChangeRun, record: RunRecord | None = None) -> None:
     """Raise RefusedError `lease_lost` if the run has ended or another execution owns it.
 
     Call this at the start of every poll and before every script. A phase can keep running after its parent execution
@@ -160,21 +160,21 @@ def refuse_lost(services: Services, run: ChangeRun, record: RunRecord | None = N
             f"the run {run.run_id} has already ended ({record.status})",
             hint=f"To see how it ended: holdfast restore status {run.run_id}",
         )
-    if name_of(record) != run.execution:
-        raise _superseded_error(run, name_of(record))
+    if owning_execution(record) != run.execution:
+        raise _superseded_error(run, owning_execution(record))
 
 
 def refuse_superseded(services: Services, run: ChangeRun) -> None:
     """Raise RefusedError `lease_lost` if another execution owns the run."""
-    other = other_execution(services, run)
+    other = superseding_execution(services, run)
     if other:
         raise _superseded_error(run, other)
 
 
-def is_over(services: Services, run: ChangeRun) -> bool:
+def is_ended_or_superseded(services: Services, run: ChangeRun) -> bool:
     """Return whether the run has ended or another execution owns it."""
     record = find_record(services, run.cluster_id, run.run_id)
-    return record is not None and (record.outcome is not None or name_of(record) != run.execution)
+    return record is not None and (record.outcome is not None or owning_execution(record) != run.execution)
 
 
 def take_over(services: Services, record: RunRecord, run: ChangeRun) -> None:
@@ -186,14 +186,14 @@ def take_over(services: Services, record: RunRecord, run: ChangeRun) -> None:
     if not services.runs.reopen(reopened, was=record):
         current = services.runs.get(run.cluster_id, run.run_id)
         # The DynamoDB client retries a write whose response was lost, and the retry then conflicts with our own write.
-        if current.outcome is not None or name_of(current) != run.execution:
-            raise run_in_progress(current)
+        if current.outcome is not None or owning_execution(current) != run.execution:
+            raise run_in_progress_error(current)
 
 
-def run_in_progress(record: RunRecord) -> RefusedError:
+def run_in_progress_error(record: RunRecord) -> RefusedError:
     return RefusedError(
         "run_at_work",
-        f"the run {record.run_id} is still running (execution {name_of(record)})",
+        f"the run {record.run_id} is still running (execution {owning_execution(record)})",
         hint=f"To follow it: holdfast run watch {record.run_id}",
     )
 
@@ -217,13 +217,13 @@ def resume_or_abort(services: Services, request: ChangeRequest, execution: str) 
     run = run_of(record)
     plan = plan_to_resume(services, run, record)
     refuse_succeeded(record)
-    if record.outcome is None and name_of(record) != execution:
-        raise run_in_progress(record)
+    if record.outcome is None and owning_execution(record) != execution:
+        raise run_in_progress_error(record)
     if request.resume:
         refuse_rolled_back(plan, Journal(services, run))
     if request.abort:
         refuse_past_no_return(services, record)
-    take_lease(services, run.cluster_id, run.run_id, LEASE)
+    take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
     run = run.model_copy(update={"execution": execution})
     take_over(services, record, run)
     approved = is_approved(services, run, plan, record)
@@ -299,7 +299,7 @@ def change_status(services: Services, cluster_id: str, run_id: str) -> ChangeSta
     )
 
 
-def public_status(found: ChangeStatus) -> dict[str, Any]:
+def public_status(status: ChangeStatus) -> dict[str, Any]:
     """Return the status without the task token, and with the digest that an approval must name."""
-    value = found.model_dump(mode="json")
-    return value | {"record": public_record(found.record), "digest": found.plan.digest if found.plan else None}
+    value = status.model_dump(mode="json")
+    return value | {"record": public_record(status.record), "digest": status.plan.digest if status.plan else None}

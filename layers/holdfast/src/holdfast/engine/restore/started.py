@@ -4,13 +4,21 @@ from collections.abc import Callable
 from datetime import datetime
 
 from holdfast.distributions import distribution_of, planner_of
-from holdfast.engine.leases import begin_work, take_lease
+from holdfast.engine.leases import lease_cluster, take_lease
 from holdfast.engine.object_restore.plan import plan_objects
 from holdfast.engine.restore import emergency
-from holdfast.engine.restore.acceptance import refuse_by_spec
-from holdfast.engine.restore.emergency import Emergency
-from holdfast.engine.restore.observe import chosen_backup, newest_files, observe_for_restore
-from holdfast.engine.restore.run_state import LEASE, PLAN, RUNBOOK, put_bound, record_of, refuse_lost, resume_or_abort
+from holdfast.engine.restore.acceptance import require_spec_allows
+from holdfast.engine.restore.emergency import EmergencyPlans
+from holdfast.engine.restore.observe import load_chosen_backup, newest_backup_for_node, observe_for_restore
+from holdfast.engine.restore.run_state import (
+    LEASE_DURATION,
+    PLAN,
+    RUNBOOK,
+    put_bound,
+    record_of,
+    require_ownership,
+    resume_or_abort,
+)
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -19,16 +27,16 @@ from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StartedPoll
 from holdfast.models.run import BackupState, Progress
-from holdfast.planning.backups.backup_plan import refuse_on
+from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.naming import run_key
-from holdfast.planning.restores.restore_findings import emergency_backup_failed, emergency_findings, ordered
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_findings import emergency_backup_failed, emergency_findings, override_and_sort
 from holdfast.planning.restores.restore_loss import written_since
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.runbooks.runbook import runbook
 
 
 def start(
-    services: Services, request: ChangeRequest, execution: str, started_at: datetime, look: StartedPoll | None
+    services: Services, request: ChangeRequest, execution: str, started_at: datetime, poll: StartedPoll | None
 ) -> ChangeState:
     """Poll once. The plan is stored last, after all checks and the emergency backup.
 
@@ -38,72 +46,72 @@ def start(
         return resume_or_abort(services, request, execution)
     run = _new_run(request, execution, started_at)
     now = services.clock()
-    if look is None:
-        initial_spec = begin_work(services, run.cluster_id, run.run_id, LEASE)
+    if poll is None:
+        initial_spec = lease_cluster(services, run.cluster_id, run.run_id, LEASE_DURATION)
         services.runs.open(record_of(run, initial_spec.model_dump_json()))
     else:
-        take_lease(services, run.cluster_id, run.run_id, LEASE)
+        take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
         services.runs.open(record_of(run))  # keeps an existing record
     record = services.runs.get(run.cluster_id, run.run_id)
     spec = spec_of_run(services, run, record)
-    refuse_lost(services, run, record)
+    require_ownership(services, run, record)
     services.runs.progress(spec.id, run.run_id, Progress(phase="Started"))
-    refuse_by_spec(spec, request)
-    if look is not None and look.emergency is not None:
-        return _poll_emergency_backup(services, spec, run, look, look.emergency)
+    require_spec_allows(spec, request)
+    if poll is not None and poll.emergency is not None:
+        return _poll_emergency_backup(services, spec, run, poll, poll.emergency)
     backup = _choose_backup(services, request)
     if request.objects and backup:
         plan = plan_objects(services, spec, request, request.objects, backup, run_id=run.run_id)
-        refuse_on(plan.findings)
+        raise_if_refused(plan.findings)
         return _ready_for_approval(services, run, plan)
-    observed = observe_for_restore(services, spec, run.run_id, look, backup, as_it_is=request.backup is None)
+    observed = observe_for_restore(services, spec, run.run_id, poll, backup, omit_backup_layout=request.backup is None)
     if isinstance(observed, StartedPoll):
         return ChangeState(run=run, look=observed)
     emergency_backup = None if request.csrs else emergency.emergency_plan(services, spec, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
-    refuse_on(findings)
+    raise_if_refused(findings)
     plan = plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
     if not isinstance(emergency_backup, BackupPlan):
         return _ready_for_approval(services, run, plan)
-    backup_state = emergency.begin(services, run, Emergency(backup=emergency_backup, plan=plan))
+    backup_state = emergency.begin(services, run, EmergencyPlans(backup=emergency_backup, plan=plan))
     return _poll_emergency_backup(services, spec, run, StartedPoll(wait_s=1, since=now), backup_state)
 
 
 def findings_of(
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     backup: ChosenBackup | None,
     request: ChangeRequest,
-    saved: BackupPlan | EndpointFailure | None,
+    emergency_backup: BackupPlan | EndpointFailure | None,
     now: datetime,
 ) -> tuple[Finding, ...]:
     """Return the findings of a run or dry run, refusals first."""
-    emergency_id = saved.backup_id if isinstance(saved, BackupPlan) else None
-    failure = saved if isinstance(saved, EndpointFailure) else None
-    driver_findings = planner_of(spec.driver).findings(spec, seen, backup, request, now)
-    data_loss = written_since(seen, backup) if request.backup else ()
+    emergency_id = emergency_backup.backup_id if isinstance(emergency_backup, BackupPlan) else None
+    failure = emergency_backup if isinstance(emergency_backup, EndpointFailure) else None
+    driver_findings = planner_of(spec.driver).findings(spec, observed, backup, request, now)
+    data_loss = written_since(observed, backup) if request.backup else ()
     # Approving certificate requests changes nothing in etcd, so it needs no emergency backup.
-    emergency_notes = () if request.csrs else emergency_findings(seen, emergency_id, failure, request.allow)
-    return ordered((), (*driver_findings, *emergency_notes, *data_loss))
+    emergency_notes = () if request.csrs else emergency_findings(observed, emergency_id, failure, request.allow)
+    return override_and_sort((), (*driver_findings, *emergency_notes, *data_loss))
 
 
 def plan_of(
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     backup: ChosenBackup | None,
     request: ChangeRequest,
     run: ChangeRun,
-    saved: BackupPlan | EndpointFailure | None,
+    emergency_backup: BackupPlan | EndpointFailure | None,
     findings: tuple[Finding, ...],
     now: datetime,
 ) -> RestorePlan:
     plan = planner_of(spec.driver).plan(
         spec,
-        seen,
+        observed,
         backup,
         request,
         run_id=run.run_id,
-        emergency=saved.backup_id if isinstance(saved, BackupPlan) else None,
+        emergency=emergency_backup.backup_id if isinstance(emergency_backup, BackupPlan) else None,
         findings=findings,
         now=now,
     )
@@ -123,17 +131,17 @@ def preview(
     This acquires no lease, takes no backup and stores nothing. Refusals are among the plan's findings. If no plan is
     possible, this raises the same errors as `start`.
     """
-    refuse_by_spec(spec, request)
+    require_spec_allows(spec, request)
     now = services.clock()
     backup, omit_backup_layout = _choose_backup(services, request), request.backup is None
     if request.objects and backup:
         return plan_objects(services, spec, request, request.objects, backup, run_id=run_id, preview=True)
     observed: StartedPoll | ObservedCluster = observe_for_restore(
-        services, spec, run_id, None, backup, as_it_is=omit_backup_layout
+        services, spec, run_id, None, backup, omit_backup_layout=omit_backup_layout
     )
     while isinstance(observed, StartedPoll):
         wait(observed)
-        observed = observe_for_restore(services, spec, run_id, observed, backup, as_it_is=omit_backup_layout)
+        observed = observe_for_restore(services, spec, run_id, observed, backup, omit_backup_layout=omit_backup_layout)
     run = _new_run(request, run_id, now)
     emergency_backup = None if request.csrs else emergency.emergency_plan(services, spec, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
@@ -143,8 +151,8 @@ def preview(
 def _choose_backup(services: Services, request: ChangeRequest) -> ChosenBackup | None:
     """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
     if request.backup:
-        return chosen_backup(services, request.cluster, request.backup)
-    return newest_files(services, request.cluster, request.replace) if request.replace else None
+        return load_chosen_backup(services, request.cluster, request.backup)
+    return newest_backup_for_node(services, request.cluster, request.replace) if request.replace else None
 
 
 def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> ChangeRun:
@@ -173,11 +181,11 @@ def _poll_emergency_backup(
 ) -> ChangeState:
     plans = emergency.load(services, run)
     try:
-        state = emergency.take(services, spec, run, plans.backup, backup_state)
+        state = emergency.poll(services, spec, run, plans.backup, backup_state)
     except HoldfastError as error:
         if not emergency.is_final(error):
             raise
-        emergency.give_up(services, run, plans.backup)
+        emergency.abandon(services, run, plans.backup)
         return _ready_for_approval(services, run, _without_emergency(plans.plan, error))
     if state.pending is not None:
         waiting = poll.model_copy(update={"emergency": state, "wait_s": state.pending.wait_s})
@@ -187,8 +195,8 @@ def _poll_emergency_backup(
 
 def _without_emergency(plan: RestorePlan, error: HoldfastError) -> RestorePlan:
     """Drop the emergency backup from the plan. Raises RefusedError `no_emergency_snapshot` unless overridden."""
-    findings = ordered(plan.allowed, (*plan.findings, emergency_backup_failed(EndpointFailure.of("", error))))
-    refuse_on(findings)
+    findings = override_and_sort(plan.allowed, (*plan.findings, emergency_backup_failed(EndpointFailure.of("", error))))
+    raise_if_refused(findings)
     return plan.model_copy(update={"emergency": None, "findings": findings})
 
 

@@ -29,7 +29,7 @@ class StepState:
     step: RestoreStep
     nodes: dict[str, State]
 
-    def of(self, *states: State) -> tuple[str, ...]:
+    def nodes_in(self, *states: State) -> tuple[str, ...]:
         return tuple(node for node, state in self.nodes.items() if state in states)
 
     @property
@@ -45,9 +45,9 @@ class StepState:
         return "at work" if "done" in states else "open"
 
 
-def step_states(plan: RestorePlan, noted: Iterable[JournalEntry]) -> tuple[StepState, ...]:
+def step_states(plan: RestorePlan, entries: Iterable[JournalEntry]) -> tuple[StepState, ...]:
     """Return the state of each step that runs on nodes."""
-    all_entries = list(noted)
+    all_entries = list(entries)
     return tuple(
         StepState(step, {each.node: _state(all_entries, step.name, each.node) for each in step.commands})
         for step in plan.steps
@@ -74,13 +74,13 @@ def _latest_state(entries: list[JournalEntry], states: dict[str, State]) -> Stat
     return next(states[status] for status in ("done", "failed", "again", "started") if status in statuses)
 
 
-def past_no_return(plan: RestorePlan, noted: Iterable[JournalEntry]) -> bool:
-    """Return whether an irreversible step may have begun. `noted` may be a Journal."""
+def past_no_return(plan: RestorePlan, entries: Iterable[JournalEntry]) -> bool:
+    """Return whether an irreversible step may have begun. `entries` may be a Journal."""
     irreversible = {step.name for step in plan.steps if step.no_return}
-    return any(each.step in irreversible and not each.undo for each in noted)
+    return any(each.step in irreversible and not each.undo for each in entries)
 
 
-def lasting_failures(records: Iterable[StepRecord]) -> tuple[StepRecord, ...]:
+def unresolved_failures(records: Iterable[StepRecord]) -> tuple[StepRecord, ...]:
     """Return the last failure of each step on each node, unless a later attempt succeeded."""
     ended = sorted((record for record in records if record.status != "started"), key=lambda each: each.attempt)
     last = {(record.step, record.node, record.undo): record for record in ended}

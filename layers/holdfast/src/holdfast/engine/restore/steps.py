@@ -8,11 +8,11 @@ from pydantic import BaseModel, SecretStr
 
 from holdfast import distributions, node
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.node_snapshot import URL_LIFE_S
+from holdfast.engine.backups.node_snapshot import URL_LIFETIME_S
 from holdfast.engine.backups.urls import script_variables
-from holdfast.engine.nodes.node_steps import ATTEMPTS, first_step, poll_steps, report_of
+from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
 from holdfast.engine.restore.journal import Journal, Status
-from holdfast.engine.restore.run_state import refuse_lost
+from holdfast.engine.restore.run_state import require_ownership
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.command import Command, CommandResult
@@ -21,7 +21,7 @@ from holdfast.models.restore import ChangePending, ChangeRun, RestorePlan, Resto
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.naming import step_key
 from holdfast.planning.waiting import wait_in_restore
-from holdfast.storage.base import UrlUse
+from holdfast.storage.base import UrlSettings
 from holdfast.transports.base import Transport
 from holdfast.transports.steps import assignments
 
@@ -34,17 +34,17 @@ _NEVER = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True)
-class Failed:
+class NodeFailure:
     node: str
     error: HoldfastError
 
 
 @dataclass
-class StepWork:
-    """One step on all its nodes, except those in `without`.
+class StepRunner:
+    """One step on all its nodes, except those in `skipped_nodes`.
 
     With `undo`, the step is rolled back. The undo script gets the same variables, but runs under its own step key.
-    `looks` counts the execution's earlier polls. After `stays_until`, polls no longer wait for scripts.
+    `poll_count` counts the execution's earlier polls. After `wait_until`, polls no longer wait for scripts.
     """
 
     services: Services
@@ -54,16 +54,16 @@ class StepWork:
     journal: Journal
     step: RestoreStep
     undo: bool = False
-    looks: int = 0
-    failed: list[Failed] = field(default_factory=list)
-    without: frozenset[str] = frozenset()
-    stays_until: datetime = _NEVER
+    poll_count: int = 0
+    failed: list[NodeFailure] = field(default_factory=list)
+    skipped_nodes: frozenset[str] = frozenset()
+    wait_until: datetime = _NEVER
 
     @property
     def script(self) -> str:
         return self.step.undo if self.undo else self.step.script
 
-    def nodes_left(self) -> tuple[str, ...]:
+    def remaining_nodes(self) -> tuple[str, ...]:
         """Return the nodes on which the step is not done. For a sequential step, return only the next node."""
         if self.undo:
             nodes = [each.node for each in self.step.commands]
@@ -72,18 +72,18 @@ class StepWork:
         remaining = [each.node for each in self.step.commands if not self.journal.is_done(self.step, each.node)]
         return tuple(remaining[:1] if self.step.one_by_one else remaining)
 
-    def move(self, pending: ChangePending | None) -> ChangePending | None:
+    def advance(self, pending: ChangePending | None) -> ChangePending | None:
         """Continue from the previous poll's `pending`. Return None when every node is done or in `failed`.
 
         As long as scripts keep finishing, this polls again immediately. It then makes one blocking poll for the scripts
         that are still running, because most scripts finish sooner than the next function invocation would start.
         """
         polled_keys: set[str] = set()
-        while nodes := tuple(each for each in self.nodes_left() if each not in self._excluded_nodes()):
+        while nodes := tuple(each for each in self.remaining_nodes() if each not in self._excluded_nodes()):
             now = self.services.clock()
             since = pending.since if pending else now
             steps = self._steps(nodes, pending, now)
-            may_wait = now < self.stays_until and polled_keys.issuperset(each.key for each in steps)
+            may_wait = now < self.wait_until and polled_keys.issuperset(each.key for each in steps)
             command_of = self._blocking_commands(now) if may_wait else self._command
             polled = poll_steps(self.transport, steps, command_of, now, clock=self.services.clock)
             retries = [
@@ -105,7 +105,7 @@ class StepWork:
             polled_keys |= {each.key for each in steps}
             # Reset the polling interval for every round.
             since = now if retries and self.step.rounds else since
-            progress_lines = {each: running.said for each, running in polled.running.items() if running.said}
+            progress_lines = {each: running.last_line for each, running in polled.running.items() if running.last_line}
             pending = self._pending(waiting, since, now, progress_lines)
             if waiting and not polled.done and not just_started:
                 return pending
@@ -116,17 +116,17 @@ class StepWork:
 
         def command(node_name: str) -> Command:
             elapsed_s = int((self.services.clock() - started_at).total_seconds())
-            return replace(self._command(node_name), stay_s=max(0, POLL_WAIT_S - elapsed_s))
+            return replace(self._command(node_name), poll_wait_s=max(0, POLL_WAIT_S - elapsed_s))
 
         return command
 
     def _excluded_nodes(self) -> set[str]:
-        return {each.node for each in self.failed} | self.without
+        return {each.node for each in self.failed} | self.skipped_nodes
 
     def _pending(
         self, steps: tuple[NodeStep, ...], since: datetime, now: datetime, progress_lines: dict[str, str]
     ) -> ChangePending:
-        wait = wait_in_restore((now - since).total_seconds(), self.looks)
+        wait = wait_in_restore((now - since).total_seconds(), self.poll_count)
         return ChangePending(step=self.step.name, wait_s=wait, since=since, steps=steps, said=progress_lines)
 
     def _steps(self, nodes: tuple[str, ...], pending: ChangePending | None, now: datetime) -> tuple[NodeStep, ...]:
@@ -135,16 +135,16 @@ class StepWork:
 
     def _begin_attempt(self, node_name: str, now: datetime) -> NodeStep:
         attempt = self._attempt(node_name)
-        node_step = first_step(node_name, self.run.run_id, self._phase, self.step.name, now, attempt=attempt)
+        node_step = new_step(node_name, self.run.run_id, self._phase, self.step.name, now, attempt=attempt)
         node_step = node_step.model_copy(update={"replaces": self._previous_key(node_name, attempt)})
         # One poll may run many steps, and another execution may take over meanwhile.
-        refuse_lost(self.services, self.run)
+        require_ownership(self.services, self.run)
         # Write the "started" record before the script runs. Any reader of that record must assume that the script ran.
-        self.journal.note(self._record(node_step, "started", now))
+        self.journal.append(self._record(node_step, "started", now))
         if self.step.no_return:
             # Check ownership again after writing the "started" record. An execution that took over before the
             # record was written may already be rolling back.
-            refuse_lost(self.services, self.run)
+            require_ownership(self.services, self.run)
         return node_step
 
     def _previous_key(self, node_name: str, attempt: int) -> str | None:
@@ -173,12 +173,12 @@ class StepWork:
             values = {**values, **script_variables(url_use)}
         return Command(node.restore_script(self.script), values, secrets, self.step.timeout_s)
 
-    def _grant(self, node_name: str) -> tuple[dict[str, SecretStr], UrlUse]:
+    def _grant(self, node_name: str) -> tuple[dict[str, SecretStr], UrlSettings]:
         if self.step.grant == "snapshot":
             grants, key, name = self.services.grants, self.plan.snapshot_key, "snapshot_url"
         else:
             grants, key, name = self.services.secrets_grants, self.plan.bundle_keys[node_name], "bundle_url"
-        return {name: grants.read_url(key, expires_s=URL_LIFE_S)}, grants.url_use(key)
+        return {name: grants.read_url(key, expires_s=URL_LIFETIME_S)}, grants.url_use(key)
 
     def _values(self, node_name: str) -> dict[str, str]:
         values = next(each.values for each in self.step.commands if each.node == node_name)
@@ -188,7 +188,7 @@ class StepWork:
         """Record the script's result. Return the next attempt, if there is one."""
         report_model: type[BaseModel] = distributions.REPORTS[self.script]
         try:
-            report = report_of(step.node, result, report_model)
+            report = parse_step_report(step.node, result, report_model)
         except HoldfastError as error:
             return self._record_failure(step, error, exit_code=result.exit_code)
         now = self.services.clock()
@@ -200,21 +200,21 @@ class StepWork:
                 )
             except HoldfastError as error:
                 return self._record_failure(step, error, exit_code=result.exit_code)
-            report_data, values = round_result.told, round_result.values
+            report_data, values = round_result.report, round_result.values
         changes = {"report": report_data, "exit_code": result.exit_code, "next": values or {}}
         status: Status = "done" if values is None else "again"
-        self.journal.note(self._record(step, status, now).model_copy(update=changes))
+        self.journal.append(self._record(step, status, now).model_copy(update=changes))
         return None if values is None else self._begin_attempt(step.node, now)
 
     def _record_failure(self, step: NodeStep, error: HoldfastError, *, exit_code: int | None = None) -> NodeStep | None:
         now = self.services.clock()
         changes = {"error": ErrorInfo.of(error), "exit_code": exit_code}
-        self.journal.note(self._record(step, "failed", now).model_copy(update=changes))
+        self.journal.append(self._record(step, "failed", now).model_copy(update=changes))
         # Retry only errors that the script reported. If the node is unreachable, polling has already waited for it.
         tries = step.attempt - (self.journal.last_round(self.step.name, step.node) if self.step.rounds else 0)
-        if isinstance(error, TransientError) and exit_code is not None and tries < ATTEMPTS:
+        if isinstance(error, TransientError) and exit_code is not None and tries < MAX_ATTEMPTS:
             return self._begin_attempt(step.node, now)
-        self.failed.append(Failed(step.node, error))
+        self.failed.append(NodeFailure(step.node, error))
         return None
 
     def _record(self, step: NodeStep, status: Status, now: datetime) -> StepRecord:
@@ -234,10 +234,10 @@ def _step_on(steps: tuple[NodeStep, ...], node_name: str) -> NodeStep:
     return next(each for each in steps if each.node == node_name)
 
 
-def step_error(step: RestoreStep, failed: list[Failed], doing: str) -> HoldfastError:
+def step_error(step: RestoreStep, failed: list[NodeFailure], label: str) -> HoldfastError:
     """Return the phase's error, based on the step's first failure."""
     first = failed[0]
     others = ", ".join(each.node for each in failed[1:])
-    text = f"{doing} {step.name}: {first.error.message}" + (f"; it failed on {others} too" if others else "")
+    text = f"{label} {step.name}: {first.error.message}" + (f"; it failed on {others} too" if others else "")
     family = type(first.error) if isinstance(first.error, PermanentError) else PermanentError
     return family(first.error.code, text, hint=first.error.hint)

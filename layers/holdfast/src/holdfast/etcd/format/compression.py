@@ -26,24 +26,24 @@ class Decompressor(Protocol):
     def decompress(self, data: bytes, /) -> bytes: ...
 
 
-def at_once(unpacker: Any, data: bytes) -> Iterator[bytes]:
-    yield unpacker.decompress(data)
+def decompress_all(decompressor: Any, data: bytes) -> Iterator[bytes]:
+    yield decompressor.decompress(data)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamFormat:
     """A compression format that can be read sequentially.
 
-    `recognizes` tests a file's first bytes. `unpackers` is called once per stream and returns a factory that creates
-    one decompressor per frame. `failure` is the exception that a decompressor raises. `pour` feeds a chunk of input to
-    a decompressor and yields all its output.
+    `recognizes` tests a file's first bytes. `decompressor_factory` is called once per stream and returns a factory that
+    creates one decompressor per frame. `error_type` is the exception that a decompressor raises. `feed` feeds a chunk
+    of input to a decompressor and yields all its output.
     """
 
     name: str
     recognizes: Callable[[bytes], bool]
-    unpackers: Callable[[], Callable[[], Decompressor]]
-    failure: type[Exception]
-    pour: Callable[[Any, bytes], Iterator[bytes]] = at_once
+    decompressor_factory: Callable[[], Callable[[], Decompressor]]
+    error_type: type[Exception]
+    feed: Callable[[Any, bytes], Iterator[bytes]] = decompress_all
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,13 +51,13 @@ class SeekableFormat(StreamFormat):
     """A seekable compression format for snapshots.
 
     `head` and `tail` wrap the seek table so that standard tools skip it; `head` takes the size of the table, including
-    its footer. `whole` decompresses one frame to exactly the given size, and allocates no more than that.
+    its footer. `decompress_frame` decompresses one frame to exactly the given size, and allocates no more than that.
     """
 
     head: Callable[[int], bytes]
     tail: bytes
     max_table_bytes: int
-    whole: Callable[[bytes, int], bytes]
+    decompress_frame: Callable[[bytes, int], bytes]
 
 
 def invalid_compression(reason: str) -> DamagedError:
@@ -68,12 +68,12 @@ def invalid_compression(reason: str) -> DamagedError:
     )
 
 
-def decompress_frames(form: StreamFormat, pieces: Iterable[bytes]) -> Iterator[bytes]:
+def decompress_frames(codec: StreamFormat, pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Decompress all frames. Raises DamagedError for a truncated or invalid frame, or for trailing data.
 
     Most formats decompress a whole piece at once, so the caller must keep pieces small to bound memory.
     """
-    new_decompressor = form.unpackers()
+    new_decompressor = codec.decompressor_factory()
     frame: Decompressor | None = None
     frames = 0
     try:
@@ -83,11 +83,11 @@ def decompress_frames(form: StreamFormat, pieces: Iterable[bytes]) -> Iterator[b
                 if frame is None:
                     frame, frames = new_decompressor(), frames + 1
                     if frames > MAX_FRAMES:
-                        raise invalid_compression(f"more than {MAX_FRAMES} {form.name} frames")
-                yield from form.pour(frame, pending)
+                        raise invalid_compression(f"more than {MAX_FRAMES} {codec.name} frames")
+                yield from codec.feed(frame, pending)
                 pending = frame.unused_data if frame.eof else b""
                 frame = None if frame.eof else frame
-    except form.failure as error:
+    except codec.error_type as error:
         raise invalid_compression(f"cannot decompress the snapshot ({error})") from error
     if frame is not None or not frames:
         raise invalid_compression("the compressed snapshot ends in the middle of a frame")

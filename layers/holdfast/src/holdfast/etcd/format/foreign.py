@@ -8,7 +8,7 @@ import codecs
 import re
 
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError
-from holdfast.etcd.format.start import begins_database
+from holdfast.etcd.format.start import looks_like_database
 
 _DECRYPT_HINT = "Decrypt it and pipe the result: `… | holdfast snapshot inspect -`"
 _DECOMPRESS_HINT = "Decompress it and pipe the result: `… | holdfast snapshot inspect -`"
@@ -68,14 +68,14 @@ def diagnose_file(start: bytes) -> HoldfastError:
             "disk space.",
         )
     if start.startswith(b"SQLite format 3\0"):
-        return foreign(
+        return foreign_file_error(
             "this is an SQLite database, which K3s uses instead of etcd by default",
             "To back it up, stop K3s and copy /var/lib/rancher/k3s/server/db and server/token. To migrate the data to "
             "etcd, start the server once with --cluster-init.",
         )
     for magic, tool in _ENCRYPTED.items():
         if start.startswith(magic):
-            return encrypted(f"the file is encrypted ({tool})")
+            return encrypted_file_error(f"the file is encrypted ({tool})")
     for magic, tool in _COMPRESSED.items():
         if start.startswith(magic):
             return unsupported_compression(f"the file is compressed with {tool}, which is not supported")
@@ -96,11 +96,11 @@ def diagnose_file(start: bytes) -> HoldfastError:
     )
 
 
-def foreign(what: str, hint: str) -> InvalidInputError:
+def foreign_file_error(what: str, hint: str) -> InvalidInputError:
     return InvalidInputError("snapshot_foreign", what, hint=hint)
 
 
-def encrypted(what: str) -> InvalidInputError:
+def encrypted_file_error(what: str) -> InvalidInputError:
     return InvalidInputError("snapshot_encrypted", what, hint=_DECRYPT_HINT)
 
 
@@ -122,18 +122,18 @@ def _decode_text(start: bytes) -> str | None:
 
 def _diagnose_text(text: str) -> InvalidInputError:
     if _is_base64(text):
-        return foreign(
+        return foreign_file_error(
             "this is a base64-encoded snapshot",
             "Decode it: base64 -d FILE | holdfast snapshot inspect -",
         )
     for pattern, description, hint in _TEXT_FORMATS:
         if match := pattern.match(text):
             detail = match.groupdict().get("detail")
-            return foreign(f"{description}: {detail}" if detail else description, hint)
+            return foreign_file_error(f"{description}: {detail}" if detail else description, hint)
     raise AssertionError("the last pattern matches any text")
 
 
 def _is_base64(text: str) -> bool:
     head = "".join(text[:400].split())
     aligned = head[: len(head) // 4 * 4]
-    return re.fullmatch(r"[A-Za-z0-9+/]{64,}=*", aligned) is not None and begins_database(base64.b64decode(aligned))
+    return re.fullmatch(r"[A-Za-z0-9+/]{64,}=*", aligned) is not None and looks_like_database(base64.b64decode(aligned))

@@ -50,7 +50,7 @@ GZIP = SeekableFormat(
     head=_head,
     tail=bytes.fromhex("0300 00000000 00000000"),
     max_table_bytes=MAX_TABLE_BYTES,
-    whole=decompress_member,
-    unpackers=lambda: partial(zlib.decompressobj, _GZIP_ONLY),
-    failure=zlib.error,
+    decompress_frame=decompress_member,
+    decompressor_factory=lambda: partial(zlib.decompressobj, _GZIP_ONLY),
+    error_type=zlib.error,
 )

@@ -52,7 +52,7 @@ def read_head_and_compaction(source: PageSource) -> tuple[DatabaseHead, Compacti
         high_water_pages=bolt.meta.high_water,
         txid=bolt.meta.txid,
         # If a compaction removed the last record, etcd is at the compaction's revision.
-        revision=max(last_record(bolt), compaction.latest, _FIRST_REVISION),
+        revision=max(last_record_revision(bolt), compaction.latest, _FIRST_REVISION),
         compact_revision=compaction.finished,
         consistent_index=int.from_bytes(index, "big"),
         members=_member_names(bolt),
@@ -65,7 +65,7 @@ def _compaction_revision(mark: bytes | None) -> int:
     return -1 if mark is None else main_revision(mark)
 
 
-def last_record(bolt: BoltFile) -> int:
+def last_record_revision(bolt: BoltFile) -> int:
     """Return the main revision of the last record, or 0 if there is none."""
     for _, elements in bolt.leaves(_KEY):
         if elements:

@@ -2,7 +2,7 @@
 
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.crc import BackwardCrc32c
-from holdfast.etcd.format.head import Compaction, last_record, read_head_and_compaction
+from holdfast.etcd.format.head import Compaction, last_record_revision, read_head_and_compaction
 from holdfast.etcd.format.keyspace import KeySpace
 from holdfast.etcd.format.record import main_revision
 from holdfast.etcd.format.source import PageSource
@@ -41,13 +41,13 @@ def read_summary(source: PageSource, sha256: str, size: int) -> DatabaseSummary:
         leases=leases,
         encryption_keys=keyspace.encryption_keys,
         hash_kv=_hash_kv(source, head, compaction, keyspace),
-        living_crc=_live_crc(keyspace) if last_record(BoltFile(source)) == head.revision else None,
+        living_crc=_live_crc(keyspace) if last_record_revision(BoltFile(source)) == head.revision else None,
     )
 
 
 def _live_crc(keyspace: KeySpace) -> int:
-    keyspace.living_crc.prepend(_KEY)
-    return keyspace.living_crc.finish()
+    keyspace.live_crc.prepend(_KEY)
+    return keyspace.live_crc.finish()
 
 
 def _hash_kv(source: PageSource, head: DatabaseHead, compaction: Compaction, keyspace: KeySpace) -> HashKV | None:
@@ -59,7 +59,7 @@ def _hash_kv(source: PageSource, head: DatabaseHead, compaction: Compaction, key
     (Source: etcd `mvcc/hash.go`, and `keep` in `mvcc/key_index.go`. By design, 3.4, 3.5 and 3.6 behave the same.)
     """
     crc = keyspace.crc
-    if not keyspace.live_keys and not keyspace.raised:
+    if not keyspace.live_keys and not keyspace.revision_bumped:
         if compaction.scheduled > compaction.finished:
             return None
         crc = _hash_all_records(source, compaction.finished)

@@ -37,16 +37,16 @@ type _Checksums = tuple[BackwardCrc32c, ...]
 class KeySpace:
     """The record counts of a database, and the checksums from which its HashKV is computed.
 
-    HashKV covers every record above `compact_revision`, and only the live records at or below it.
-    `raised` is true if a restore bumped the revision. etcd then has one live record even if `live_keys` is 0. `crc`
-    receives the hashed bytes back to front. `living_crc` covers only live keys, because a restore with a revision bump
-    keeps only those.
+    HashKV covers every record above `compact_revision`, and only the live records at or below it. `revision_bumped` is
+    true if a restore bumped the revision. etcd then has one live record even if `live_keys` is 0. `crc` receives the
+    hashed bytes back to front. `live_crc` covers only live keys, because a restore with a revision bump keeps only
+    those.
     """
 
     def __init__(self, compact_revision: int) -> None:
         self.records = self.live_keys = self.other_keys = 0
-        self.raised = False
-        self.crc, self.living_crc = BackwardCrc32c(), BackwardCrc32c()
+        self.revision_bumped = False
+        self.crc, self.live_crc = BackwardCrc32c(), BackwardCrc32c()
         self._compacted = max(compact_revision + 1, 0).to_bytes(8, "big")
         self._seen = SeenKeys()
         self._sizes: dict[bytes, list[int]] = {}
@@ -59,7 +59,7 @@ class KeySpace:
         compacted, is_new = self._compacted, self._seen.add
         unhashed: _Checksums = ()
         history: _Checksums = (self.crc,)
-        live: _Checksums = (self.crc, self.living_crc)
+        live: _Checksums = (self.crc, self.live_crc)
         run_checksums, run_start, run_end = unhashed, 0, 0  # batch adjacent records that feed the same checksums
         for revision, start, end in reversed(elements):
             if not is_revision_key(revision):
@@ -69,7 +69,7 @@ class KeySpace:
             if start == end and not deleted:
                 if revision > compacted:
                     raise invalid_record(f"the record {revision.hex()} has no value")
-                self.raised = True
+                self.revision_bumped = True
             elif not key or (not deleted and mod_revision != int.from_bytes(revision[:8], "big")):
                 raise invalid_record(f"the record {revision.hex()} holds another revision's value")
             if is_new(key) and not deleted:

@@ -22,7 +22,7 @@ from holdfast.etcd.format.zstd_frames import ZSTD
 from holdfast.models.backup import Compression
 
 MAX_RAW_FRAME_BYTES = 64 * 1024 * 1024
-FORMS: dict[Compression, SeekableFormat] = {"zstd": ZSTD, "gzip": GZIP}
+SEEKABLE_FORMATS: dict[Compression, SeekableFormat] = {"zstd": ZSTD, "gzip": GZIP}
 _TABLE_MAGIC = 0x8F92EAB1
 _FOOTER, _ENTRY = struct.Struct("<IBI"), struct.Struct("<II")
 _WITH_CHECKSUMS, _RESERVED = 0x80, 0x7C
@@ -62,7 +62,7 @@ class SeekTable:
 
         The table must not exceed the format's `max_table_bytes`.
         """
-        codec = FORMS[self.compression]
+        codec = SEEKABLE_FORMATS[self.compression]
         body = b"".join(_ENTRY.pack(*sizes) for sizes in self.frames)
         body += _FOOTER.pack(len(self.frames), 0, _TABLE_MAGIC)
         return codec.head(len(body)) + body + codec.tail
@@ -70,7 +70,7 @@ class SeekTable:
     @classmethod
     def from_tail(cls, read_range: ReadRange, object_size: int, compression: Compression = "zstd") -> Self:
         """Read an object's table with two ranged reads. Raises DamagedError `snapshot_seek_table_invalid`."""
-        codec = FORMS[compression]
+        codec = SEEKABLE_FORMATS[compression]
         end = object_size - len(codec.tail)
         if end < len(codec.head(0)) + _FOOTER.size:
             raise invalid_table(f"an object of {object_size} bytes is too small to have one")
@@ -106,7 +106,7 @@ class FrameSource:
 
     def __init__(self, table: SeekTable, read_range: ReadRange, *, cached_frames: int = 4) -> None:
         self._table, self._read_range, self._cached_frames = table, read_range, cached_frames
-        self._codec = FORMS[table.compression]
+        self._codec = SEEKABLE_FORMATS[table.compression]
         self._raw_ends = list(accumulate(raw for _, raw in table.frames))
         self._ends = list(accumulate(compressed for compressed, _ in table.frames))
         self._frames: OrderedDict[int, bytes] = OrderedDict()
@@ -131,7 +131,7 @@ class FrameSource:
             return self._frames[index]
         compressed, raw = self._table.frames[index]
         start = self._ends[index] - compressed
-        frame = self._codec.whole(_read_exactly(self._read_range, start, start + compressed), raw)
+        frame = self._codec.decompress_frame(_read_exactly(self._read_range, start, start + compressed), raw)
         self._frames[index] = frame
         if len(self._frames) > self._cached_frames:
             self._frames.popitem(last=False)

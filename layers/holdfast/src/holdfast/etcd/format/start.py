@@ -10,7 +10,7 @@ _MAGIC_AND_VERSION = bytes.fromhex("edda0ced 02000000")
 _PAGE_SIZES = tuple(1 << power for power in range(9, 17))
 
 
-def begins_database(start: bytes) -> bool:
+def looks_like_database(start: bytes) -> bool:
     """Return whether either meta page is present, even if damaged.
 
     The second meta page counts only if its offset, page id and page size agree, because a tar archive that contains a

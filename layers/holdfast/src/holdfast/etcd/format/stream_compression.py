@@ -34,20 +34,20 @@ def _decompress_bzip2_blocks(decompressor: bz2.BZ2Decompressor, data: bytes) -> 
 XZ = StreamFormat(
     name="xz",
     recognizes=lambda start: start.startswith(b"\xfd7zXZ\0"),
-    unpackers=lambda: partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, _MAX_XZ_BYTES),
-    failure=lzma.LZMAError,
-    pour=_decompress_blocks,
+    decompressor_factory=lambda: partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, _MAX_XZ_BYTES),
+    error_type=lzma.LZMAError,
+    feed=_decompress_blocks,
 )
 BZIP2 = StreamFormat(
     name="bzip2",
     recognizes=lambda start: start.startswith(b"BZh") and start[4:10] in (b"1AY&SY", b"\x17rE8P\x90"),
-    unpackers=lambda: bz2.BZ2Decompressor,
-    failure=_Bzip2Error,
-    pour=_decompress_bzip2_blocks,
+    decompressor_factory=lambda: bz2.BZ2Decompressor,
+    error_type=_Bzip2Error,
+    feed=_decompress_bzip2_blocks,
 )
-PACKINGS = (ZSTD, GZIP, XZ, BZIP2)
+STREAM_FORMATS = (ZSTD, GZIP, XZ, BZIP2)
 
 
 def detect_compression(start: bytes) -> StreamFormat | None:
     """Detect a file's compression from its first ten bytes."""
-    return next((codec for codec in PACKINGS if codec.recognizes(start)), None)
+    return next((codec for codec in STREAM_FORMATS if codec.recognizes(start)), None)

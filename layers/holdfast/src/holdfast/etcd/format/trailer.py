@@ -57,11 +57,11 @@ class TrailerHash:
             self._tail = joined[-TRAILER_BYTES:]
 
     @property
-    def missing(self) -> bool:
+    def is_trailer_missing(self) -> bool:
         """Whether the data is a whole number of pages, and so lacks a snapshot's trailing hash."""
         return self._size > TRAILER_BYTES and self._size % _SECTOR == 0
 
-    def without_trailer(self) -> tuple[str, int]:
+    def finish_unverified(self) -> tuple[str, int]:
         """Return the SHA-256 and size of a file without a trailer. This identifies the file but does not verify it."""
         digest = self._hash.copy()
         digest.update(self._tail)

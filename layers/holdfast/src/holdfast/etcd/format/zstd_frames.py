@@ -39,7 +39,7 @@ ZSTD = SeekableFormat(
     head=lambda table_bytes: struct.pack("<II", _TABLE_MAGIC, table_bytes),
     tail=b"",
     max_table_bytes=0xFFFFFFFF,
-    whole=decompress_frame,
-    unpackers=lambda: zstandard.ZstdDecompressor(max_window_size=_MAX_WINDOW_BYTES).decompressobj,
-    failure=zstandard.ZstdError,
+    decompress_frame=decompress_frame,
+    decompressor_factory=lambda: zstandard.ZstdDecompressor(max_window_size=_MAX_WINDOW_BYTES).decompressobj,
+    error_type=zstandard.ZstdError,
 )

@@ -11,8 +11,8 @@ from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.runs import POLL_S, Observation, follow
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError
-from holdfast.local.demo.figures import BackupAfter
-from holdfast.local.demo.proof import Restored, restore_and_compare
+from holdfast.local.demo.figures import PostRestoreBackup
+from holdfast.local.demo.proof import ComparisonResult, restore_and_compare
 from holdfast.local.demo.scene import Scene
 from holdfast.local.demo.source import Source
 from holdfast.local.demo.view import DemoView
@@ -20,18 +20,18 @@ from holdfast.local.demo.workspace import CLUSTER_ID, Folder
 from holdfast.models.backup import Manifest, VerificationReport
 from holdfast.models.run import Outcome
 
-FIRES_WITHIN_S = 60.0
+SCHEDULE_TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True)
 class ProvenBackup:
     """A verified backup that was restored into a throw-away member."""
 
-    seen: Observation
+    observed: Observation
     outcome: Outcome
     manifest: Manifest
     report: VerificationReport
-    restored: Restored
+    restored: ComparisonResult
 
 
 def back_up(view: DemoView, services: Services, folder: Folder, source: Source) -> ProvenBackup:
@@ -46,7 +46,9 @@ def back_up(view: DemoView, services: Services, folder: Folder, source: Source) 
     )
 
 
-def back_up_again(view: DemoView, services: Services, folder: Folder, scene: Scene, started_run_id: str) -> BackupAfter:
+def back_up_again(
+    view: DemoView, services: Services, folder: Folder, scene: Scene, started_run_id: str
+) -> PostRestoreBackup:
     """Back up and verify the restored cluster, which etcd considers a new cluster.
 
     `started_run_id` is the backup run that the restore started, or "". Raises PermanentError `demo_backup_failed` or
@@ -65,7 +67,7 @@ def back_up_again(view: DemoView, services: Services, folder: Folder, scene: Sce
         node.name: client.hash_kv(endpoint, revision)
         for node, endpoint in zip(scene.nodes, scene.endpoints, strict=True)
     }
-    after = BackupAfter(
+    after = PostRestoreBackup(
         run_id=run_id,
         backup_id=outcome.backup_id,
         seconds=round((outcome.finished_at - outcome.started_at).total_seconds(), 1),
@@ -107,14 +109,14 @@ def _follow(view: DemoView, services: Services, folder: Folder, run_id: str) -> 
 
 
 def _wait_for_first_run(services: Services, folder: Folder) -> str:
-    deadline = time.monotonic() + FIRES_WITHIN_S
+    deadline = time.monotonic() + SCHEDULE_TIMEOUT_S
     while time.monotonic() < deadline:
         if runs := services.runs.list(CLUSTER_ID, 1):
             return runs[0].run_id
         time.sleep(POLL_S)
     raise PermanentError(
         "demo_schedule_silent",
-        f"no run started within {FIRES_WITHIN_S:.0f} s of creating the schedule",
+        f"no run started within {SCHEDULE_TIMEOUT_S:.0f} s of creating the schedule",
         hint=f"see the stack's log: {folder.home.log}",
     )
 
@@ -138,7 +140,7 @@ def _test_restore(
     source: Source,
     manifest: Manifest,
     report: VerificationReport,
-) -> Restored:
+) -> ComparisonResult:
     view.step("Download the backup, restore it into a throw-away member and compare it with the source")
     view.progress("downloading")
     path, _ = download(services, CLUSTER_ID, manifest.backup_id, folder.work / "download")

@@ -53,7 +53,7 @@ class PhaseTime(Model):
     seconds: float
 
 
-class BackupAfter(Model):
+class PostRestoreBackup(Model):
     """The first verified backup of the restored cluster.
 
     `hash_backup` is computed from the snapshot; `hashes` are the members' values at the same revision.
@@ -155,7 +155,7 @@ class DemoFigures(Model):
     etcd_version: str
     comparison: Comparison
     restore: Recovery | None
-    backup_after: BackupAfter | None = None
+    backup_after: PostRestoreBackup | None = None
     drill: DrillRecord
     not_shown: str = ""
     distribution: str = "kubeadm"

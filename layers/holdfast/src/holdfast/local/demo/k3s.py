@@ -16,8 +16,8 @@ class K3sScene(Scene):
     """The K3s stand-in has no API, so objects are written directly to their keys in etcd."""
 
     driver = "k3s"
-    nodes_are = "K3s servers"
-    node_has = "with a real etcd member and a stand-in for the k3s program"
+    node_term = "K3s servers"
+    node_description = "with a real etcd member and a stand-in for the k3s program"
     stand_in = "simulated the k3s program on a real etcd; no real K3s ran"
     mode = "new-hosts"
     deleted = ConfigMapName("kube-system", "extension-apiserver-authentication")
@@ -43,13 +43,13 @@ class K3sScene(Scene):
     def client(self) -> EtcdCluster:
         return self._cluster.client()
 
-    def change(self) -> None:
+    def change_config_maps(self) -> None:
         namespace, name = ADDED
         config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": namespace, "name": name}}
         self._cluster.writer().put(_key(ADDED).encode(), json.dumps(config_map).encode())
-        self.delete()
+        self.delete_config_map()
 
-    def delete(self) -> None:
+    def delete_config_map(self) -> None:
         if self._cluster.writer().delete_prefix(_key(self.deleted).encode()) != 1:
             raise PermanentError("demo_api_failed", f"the cluster has no ConfigMap {self.deleted}")
 
@@ -57,7 +57,7 @@ class K3sScene(Scene):
         view.step(f"Disaster: all {len(self.nodes)} machines are destroyed, with everything on their disks")
         self._token = self.nodes[0].token()
         self._cluster.destroy()
-        self.lost += len(self.nodes)
+        self.machines_lost += len(self.nodes)
         view.note(
             f"{', '.join(node.name for node in self.nodes)} are gone; etcd is unreachable ({self._etcd_error_code()})"
         )
@@ -70,14 +70,14 @@ class K3sScene(Scene):
             release = node.run("k3s", "--version").split("(")[0].strip()
             view.note(f"{node.name}: {release}; no server token, no configuration, no database")
 
-    def without_added(self) -> bool:
+    def is_added_absent(self) -> bool:
         return self._count(ADDED) == 0
 
-    def with_deleted(self) -> bool:
+    def is_deleted_restored(self) -> bool:
         """Check only that the key exists; the members' hash covers its content."""
         return self._count(self.deleted) == 1
 
-    def more(self) -> str:
+    def run_extra_checks(self) -> str:
         if mismatched := [node.name for node in self.nodes if node.token() != self._token]:
             raise DamagedError(
                 "demo_mismatch", f"{', '.join(mismatched)}: the server token differs from the original one"

@@ -23,8 +23,8 @@ class KubeadmScene(Scene):
     """The kubeadm scene. Raises PermanentError `demo_api_failed` if an API server rejects a request."""
 
     driver = "kubeadm"
-    nodes_are = "control-plane nodes"
-    node_has = "with a real etcd member"
+    node_term = "control-plane nodes"
+    node_description = "with a real etcd member"
     deleted = ConfigMapName("kube-system", "kubeadm-config")
 
     def __init__(self, cluster: KubeadmCluster) -> None:
@@ -48,7 +48,7 @@ class KubeadmScene(Scene):
     def client(self) -> EtcdCluster:
         return self._cluster.client()
 
-    def change(self) -> None:
+    def change_config_maps(self) -> None:
         config_maps = ConfigMaps(self.nodes[0])
         wait_for(config_maps.ready, "the API server", API_TIMEOUT_S)
         data = config_maps.read(*self.deleted)
@@ -56,9 +56,9 @@ class KubeadmScene(Scene):
             raise PermanentError("demo_api_failed", f"the cluster has no ConfigMap {self.deleted}")
         self._deleted_data = data
         config_maps.create(*ADDED, {"note": "not in the backup"})
-        self.delete()
+        self.delete_config_map()
 
-    def delete(self) -> None:
+    def delete_config_map(self) -> None:
         ConfigMaps(self.nodes[0]).delete(*self.deleted)
 
     def kubeconfig(self) -> str:
@@ -77,10 +77,10 @@ class KubeadmScene(Scene):
         code = wait_for(self._error_code_if_down, "etcd to stop", SHUTDOWN_TIMEOUT_S)
         view.note(f"the cluster is down: etcd is unreachable ({code}), and no API server is ready")
 
-    def without_added(self) -> bool:
+    def is_added_absent(self) -> bool:
         return ConfigMaps(self.nodes[-1]).read(*ADDED) is None
 
-    def with_deleted(self) -> bool:
+    def is_deleted_restored(self) -> bool:
         return ConfigMaps(self.nodes[-1]).read(*self.deleted) == self._deleted_data
 
     def _error_code_if_down(self) -> str:

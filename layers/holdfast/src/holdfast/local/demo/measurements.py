@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from holdfast.engine.restore.journal import ALL_NODES
 from holdfast.errors import DamagedError
 from holdfast.local.demo.backups import ProvenBackup
-from holdfast.local.demo.figures import BackupAfter, DemoFigures, PhaseTime, Recovery
+from holdfast.local.demo.figures import DemoFigures, PhaseTime, PostRestoreBackup, Recovery
 from holdfast.local.demo.scene import ADDED, Scene
 from holdfast.models.approval import Approval
 from holdfast.models.backup import VerificationReport
@@ -15,14 +15,14 @@ from holdfast.models.restore import CHANGE_PHASES, RestorePlan, StepRecord
 
 def figures_of(
     scene: type[Scene],
-    backed: ProvenBackup,
+    backup: ProvenBackup,
     recovery: Recovery | None,
-    after: BackupAfter | None,
+    backup_after: PostRestoreBackup | None,
     drill: DrillRecord,
     not_shown: str,
     seconds: float,
 ) -> DemoFigures:
-    manifest, report, outcome = backed.manifest, backed.report, backed.outcome
+    manifest, report, outcome = backup.manifest, backup.report, backup.outcome
     snapshot = manifest.snapshot
     snapshot_s = (snapshot.finished_at - snapshot.started_at).total_seconds()
     return DemoFigures(
@@ -35,18 +35,18 @@ def figures_of(
         mb_per_second=round(snapshot.raw_size / 1e6 / snapshot_s, 1) if snapshot_s > 0 else 0.0,
         verify_seconds=report.seconds,
         run_seconds=round((outcome.finished_at - outcome.started_at).total_seconds(), 2),
-        restore_seconds=backed.restored.seconds,
+        restore_seconds=backup.restored.seconds,
         total_seconds=round(seconds, 1),
         sha256=snapshot.sha256,
         revision=report.database.head.revision,
         live_keys=report.database.live_keys,
-        phases=backed.seen.entered,
+        phases=backup.observed.entered_phases,
         member=manifest.source.member_name,
         member_reason=manifest.source.reason,
         etcd_version=manifest.source.etcd_version,
-        comparison=backed.restored.comparison,
+        comparison=backup.restored.comparison,
         restore=recovery,
-        backup_after=after,
+        backup_after=backup_after,
         drill=drill,
         not_shown=not_shown,
         distribution=scene.driver,
@@ -87,8 +87,8 @@ def recovery_of(
         hashes={node: client.hash_kv(endpoint, expected.revision) for node, endpoint in members.items()},
         keys_backup=report.database.live_keys,
         keys={node: client.key_count(endpoint, "", revision=expected.revision) for node, endpoint in members.items()},
-        gone=str(ADDED) if scene.without_added() else "",
-        back=str(scene.deleted) if scene.with_deleted() else "",
+        gone=str(ADDED) if scene.is_added_absent() else "",
+        back=str(scene.deleted) if scene.is_deleted_restored() else "",
         followed_by=followed_by,
     )
     if recovery.differences:

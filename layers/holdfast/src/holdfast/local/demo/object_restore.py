@@ -14,23 +14,23 @@ from holdfast.local.demo.view import DemoView
 from holdfast.local.demo.workspace import CLUSTER_ID, Folder
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
-from holdfast.planning.object_restore.summary import arguments, impact
+from holdfast.planning.object_restore.summary import cli_arguments, impact
 
 
 def restore_deleted(view: DemoView, services: Services, folder: Folder, scene: Scene, backup: str) -> None:
     """Restore `scene.deleted`. Raises PermanentError `demo_restore_failed` or DamagedError `demo_mismatch`."""
     objects = ObjectRequest(namespace=scene.deleted.namespace, names=(f"configmap/{scene.deleted.name}",))
     view.step("Restore only the deleted ConfigMap, while the cluster keeps running")
-    view.note(f"holdfast object restore {CLUSTER_ID} {backup} {arguments(objects)}")
+    view.note(f"holdfast object restore {CLUSTER_ID} {backup} {cli_arguments(objects)}")
     request = ChangeRequest(cluster=CLUSTER_ID, backup=backup, objects=objects)
     run_id, plan = start_and_plan(view, services, folder, request)
     for name, value in impact(plan.objects) if plan.objects else ():
         view.note(f"{name}: {value}")
-    approve(services, CLUSTER_ID, run_id, approved_by=APPROVED_BY, typed=CLUSTER_ID, digest=plan.digest)
+    approve(services, CLUSTER_ID, run_id, approved_by=APPROVED_BY, confirmation=CLUSTER_ID, digest=plan.digest)
     view.progress("approved by the demo; restoring")
     *_, last = follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep)
     successful_outcome(last, folder)
-    if not scene.with_deleted() or scene.without_added():
+    if not scene.is_deleted_restored() or scene.is_added_absent():
         raise DamagedError("demo_mismatch", f"the object restore did not restore exactly {scene.deleted}")
     results = results_of(change_status(services, CLUSTER_ID, run_id).records).values()
     view.note(", ".join(f"{each.label} {each.result}" for each in results if each.written) + f"; {ADDED} is untouched")

@@ -13,14 +13,14 @@ from holdfast.models.backup import Manifest, VerificationReport
 
 
 @dataclass(frozen=True)
-class Restored:
+class ComparisonResult:
     comparison: Comparison
     seconds: float
 
 
 def restore_and_compare(
     snapshot: Path, folder: Path, source: EtcdCluster, manifest: Manifest, report: VerificationReport
-) -> Restored:
+) -> ComparisonResult:
     """Restore the snapshot, measure the time until the member is healthy, and compare it with the source.
 
     Raises DamagedError `demo_mismatch`.
@@ -33,7 +33,7 @@ def restore_and_compare(
         raise DamagedError(
             "demo_mismatch", "; ".join(comparison.differences), hint="the backup differs from its source"
         )
-    return Restored(comparison, round(seconds, 2))
+    return ComparisonResult(comparison, round(seconds, 2))
 
 
 def _compare(

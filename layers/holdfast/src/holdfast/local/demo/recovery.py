@@ -18,8 +18,8 @@ from holdfast.local.demo.workspace import CLUSTER_ID, Folder
 from holdfast.models.restore import ChangeRequest
 
 
-def lose_and_recover(
-    view: DemoView, services: Services, folder: Folder, scene: Scene, backed: ProvenBackup, register: Callable[[], None]
+def destroy_and_restore(
+    view: DemoView, services: Services, folder: Folder, scene: Scene, backup: ProvenBackup, register: Callable[[], None]
 ) -> Recovery:
     """Change, destroy and restore the cluster. `register` registers replacement machines with Holdfast.
 
@@ -27,15 +27,15 @@ def lose_and_recover(
     if the result differs from the backup.
     """
     view.step("After the backup: one object is added and another is deleted")
-    scene.change()
+    scene.change_config_maps()
     view.note(f"ConfigMap {ADDED} is added, ConfigMap {scene.deleted} is deleted")
-    backup_id = backed.manifest.backup_id
+    backup_id = backup.manifest.backup_id
     if scene.kubeconfig():
         restore_deleted(view, services, folder, scene, backup_id)
-        scene.delete()
+        scene.delete_config_map()
         view.note(f"ConfigMap {scene.deleted} is deleted again, to test the full restore")
     scene.destroy(view)
-    if scene.lost:
+    if scene.machines_lost:
         register()
     view.step(f"Start a restore of {backup_id}: it checks the nodes, makes a plan and waits for approval")
     run_id, plan = start_and_plan(
@@ -44,19 +44,21 @@ def lose_and_recover(
     view.plan(plan)
     view.step("The demo approves its own plan (normally an operator does); then the phases run")
     view.note(f"equivalent to: holdfast restore approve {run_id}")
-    approval = approve(services, CLUSTER_ID, run_id, approved_by=APPROVED_BY, typed=CLUSTER_ID, digest=plan.digest)
+    approval = approve(
+        services, CLUSTER_ID, run_id, approved_by=APPROVED_BY, confirmation=CLUSTER_ID, digest=plan.digest
+    )
     observations = follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep)
     # The approval request stays on record briefly after it is answered.
     observed = view.change(each for each in observations if each.question is None)
     outcome = successful_outcome(observed, folder)
     view.step("The cluster is back: check its objects and compare its members with the backup")
     records = change_status(services, CLUSTER_ID, run_id).records
-    recovery = recovery_of(plan, approval, records, scene, backed.report, followed_by=outcome.followed_by)
+    recovery = recovery_of(plan, approval, records, scene, backup.report, followed_by=outcome.followed_by)
     view.note(f"{recovery.gone}, created after the backup, is gone; {recovery.back}, deleted after it, is restored")
     members = ", ".join(f"{node} {each.hash}" for node, each in recovery.hashes.items())
     view.note(
         f"HashKV at revision {recovery.revision}: {members}; expected from the backup: {recovery.hash_backup.hash}"
     )
-    if note := scene.more():
+    if note := scene.run_extra_checks():
         view.note(note)
     return recovery

@@ -29,8 +29,8 @@ def start_and_plan(
     raise PermanentError("demo_restore_failed", f"run {run_id} did not wait for approval")
 
 
-def successful_outcome(seen: ObservedChange, folder: Folder) -> Outcome:
-    outcome = seen.record.outcome if seen.record else None
+def successful_outcome(observed: ObservedChange, folder: Folder) -> Outcome:
+    outcome = observed.record.outcome if observed.record else None
     if outcome is None or outcome.status != "succeeded":
         error = outcome.error if outcome else None
         raise PermanentError(

@@ -30,13 +30,13 @@ class Scene(ABC):
     """A cluster of `MEMBERS` nodes. `mode` is the restore mode to use after the simulated disaster."""
 
     driver: ClassVar[Driver]
-    nodes_are: ClassVar[str]  # the term for its nodes, such as "control-plane nodes"
-    node_has: ClassVar[str]  # what is real on each node, and what is simulated
+    node_term: ClassVar[str]  # the term for its nodes, such as "control-plane nodes"
+    node_description: ClassVar[str]  # what is real on each node, and what is simulated
     stand_in: ClassVar[str] = ""  # the note about a simulated program, for the demo's summary
     mode: ClassVar[RestoreMode] = "etcd"
     deleted: ClassVar[ConfigMapName]  # the ConfigMap that is deleted after the backup
 
-    lost = 0  # the number of destroyed machines
+    machines_lost = 0  # the number of destroyed machines
 
     @classmethod
     @abstractmethod
@@ -56,11 +56,11 @@ class Scene(ABC):
     def client(self) -> EtcdCluster: ...
 
     @abstractmethod
-    def change(self) -> None:
+    def change_config_maps(self) -> None:
         """Create the ConfigMap `ADDED`, and delete the one named by `self.deleted`."""
 
     @abstractmethod
-    def delete(self) -> None:
+    def delete_config_map(self) -> None:
         """Delete the ConfigMap named by `self.deleted`."""
 
     def kubeconfig(self) -> str:
@@ -72,17 +72,17 @@ class Scene(ABC):
         """Announce and cause the disaster. Return once the cluster is down and its machines are ready for a restore."""
 
     @abstractmethod
-    def without_added(self) -> bool:
+    def is_added_absent(self) -> bool:
         """Return whether `ADDED` is absent."""
 
     @abstractmethod
-    def with_deleted(self) -> bool:
+    def is_deleted_restored(self) -> bool:
         """Return whether `deleted` is back, unchanged."""
 
-    def more(self) -> str:
+    def run_extra_checks(self) -> str:
         """Check anything else that was restored, and return a note or "". Raises DamagedError `demo_mismatch`."""
         return ""
 
     def instances(self) -> dict[str, Machine]:
         """Return the nodes by instance id. A replacement machine gets a new id, even with the same name."""
-        return {f"mi-{number:017x}": node for number, node in enumerate(self.nodes, start=self.lost + 1)}
+        return {f"mi-{number:017x}": node for number, node in enumerate(self.nodes, start=self.machines_lost + 1)}

@@ -24,7 +24,7 @@ from holdfast.local.demo.distributions import DEFAULT, DemoDistribution, scene_o
 from holdfast.local.demo.drill import drill_newest
 from holdfast.local.demo.figures import DemoFigures
 from holdfast.local.demo.measurements import figures_of
-from holdfast.local.demo.recovery import lose_and_recover
+from holdfast.local.demo.recovery import destroy_and_restore
 from holdfast.local.demo.scene import MEMBERS, Scene
 from holdfast.local.demo.signals import signals_ignored, termination_as_interrupt
 from holdfast.local.demo.source import Source, SourceCluster
@@ -42,12 +42,12 @@ type LoadSpec = Callable[[Path], ClusterSpec]
 
 @dataclass(frozen=True)
 class DemoResult:
-    """The demo's result. `page` is the final fleet page; `kept` is the stack, if it was left running."""
+    """The demo's result. `page` is the final fleet page; `running_stack` is the stack, if it was left running."""
 
     figures: DemoFigures
     page: Path
     folder: Folder
-    kept: StackInfo | None
+    running_stack: StackInfo | None
 
 
 @dataclass
@@ -91,7 +91,7 @@ def run_demo(
             backup = back_up(view, services, folder, source)
             recovery = backup_after = None
             if isinstance(source, Scene):
-                recovery = lose_and_recover(view, services, folder, source, backup, register)
+                recovery = destroy_and_restore(view, services, folder, source, backup, register)
                 backup_after = back_up_again(view, services, folder, source, recovery.followed_by)
             else:
                 _warn_no_nodes(view, no_nodes_reason)
@@ -114,7 +114,7 @@ def _write_evidence(view: DemoView, services: Services, folder: Folder) -> None:
 
 
 def _announce_start(view: DemoView, scene: type[Scene], no_nodes_reason: str) -> None:
-    what = "real etcd members" if no_nodes_reason else f"{scene.nodes_are} in namespaces, each {scene.node_has}"
+    what = "real etcd members" if no_nodes_reason else f"{scene.node_term} in namespaces, each {scene.node_description}"
     view.step(f"Start the stack (no AWS, no Docker) and {MEMBERS} {what}, using mutual TLS")
     if no_nodes_reason:
         view.warn(f"Cannot create nodes here, so the restore of a cluster will not be shown: {no_nodes_reason}")
@@ -165,7 +165,7 @@ def _register(
     load_spec: LoadSpec,
 ) -> None:
     """Register the cluster, or update it after its machines were replaced."""
-    replaced = isinstance(source, Scene) and source.lost > 0
+    replaced = isinstance(source, Scene) and source.machines_lost > 0
     title = workspace.give_access(folder, stack_info, source)
     view.step(f"{title}; apply cluster.yaml {'with their ids (--replace)' if replaced else 'with its schedule'}")
     view.note(workspace.write_cluster_file(folder, source, scene.driver))

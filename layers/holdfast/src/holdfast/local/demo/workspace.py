@@ -64,7 +64,7 @@ def prepare(progress: Callable[[str], None]) -> Folder:
     Raises `template_missing`, `python_missing`, `etcd_binaries_missing` or `demo_data_missing`.
     """
     default_home = find()
-    project.provide(default_home.root)
+    project.ensure_copied(default_home.root)
     python_3_13()
     environments.ensure_etcd(default_home, progress)
     etcd_binary("etcdutl")
@@ -80,7 +80,7 @@ def prepare(progress: Callable[[str], None]) -> Folder:
 def exclusive(folder: Folder) -> Iterator[None]:
     """Allow one demo per home at a time, since each starts by removing leftovers. Raises RefusedError `demo_busy`."""
     busy = RefusedError("demo_busy", f"another demo is running in {folder.home.path}", hint="wait for it to end")
-    with locks.refusing(folder.home.path / "demo.lock", busy):
+    with locks.acquire_or_raise(folder.home.path / "demo.lock", busy):
         yield
 
 
@@ -101,9 +101,9 @@ def give_access(folder: Folder, stack: StackInfo, source: Source) -> str:
         shutil.rmtree(folder.home.nodes, ignore_errors=True)  # a lost machine's id must not resolve to its replacement
         for instance, node in source.instances().items():
             nodes.register(folder.home, instance, node.enter())
-        if not source.lost and (kubeconfig := source.kubeconfig()):
+        if not source.machines_lost and (kubeconfig := source.kubeconfig()):
             _store_secret(stack, f"holdfast/{CLUSTER_ID}/kubernetes", kubeconfig)
-        which = "new machines" if source.lost else "nodes"
+        which = "new machines" if source.machines_lost else "nodes"
         return f"Register the {which} with Run Command, which needs no sshd or key"
     _store_credentials(stack, source)
     return "Store the client certificate in Secrets Manager"
@@ -127,7 +127,7 @@ def _store_secret(stack: StackInfo, name: str, text: str) -> None:
 def write_cluster_file(folder: Folder, source: Source, driver: str) -> str:
     """Write cluster.yaml and return the lines that changed."""
     if isinstance(source, Scene):
-        node_term, lines = source.nodes_are, ["kind: ssm", "nodes:"]
+        node_term, lines = source.node_term, ["kind: ssm", "nodes:"]
         lines += [f"  - {{name: {node.name}, instance: {instance}}}" for instance, node in source.instances().items()]
     else:
         node_term, lines = "etcd members", ["kind: etcd", "endpoints:"]

@@ -43,7 +43,7 @@ class Path:
     steps: tuple[Step, ...]
     from_root: bool = False
 
-    def of(self, root: Any, current: Any) -> list[Any]:
+    def evaluate(self, root: Any, current: Any) -> list[Any]:
         values = [root if self.from_root else current]
         for step in self.steps:
             values = step(values)
@@ -68,10 +68,10 @@ class Unknown:
 type Node = Text | Path | Range | End | Unknown
 
 
-def printed(template: str, value: Any) -> str:
+def render(template: str, value: Any) -> str:
     """Render a template. Raises TemplateError where kubectl would fail."""
     try:
-        nodes = parsed(template)
+        nodes = parse(template)
     except TemplateError as error:
         raise TemplateError(f"error parsing jsonpath {template}, {error}") from None
     try:
@@ -82,7 +82,7 @@ def printed(template: str, value: Any) -> str:
         raise TemplateError(message) from None
 
 
-def parsed(template: str) -> list[Node]:
+def parse(template: str) -> list[Node]:
     nodes: list[Node] = []
     pos = 0
     while pos < len(template):
@@ -109,14 +109,14 @@ def _evaluate(nodes: list[Node], root: Any, current: Any) -> str:
             case Text(text):
                 parts.append(text)
             case Path() as path:
-                parts.append(" ".join(shown(each) for each in path.of(root, current)))
+                parts.append(" ".join(format_value(each) for each in path.evaluate(root, current)))
             case End():
                 raise TemplateError("not in range, nothing to end")
             case Unknown(word):
                 raise TemplateError(f"unrecognized identifier {word}")
             case Range(path):
                 end = _find_end(nodes, pos + 1)
-                parts += [_evaluate(nodes[pos + 1 : end], root, each) for each in path.of(root, current)]
+                parts += [_evaluate(nodes[pos + 1 : end], root, each) for each in path.evaluate(root, current)]
                 pos = pos if end is None else end
         pos += 1
     return "".join(parts)
@@ -131,7 +131,7 @@ def _find_end(nodes: list[Node], pos: int) -> int | None:
     return None
 
 
-def shown(value: Any) -> str:
+def format_value(value: Any) -> str:
     match value:
         case None:
             return "<nil>"
@@ -284,12 +284,12 @@ def _parse_operand(text: str) -> Callable[[Any], list[Any]]:
         return lambda _: [_BOOLEANS[text]]
     if re.fullmatch(r"-?\d+", text):
         return lambda _: [int(text)]
-    (node,) = parsed(f"{{{text}}}")
+    (node,) = parse(f"{{{text}}}")
     match node:
         case Text(literal):
             return lambda _: [literal]
         case Path() as path:
-            return lambda each: path.of(each, each)
+            return lambda each: path.evaluate(each, each)
     raise TemplateError(f"unrecognized filter {text}")
 
 

@@ -20,7 +20,7 @@ import yaml
 from holdfast.local.machines.etcd_data import NewMember, restore_members
 from holdfast.local.machines.kubeadm import program
 from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.members import MembersOnMachines
+from holdfast.local.machines.members import EtcdAccessMixin
 from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
@@ -33,7 +33,7 @@ Product = Literal["k3s", "rke2"]
 #   unit         arguments in the systemd unit and an environment file, as get.k3s.io writes them
 #   shared       like "unit", but all servers join through one name, as with a load balancer
 #   environment  a file of environment variables
-Form = Literal["file", "quoted", "rancher", "unit", "shared", "environment"]
+ConfigStyle = Literal["file", "quoted", "rancher", "unit", "shared", "environment"]
 PASSWORD = "7d1f-the-password-of-the-servers"  # noqa: S105 - test value
 _INSTALLATION = "/etc/k3s-stand-in"  # the stand-in's own files
 _SHARED_NAME = "api.cluster.example"  # the load balancer's name
@@ -97,7 +97,7 @@ class Server(Machine):
         folder = "/etc/systemd/system" if self.product == "k3s" else "/opt/systemd/system"
         return f"{folder}/{self.unit}.service"
 
-    def resolve(self, first: str) -> None:
+    def point_load_balancer_at(self, first: str) -> None:
         """Point the load balancer's name at `first`, the only server that is up when the others join."""
         self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n{first} {_SHARED_NAME}\n")
 
@@ -147,16 +147,16 @@ class Server(Machine):
         link.parent.mkdir(parents=True, exist_ok=True)
         link.symlink_to(self.service_file)
 
-    def configure(self, first: str, initial: str, form: Form = "file") -> None:
-        """Configure the server as an installer would. `first` is the address of the server to join."""
+    def configure(self, join_address: str, initial_cluster: str, form: ConfigStyle = "file") -> None:
+        """Configure the server as an installer would. `join_address` is the address of the server to join."""
         port, token = 6443 if self.product == "k3s" else 9345, f"K10{0:064}::server:{PASSWORD}"
         settings = {"cluster-cidr": "10.52.0.0/16", "token": token}
         if self.data != f"/var/lib/rancher/{self.product}":
             settings["data-dir"] = self.data
         if form == "shared":
             settings["server"] = f"https://{_SHARED_NAME}:{port}"
-        elif first != self.address:
-            settings["server"] = f"https://{first}:{port}"
+        elif join_address != self.address:
+            settings["server"] = f"https://{join_address}:{port}"
         else:
             settings["cluster-init"] = "true"
             if form in ("file", "quoted"):
@@ -165,12 +165,12 @@ class Server(Machine):
             f"{self.data}/server/token": f"{token}\n",
             self.encryption_file: _ENCRYPTION,
             "/etc/rancher/node/password": f"the password of {self.name}\n",
-            f"{_INSTALLATION}/initial": initial,
+            f"{_INSTALLATION}/initial": initial_cluster,
         }
         for path, text in (files | self._settings_files(settings, form)).items():
             self.write(path, text, mode=0o600)
 
-    def _settings_files(self, settings: dict[str, str], form: Form) -> dict[str, str]:
+    def _settings_files(self, settings: dict[str, str], form: ConfigStyle) -> dict[str, str]:
         """Return the files that hold the settings in this form."""
         folder = f"/etc/rancher/{self.product}"
         if form == "rancher":
@@ -235,16 +235,16 @@ class Server(Machine):
 
 
 @dataclass
-class ServerCluster(MembersOnMachines):
+class ServerCluster(EtcdAccessMixin):
     nodes: tuple[Server, ...]
     authority: CertificateAuthority
     tls: EtcdTls
     folder: Path
     public_key: str
 
-    def is_well(self, facts: EtcdFacts) -> bool:
+    def is_healthy(self, facts: EtcdFacts) -> bool:
         voters = [member for member in facts.members if not member.is_learner]
-        return super().is_well(facts) and len(voters) == len(self.nodes)
+        return super().is_healthy(facts) and len(voters) == len(self.nodes)
 
     def write_keys(self, encryption: str) -> None:
         """Write the encryption keys to the database, as a server does when it creates or rotates them."""
@@ -273,7 +273,7 @@ class ServerCluster(MembersOnMachines):
         )
         for node in self.nodes:
             node.install(self.authority, release)
-            node.resolve(self.nodes[0].address)
+            node.point_load_balancer_at(self.nodes[0].address)
             node.start()
             if node.product == "k3s":
                 node.run("systemctl", "enable", node.unit)
@@ -293,7 +293,7 @@ def server_cluster(
     *,
     product: Product = "k3s",
     data: str = "",
-    form: Form = "file",
+    form: ConfigStyle = "file",
     release: str = "",
 ) -> Iterator[ServerCluster]:
     """Start the servers s1, s2, ... from the raw database `snapshot`."""
@@ -308,7 +308,7 @@ def server_cluster(
     for node in nodes:
         node.install(authority, release)
         node.configure(nodes[0].address, initial_cluster, form)
-        node.resolve(nodes[0].address)
+        node.point_load_balancer_at(nodes[0].address)
         node.enable()
     client = authority.issue_client()
     tls = EtcdTls.model_validate({"ca": authority.certificate, "cert": client.certificate, "key": client.key})

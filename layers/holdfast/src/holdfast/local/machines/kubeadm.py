@@ -6,7 +6,6 @@ certificates and data directories match a real node's.
 
 import os
 import random
-import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -34,7 +33,7 @@ from holdfast.local.machines.kubeadm_files import (
     pki,
 )
 from holdfast.local.machines.machine import Machine
-from holdfast.local.machines.members import MembersOnMachines
+from holdfast.local.machines.members import EtcdAccessMixin
 from holdfast.local.machines.waiting import wait_for
 from holdfast.models.credentials import EtcdTls
 
@@ -121,30 +120,13 @@ class KubeadmMachine(Machine):
 
 
 @dataclass(frozen=True)
-class KubeadmCluster(MembersOnMachines):
+class KubeadmCluster(EtcdAccessMixin):
     nodes: tuple[KubeadmMachine, ...]
     authorities: Authorities
     tls: EtcdTls
 
     def node(self, name: str) -> KubeadmMachine:
         return next(node for node in self.nodes if node.name == name)
-
-    def exchange(self, one: KubeadmMachine, other: KubeadmMachine) -> None:
-        """Swap two nodes' members, including their data, names, addresses and certificates."""
-        for node in (one, other):
-            node.stop_etcd()
-        manifests = [node.path(_MOVED_MANIFEST).read_text() for node in (one, other)]
-        for node, text in zip((other, one), manifests, strict=True):
-            node.write(_MOVED_MANIFEST, text, mode=0o600)
-        temporary = one.folder / "exchanged"
-        for folder in (DATA, "/etc/kubernetes/pki/etcd"):
-            one_path, other_path = one.path(folder), other.path(folder)
-            for source, target in ((one_path, temporary), (other_path, one_path), (temporary, other_path)):
-                shutil.move(source, target)
-        one.member, other.member = other.member, one.member
-        for node in (one, other):
-            node.start_etcd()
-        self.wait_until_healthy()
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
 
 
-class MembersOnMachines:
+class EtcdAccessMixin:
     """A mixin for clusters whose `nodes` each have an `endpoint`. `tls` is a client certificate from etcd's CA."""
 
     nodes: tuple[Any, ...]
@@ -30,13 +30,13 @@ class MembersOnMachines:
     def wait_until_healthy(self, within_s: float = 40) -> None:
         wait_for(self._check_health, "a healthy etcd on every node", within_s)
 
-    def is_well(self, facts: EtcdFacts) -> bool:
+    def is_healthy(self, facts: EtcdFacts) -> bool:
         """Return whether all members respond and agree on a leader."""
         leaders = {status.leader_id for status in facts.statuses}
         return len(facts.statuses) == len(self.nodes) and len(leaders) == 1 and leaders != {"0"}
 
     def _check_health(self) -> bool:
         try:
-            return self.is_well(self.client().facts())
+            return self.is_healthy(self.client().facts())
         except HoldfastError:
             return False

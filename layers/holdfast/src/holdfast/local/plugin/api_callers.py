@@ -10,10 +10,10 @@ from localstack.services.plugins import Service, aws_provider
 
 from holdfast.local.plugin import iam_facts, iam_gate
 from holdfast.local.plugin.iam_actions import Check
-from holdfast.local.plugin.sigv4 import is_signed, signature_of
+from holdfast.local.plugin.sigv4 import is_valid_signature, signature_of
 
 # The secret key of the default test credentials, which act as the account's root user.
-PLAIN_SECRET = "test"  # noqa: S105 - test value
+ROOT_SECRET_KEY = "test"  # noqa: S105 - test value
 
 
 @aws_provider(api="apigateway", name="iam")  # type: ignore[untyped-decorator]
@@ -36,8 +36,8 @@ def authorize(_chain: object, context: Any, _response: object) -> None:
     if signature is None:
         raise refusals.MissingAuthTokenError("Missing Authentication Token")
     session = iam_facts.session_of(context)
-    secret = session.secret if session else PLAIN_SECRET
-    signed = is_signed(
+    secret = session.secret if session else ROOT_SECRET_KEY
+    signed = is_valid_signature(
         signature,
         secret,
         method=request.method,

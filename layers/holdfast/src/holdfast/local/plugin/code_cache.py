@@ -17,7 +17,7 @@ MAX_AGE_S = 7 * 24 * 3600
 _lock = threading.Lock()
 
 
-def unpacked(cache: Path, sha256_hex: str, download: Callable[[], bytes]) -> Path:
+def ensure_unpacked(cache: Path, sha256_hex: str, download: Callable[[], bytes]) -> Path:
     """Return the archive's folder, unpacking it atomically if needed."""
     folder = cache / sha256_hex
     with _lock:
@@ -34,7 +34,7 @@ def unpacked(cache: Path, sha256_hex: str, download: Callable[[], bytes]) -> Pat
     return folder
 
 
-def forget_unused(cache: Path) -> None:
+def remove_unused(cache: Path) -> None:
     """Remove code that was unused for a week, including partial folders left by a killed LocalStack."""
     for folder in cache.iterdir() if cache.exists() else []:
         if time.time() - folder.stat().st_mtime > MAX_AGE_S:

@@ -35,7 +35,7 @@ def _code_folder(code: Any) -> Path:
         client = connect_to(region_name="us-east-1", aws_access_key_id=INTERNAL_RESOURCE_ACCOUNT).s3
         return bytes(client.get_object(Bucket=code.s3_bucket, Key=code.s3_key)["Body"].read())
 
-    return code_cache.unpacked(
+    return code_cache.ensure_unpacked(
         settings.from_environment().code_cache, base64.b64decode(code.code_sha256).hex(), download
     )
 

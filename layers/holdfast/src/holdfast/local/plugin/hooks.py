@@ -30,7 +30,7 @@ def listen_on_loopback_only() -> None:
 def install() -> None:
     tuning.install()
     config = settings.from_environment()
-    code_cache.forget_unused(config.code_cache)
+    code_cache.remove_unused(config.code_cache)
     scheduler.start()
     s3_defaults.install()
     lambda_limits.install()

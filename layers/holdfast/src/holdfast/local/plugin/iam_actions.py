@@ -82,7 +82,7 @@ class Check:
 class Call:
     """An API call.
 
-    `arns` resolves the name of a secret, key or stack to an ARN. `tags` returns an instance's tags. Object Lock
+    `resolve_arn` resolves the name of a secret, key or stack to an ARN. `tags` returns an instance's tags. Object Lock
     durations count from `now`.
     """
 
@@ -91,7 +91,7 @@ class Call:
     parameters: Mapping[str, Any]
     region: str
     account: str
-    arns: Callable[[str, str], str]
+    resolve_arn: Callable[[str, str], str]
     tags: Callable[[str], Mapping[str, str]] = lambda _: {}
     now: datetime = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -106,7 +106,7 @@ class Call:
 def checks(call: Call) -> list[Check]:
     if call.service in NOT_CHECKED:
         return []
-    mapper = TABLE.get(call.service)
+    mapper = CHECKS_BY_SERVICE.get(call.service)
     return mapper(call) if mapper else [Check(f"{call.service}:{call.operation}", "*")]
 
 
@@ -200,7 +200,7 @@ def _lambda(call: Call) -> list[Check]:
 
 def _secretsmanager(call: Call) -> list[Check]:
     secret = call.parameters.get("SecretId")
-    resource = call.arns("secretsmanager", secret) if secret else "*"
+    resource = call.resolve_arn("secretsmanager", secret) if secret else "*"
     return [Check(f"secretsmanager:{call.operation}", resource)]
 
 
@@ -208,7 +208,7 @@ def _kms(call: Call) -> list[Check]:
     p = call.parameters
     condition_keys = {"SigningAlgorithm": "kms:SigningAlgorithm", "MessageType": "kms:MessageType"}
     context = {key: str(p[name]) for name, key in condition_keys.items() if p.get(name)}
-    return [Check(f"kms:{call.operation}", call.arns("kms", p["KeyId"]) if p.get("KeyId") else "*", context)]
+    return [Check(f"kms:{call.operation}", call.resolve_arn("kms", p["KeyId"]) if p.get("KeyId") else "*", context)]
 
 
 def _events(call: Call) -> list[Check]:
@@ -240,7 +240,7 @@ def _scheduler(call: Call) -> list[Check]:
 
 def _cloudformation(call: Call) -> list[Check]:
     stack = call.parameters.get("StackName")
-    return [Check(f"cloudformation:{call.operation}", call.arns("cloudformation", stack) if stack else "*")]
+    return [Check(f"cloudformation:{call.operation}", call.resolve_arn("cloudformation", stack) if stack else "*")]
 
 
 def _ssm(call: Call) -> list[Check]:
@@ -260,7 +260,7 @@ def _ssm(call: Call) -> list[Check]:
     return required
 
 
-TABLE: dict[str, Callable[[Call], list[Check]]] = {
+CHECKS_BY_SERVICE: dict[str, Callable[[Call], list[Check]]] = {
     "s3": _s3,
     "dynamodb": _dynamodb,
     "stepfunctions": _states,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from holdfast.local.plugin.iam_actions import Call
-from holdfast.local.plugin.iam_keys import KeyUse, key_of_put, key_of_stored
+from holdfast.local.plugin.iam_keys import KeyUse, key_for_new_object, key_for_stored_object
 from holdfast.local.plugin.iam_policy import Principal, as_list
 
 LOG = logging.getLogger("localstack.holdfast.iam")
@@ -69,7 +69,7 @@ def bucket_statements(bucket: str) -> list[Mapping[str, Any]]:
     return _statements(stored.policy) if stored is not None and stored.policy else []
 
 
-def resolved(service: str, name: str, account: str, region: str) -> str:
+def resolve_arn(service: str, name: str, account: str, region: str) -> str:
     """Resolve the name of a secret, key or stack to its ARN."""
     if name.startswith("arn:"):
         return name
@@ -97,7 +97,7 @@ def key_use(call: Call) -> KeyUse | None:
             use = _secret_key(call)
     if use is None or use.key.endswith("alias/aws/secretsmanager"):
         return None
-    return KeyUse(resolved("kms", use.key, call.account, call.region), use.context)
+    return KeyUse(resolve_arn("kms", use.key, call.account, call.region), use.context)
 
 
 def _object_key(call: Call) -> KeyUse | None:
@@ -106,7 +106,7 @@ def _object_key(call: Call) -> KeyUse | None:
     if bucket is None or not key:
         return None
     if call.operation in ("PutObject", "CopyObject", "CreateMultipartUpload"):
-        return key_of_put(bucket.name, bucket.encryption_rule, p)
+        return key_for_new_object(bucket.name, bucket.encryption_rule, p)
     upload = bucket.multiparts.get(p.get("UploadId"))
     version = p.get("VersionId")
     stored = bucket.objects.get(key, version) if version else bucket.objects.get(key)
@@ -114,7 +114,7 @@ def _object_key(call: Call) -> KeyUse | None:
     kms_key = getattr(target, "kms_key_id", None)
     if not kms_key:
         return None
-    return key_of_stored(bucket.name, key, kms_key, with_bucket_key=bool(target.bucket_key_enabled))
+    return key_for_stored_object(bucket.name, key, kms_key, with_bucket_key=bool(target.bucket_key_enabled))
 
 
 def _topic_key(call: Call) -> KeyUse | None:

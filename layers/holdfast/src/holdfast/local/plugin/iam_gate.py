@@ -18,10 +18,10 @@ from holdfast.local.plugin import iam_facts
 from holdfast.local.plugin.iam_actions import Call, Check, checks
 from holdfast.local.plugin.iam_facts import Session
 from holdfast.local.plugin.iam_keys import key_checks
-from holdfast.local.plugin.iam_policy import Decision, Principal, addressed_to, decide, decide_both
+from holdfast.local.plugin.iam_policy import Decision, Principal, combine_decisions, decide, statements_for
 from holdfast.local.plugin.ssm_nodes import managed_node
 
-BUCKETS = "arn:aws:s3:::"
+S3_ARN_PREFIX = "arn:aws:s3:::"
 # Plain HTTP to LocalStack on loopback counts as TLS. This header simulates a request without TLS.
 PLAIN_HTTP_HEADER = "x-holdfast-local-plain-http"
 
@@ -47,7 +47,7 @@ class IamGate:
             parameters=dict(context.service_request or {}),
             region=context.region,
             account=context.account_id,
-            arns=lambda service, name: iam_facts.resolved(service, name, context.account_id, context.region),
+            resolve_arn=lambda service, name: iam_facts.resolve_arn(service, name, context.account_id, context.region),
             tags=self._tags,
             now=datetime.now(UTC),
         )
@@ -106,12 +106,12 @@ def _decision(principal: Principal, check: Check, *, secure: bool) -> Decision:
     identity_decision = (
         "allowed" if is_root else decide(iam_facts.role_statements(principal), check.action, check.resource, context)
     )
-    if not check.resource.startswith(BUCKETS):
+    if not check.resource.startswith(S3_ARN_PREFIX):
         return identity_decision
-    bucket = check.resource.removeprefix(BUCKETS).partition("/")[0]
-    statements = addressed_to(iam_facts.bucket_statements(bucket), principal)
+    bucket = check.resource.removeprefix(S3_ARN_PREFIX).partition("/")[0]
+    statements = statements_for(iam_facts.bucket_statements(bucket), principal)
     bucket_decision = decide(statements, check.action, check.resource, context)
-    return decide_both(
+    return combine_decisions(
         identity_decision, bucket_decision, same_account=iam_facts.bucket_owner(bucket) in (None, principal.account)
     )
 

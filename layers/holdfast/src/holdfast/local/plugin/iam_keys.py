@@ -60,7 +60,7 @@ def _actions(call: Call) -> tuple[str, ...]:
             return ()
 
 
-def key_of_put(bucket: str, default: Mapping[str, Any] | None, request: Mapping[str, Any]) -> KeyUse | None:
+def key_for_new_object(bucket: str, default: Mapping[str, Any] | None, request: Mapping[str, Any]) -> KeyUse | None:
     """Return the key that will encrypt a new object: the one in the request, or else the bucket's default."""
     rule = default or {}
     defaults = rule.get("ApplyServerSideEncryptionByDefault") or {}
@@ -68,10 +68,12 @@ def key_of_put(bucket: str, default: Mapping[str, Any] | None, request: Mapping[
     key = request.get("SSEKMSKeyId") or defaults.get("KMSMasterKeyID")
     if not key or not algorithm.startswith("aws:kms"):
         return None
-    return key_of_stored(bucket, str(request.get("Key", "")), key, with_bucket_key=bool(rule.get("BucketKeyEnabled")))
+    return key_for_stored_object(
+        bucket, str(request.get("Key", "")), key, with_bucket_key=bool(rule.get("BucketKeyEnabled"))
+    )
 
 
-def key_of_stored(bucket: str, key: str, kms_key: str, *, with_bucket_key: bool) -> KeyUse:
+def key_for_stored_object(bucket: str, key: str, kms_key: str, *, with_bucket_key: bool) -> KeyUse:
     """Return the key and encryption context of a stored object.
 
     With a bucket key the context is the bucket's ARN, otherwise the object's. Source: "Reducing the cost of SSE-KMS

@@ -46,18 +46,18 @@ def decide(statements: Statements, action: str, resource: str, context: Mapping[
     return "allowed" if allowed else "implicitDeny"
 
 
-def decide_both(own: Decision, of_resource: Decision, *, same_account: bool) -> Decision:
+def combine_decisions(identity_decision: Decision, resource_decision: Decision, *, same_account: bool) -> Decision:
     """Combine identity and resource policies.
 
     Any deny wins; one allow suffices within an account, but cross-account access needs both.
     """
-    if "explicitDeny" in (own, of_resource):
+    if "explicitDeny" in (identity_decision, resource_decision):
         return "explicitDeny"
-    allows = [own == "allowed", of_resource == "allowed"]
+    allows = [identity_decision == "allowed", resource_decision == "allowed"]
     return "allowed" if (any(allows) if same_account else all(allows)) else "implicitDeny"
 
 
-def addressed_to(statements: Statements, principal: Principal) -> list[Mapping[str, Any]]:
+def statements_for(statements: Statements, principal: Principal) -> list[Mapping[str, Any]]:
     """Return the resource policy's statements that apply to this principal.
 
     An Allow for a whole account only delegates to that account's policies, so it is excluded.

@@ -5,7 +5,7 @@ LocalStack 4.14.0 applies only Lambda's general maximum.
 
 from typing import Any
 
-NEW_ACCOUNT_MB = 3008
+MAX_MEMORY_MB = 3008
 
 
 def install() -> None:
@@ -14,10 +14,10 @@ def install() -> None:
     original = LambdaFunctionProvider.create
 
     def create(self: Any, request: Any) -> Any:
-        if int(request.desired_state.get("MemorySize") or 0) > NEW_ACCOUNT_MB:
+        if int(request.desired_state.get("MemorySize") or 0) > MAX_MEMORY_MB:
             raise ValueError(
                 "'MemorySize' value failed to satisfy constraint: "
-                f"Member must have value less than or equal to {NEW_ACCOUNT_MB}"
+                f"Member must have value less than or equal to {MAX_MEMORY_MB}"
             )
         return original(self, request)
 

@@ -34,7 +34,7 @@ class Firing:
 
 
 @dataclass(frozen=True)
-class Watched:
+class NextFiring:
     """A schedule's next due time, which is recomputed whenever an update changes `version`."""
 
     version: tuple[object, ...]
@@ -45,7 +45,7 @@ class Clock:
     """Tracks when each schedule is next due. `tick` returns the due firings for the caller to deliver."""
 
     def __init__(self) -> None:
-        self._watched: dict[str, Watched] = {}
+        self._watched: dict[str, NextFiring] = {}
 
     def tick(self, schedules: list[tuple[str, Any]], now: datetime) -> list[Firing]:
         """Return the firings that are due at `now`. `schedules` are (region, moto Schedule) pairs."""
@@ -55,18 +55,18 @@ class Clock:
             watched = current[schedule.arn]
             if watched.due is not None and watched.due <= now:
                 firings.append(Firing(schedule.arn, region, schedule.target, watched.due))
-                current[schedule.arn] = Watched(watched.version, _next_due_time(schedule, after=now))
+                current[schedule.arn] = NextFiring(watched.version, _next_due_time(schedule, after=now))
         self._watched = current
         return firings
 
-    def _watch(self, schedule: Any, now: datetime) -> Watched:
+    def _watch(self, schedule: Any, now: datetime) -> NextFiring:
         previous = self._watched.get(schedule.arn)
         version = (schedule.last_modified_date, schedule.schedule_expression, schedule.state)
         if previous is not None and previous.version == version:
             return previous
         begin = min(now, _parse_date(schedule.last_modified_date))
         # Start one microsecond early, so that a rate schedule is due at the moment of its creation.
-        return Watched(version, _next_due_time(schedule, after=begin.replace(microsecond=0) - _MICROSECOND))
+        return NextFiring(version, _next_due_time(schedule, after=begin.replace(microsecond=0) - _MICROSECOND))
 
 
 def _next_due_time(schedule: Any, after: datetime) -> datetime | None:
@@ -94,7 +94,7 @@ def _parse_date(value: Any) -> datetime:
     return datetime.fromtimestamp(float(value), UTC)
 
 
-def filled_input(text: str, firing: Firing, execution_id: str, attempt: int) -> str:
+def render_input(text: str, firing: Firing, execution_id: str, attempt: int) -> str:
     """Substitute EventBridge Scheduler's context attributes in the target's input."""
     for keyword, value in {
         "<aws.scheduler.scheduled-time>": firing.due.strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -113,7 +113,7 @@ def deliver(firing: Firing) -> None:
     max_attempts = min(MAX_ATTEMPTS, 1 + retries)
     for attempt in range(1, max_attempts + 1):
         try:
-            _invoke(firing, filled_input(firing.target.get("Input") or "{}", firing, execution_id, attempt))
+            _invoke(firing, render_input(firing.target.get("Input") or "{}", firing, execution_id, attempt))
         except (BotoCoreError, ClientError, ValueError) as error:
             LOG.warning("schedule %s, attempt %d of %d failed: %s", firing.arn, attempt, max_attempts, error)
             time.sleep(min(8, 2 ** (attempt - 1)) if attempt < max_attempts else 0)

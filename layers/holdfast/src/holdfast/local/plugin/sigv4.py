@@ -34,7 +34,7 @@ def signature_of(authorization: str) -> Signature | None:
     return Signature(match["key"], match["scope"], tuple(match["headers"].split(";")), match["signature"])
 
 
-def is_signed(
+def is_valid_signature(
     signature: Signature,
     secret: str,
     *,

@@ -8,7 +8,7 @@ from typing import Any
 from localstack.services.plugins import Service, aws_provider
 
 from holdfast.local.plugin import settings
-from holdfast.local.plugin.ssm_commands import CallRefused, RunCommands
+from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
 
 
 @cache
@@ -22,7 +22,7 @@ def _service_errors() -> Iterator[None]:
 
     try:
         yield
-    except CallRefused as refused:
+    except SsmApiError as refused:
         raise CommonServiceException(refused.code, refused.message, status_code=400, sender_fault=True) from refused
 
 

@@ -10,7 +10,7 @@ from typing import IO, Self
 
 from holdfast.local.plugin.ssm_nodes import ManagedNode
 
-STDOUT_CHARS, STDERR_CHARS = 24_000, 8_000
+MAX_STDOUT_CHARS, MAX_STDERR_CHARS = 24_000, 8_000
 TRUNCATED = "--output truncated--"
 WRITE_TIMEOUT_S = 20
 _WRITE = 'mkdir -p "${1%/*}" && umask 077 && cat >"$1"'
@@ -74,7 +74,7 @@ class Script:
         code = self._process.poll()
         if code is None or code < 0:
             return None
-        return Outcome(code, _read_truncated(self._out, STDOUT_CHARS), _read_truncated(self._err, STDERR_CHARS))
+        return Outcome(code, _read_truncated(self._out, MAX_STDOUT_CHARS), _read_truncated(self._err, MAX_STDERR_CHARS))
 
     def __enter__(self) -> Self:
         return self

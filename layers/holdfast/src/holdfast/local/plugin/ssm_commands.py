@@ -18,11 +18,11 @@ from holdfast.local.plugin.ssm_agent import Outcome, Script, deliver
 from holdfast.local.plugin.ssm_nodes import managed_node
 
 DOCUMENT = "AWS-RunShellScript"
-DOCUMENT_BYTES = 64 * 1024
+MAX_DOCUMENT_BYTES = 64 * 1024
 TICK_S = 0.05
 
 
-class CallRefused(Exception):  # noqa: N818 - a service response, not a local error
+class SsmApiError(Exception):
     """An API error. `code` is the AWS exception name."""
 
     def __init__(self, code: str, message: str) -> None:
@@ -46,7 +46,7 @@ class Invocation:
     text: str
     comment: str
     requested: datetime
-    visible: float
+    visible_at: float
     deliver_until: float
     execution_s: float
     state: State = field(default_factory=lambda: State("Pending", "Pending"))
@@ -73,7 +73,7 @@ class RunCommands:
         instances = list(request.get("InstanceIds") or ())
         for instance in instances:
             if managed_node(self._nodes, instance) is None:
-                raise CallRefused("InvalidInstanceId", f"Instances [[{instance}]] not in a valid state for account")
+                raise SsmApiError("InvalidInstanceId", f"Instances [[{instance}]] not in a valid state for account")
         command_id, now = str(uuid.uuid4()), time.monotonic()
         delivery_s = float(request.get("TimeoutSeconds") or 3600)
         for instance in instances:
@@ -83,7 +83,7 @@ class RunCommands:
                 text=text,
                 comment=str(request.get("Comment") or ""),
                 requested=datetime.now(UTC),
-                visible=now + self._hidden_s,
+                visible_at=now + self._hidden_s,
                 deliver_until=now + delivery_s / self._speed,
                 execution_s=execution_s / self._speed,
             )
@@ -105,8 +105,8 @@ class RunCommands:
     def invocation(self, command_id: str, instance: str) -> dict[str, Any]:
         """GetCommandInvocation."""
         invocation = self._invocations.get((command_id, instance))
-        if invocation is None or time.monotonic() < invocation.visible:
-            raise CallRefused("InvocationDoesNotExist", "")
+        if invocation is None or time.monotonic() < invocation.visible_at:
+            raise SsmApiError("InvocationDoesNotExist", "")
         state = invocation.state
         return {
             "CommandId": command_id,
@@ -145,7 +145,7 @@ class RunCommands:
         with self._lock:
             matching = [invocation for (sent_id, _), invocation in self._invocations.items() if sent_id == command_id]
         if not matching:
-            raise CallRefused("InvalidCommandId", "")
+            raise SsmApiError("InvalidCommandId", "")
         for invocation in matching:
             if not instances or invocation.instance in instances:
                 invocation.cancelled.set()
@@ -199,23 +199,23 @@ class RunCommands:
 def _validate(request: Mapping[str, Any]) -> tuple[str, float]:
     """Validate the request as AWS does, and return the script and its timeout in seconds."""
     if str(request.get("DocumentName")).rpartition("/")[2] != DOCUMENT:
-        raise CallRefused("InvalidDocument", f"only {DOCUMENT} is supported")
+        raise SsmApiError("InvalidDocument", f"only {DOCUMENT} is supported")
     parameters = dict(request.get("Parameters") or {})
     unknown = parameters.keys() - {"commands", "workingDirectory", "executionTimeout"}
     if unknown or not parameters.get("commands"):
-        raise CallRefused(
+        raise SsmApiError(
             "InvalidParameters", f"commands are missing, or these parameters are unknown: {sorted(unknown)}"
         )
     text = "\n".join(parameters["commands"])
-    if len(text.encode()) > DOCUMENT_BYTES:
-        raise CallRefused("MaxDocumentSizeExceeded", "The size limit of a document is 64 KB.")
+    if len(text.encode()) > MAX_DOCUMENT_BYTES:
+        raise SsmApiError("MaxDocumentSizeExceeded", "The size limit of a document is 64 KB.")
     if "{{" in text:
-        raise CallRefused("InvalidParameters", "'{{' could be interpreted as a parameter reference")
+        raise SsmApiError("InvalidParameters", "'{{' could be interpreted as a parameter reference")
     execution_s = float((parameters.get("executionTimeout") or ["3600"])[0])
     if not 5 <= execution_s <= 172_800:
         execution_s = 3600.0
     if not 30 <= (request.get("TimeoutSeconds") or 3600) <= 2_592_000:
-        raise CallRefused("ValidationException", "timeoutSeconds must be between 30 and 2592000")
+        raise SsmApiError("ValidationException", "timeoutSeconds must be between 30 and 2592000")
     if len(request.get("Comment") or "") > 100:
-        raise CallRefused("ValidationException", "comment must have at most 100 characters")
+        raise SsmApiError("ValidationException", "comment must have at most 100 characters")
     return text, execution_s

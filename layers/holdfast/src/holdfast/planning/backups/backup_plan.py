@@ -12,9 +12,9 @@ from holdfast.planning.backups.parts import node_part_size, part_size
 
 # How long a run locks its cluster. It exceeds the state machine's TimeoutSeconds (a test compares the two), so that a
 # lease never expires during a run.
-LEASE = timedelta(hours=2)
+LEASE_DURATION = timedelta(hours=2)
 # The size assumed if no member reports one. Few databases are larger.
-UNKNOWN_BYTES = 2 << 30
+ASSUMED_DATABASE_BYTES = 2 << 30
 
 
 def plan_backup(
@@ -29,16 +29,16 @@ def plan_backup(
     kind: Kind,
     now: datetime,
     force: bool = False,
-    pairs: bool = False,
+    saves_pair: bool = False,
 ) -> BackupPlan:
     """Build the plan.
 
-    `surveys` is empty unless the backup runs commands on nodes. `pairs` means that the distribution saves the snapshot
-    and the secrets bundle together, as OpenShift does.
+    `surveys` is empty unless the backup runs commands on nodes. `saves_pair` means that the distribution saves the
+    snapshot and the secrets bundle together, as OpenShift does.
     """
     sizes = (status.db_size for status in facts.statuses if status.endpoint == member.endpoint)
-    size = next(sizes, UNKNOWN_BYTES)
-    pair = bool(member.node) and pairs
+    size = next(sizes, ASSUMED_DATABASE_BYTES)
+    pair = bool(member.node) and saves_pair
     return BackupPlan(
         cluster_id=spec.id,
         run_id=run_id,
@@ -59,14 +59,14 @@ def plan_backup(
     )
 
 
-def forced(findings: tuple[Finding, ...], codes: frozenset[str]) -> tuple[Finding, ...]:
+def apply_force(findings: tuple[Finding, ...], codes: frozenset[str]) -> tuple[Finding, ...]:
     """Apply --force: downgrade the findings in `codes`, which report that the cluster is changing, to warnings."""
     return tuple(
         finding.model_copy(update={"level": "warn"}) if finding.code in codes else finding for finding in findings
     )
 
 
-def refuse_on(findings: tuple[Finding, ...]) -> None:
+def raise_if_refused(findings: tuple[Finding, ...]) -> None:
     """Raise the first permanent refusal as RefusedError, or else the first temporary one as TransientError."""
     refused = [finding for finding in findings if finding.level == "refuse"]
     for finding in sorted(refused, key=lambda each: each.passes):

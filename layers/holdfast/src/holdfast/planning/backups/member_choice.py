@@ -8,7 +8,7 @@ from holdfast.models.plan import MemberChoice
 
 # How many Raft entries a member may lag behind the most advanced one. A small lag is normal, because the members are
 # queried at different times.
-LAG_LIMIT = 1_000
+MAX_LAG = 1_000
 
 
 def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -> MemberChoice:
@@ -88,7 +88,7 @@ _RESTORE_HINT = "Check the endpoints' errors. If every member is lost, restore f
 def _preference(facts: EtcdFacts, status: MemberStatus) -> tuple[bool, bool, bool, int, str, str]:
     """Return a sort key; lower is better."""
     lag = _lag(facts, status)
-    return (status.leader_id == "0", lag > LAG_LIMIT, status.is_leader, lag, *_tie_breaker(facts, status))
+    return (status.leader_id == "0", lag > MAX_LAG, status.is_leader, lag, *_tie_breaker(facts, status))
 
 
 def _tie_breaker(facts: EtcdFacts, status: MemberStatus) -> tuple[str, str]:

@@ -5,19 +5,19 @@ from collections.abc import Callable, Iterable, Iterator
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.planning.backups.node_requirements import lacks_etcdctl, lacks_room, lacks_tools
+from holdfast.planning.backups.node_requirements import disk_space_problem, etcdctl_problem, tools_problem
 
 # Presigned URLs fail at a skew of 15 minutes; certificates and leases are affected sooner.
-CLOCK_OFF_S = 30
+CLOCK_SKEW_WARN_S = 30
 
 
-def in_order(found: Iterable[Finding]) -> tuple[Finding, ...]:
+def sort_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Sort findings in the order refuse, warn, info, keeping their order within each level."""
     order = ("refuse", "warn", "info")
-    return tuple(sorted(found, key=lambda finding: order.index(finding.level)))
+    return tuple(sorted(findings, key=lambda finding: order.index(finding.level)))
 
 
-def root(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def check_root(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     names = [survey.node for survey in surveys if not survey.root]
     if names:
         yield refuse(
@@ -27,20 +27,20 @@ def root(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
         )
 
 
-def members(surveys: tuple[NodeSurvey, ...]) -> list[NodeSurvey]:
+def member_surveys(surveys: tuple[NodeSurvey, ...]) -> list[NodeSurvey]:
     return [survey for survey in surveys if survey.etcd]
 
 
 def check_member_nodes(
-    surveys: tuple[NodeSurvey, ...], why: Callable[[NodeSurvey], str], code: str, hint: str
+    surveys: tuple[NodeSurvey, ...], find_problem: Callable[[NodeSurvey], str], code: str, hint: str
 ) -> Iterator[Finding]:
     """Yield one finding for all member nodes that fail a check.
 
-    `why` returns the reason that a node fails, or "". The finding is a refusal if every member node fails, and a
-    warning otherwise.
+    `find_problem` returns the reason that a node fails, or "". The finding is a refusal if every member node fails, and
+    a warning otherwise.
     """
-    member_nodes = members(surveys)
-    reasons = {survey.node: reason for survey in member_nodes if (reason := why(survey))}
+    member_nodes = member_surveys(surveys)
+    reasons = {survey.node: reason for survey in member_nodes if (reason := find_problem(survey))}
     if reasons:
         yield Finding(
             level="refuse" if len(reasons) == len(member_nodes) else "warn",
@@ -50,27 +50,27 @@ def check_member_nodes(
         )
 
 
-def disks(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, *, beside_data: bool = True) -> Iterator[Finding]:
-    """Check disk space. For `beside_data`, see `lacks_room` in node_requirements.py."""
+def check_disks(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, *, beside_data: bool = True) -> Iterator[Finding]:
+    """Check disk space. For `beside_data`, see `disk_space_problem` in node_requirements.py."""
     largest = max((status.db_size for status in facts.statuses), default=0)
     return check_member_nodes(
         surveys,
-        lambda survey: lacks_room(survey, largest, beside_data=beside_data),
+        lambda survey: disk_space_problem(survey, largest, beside_data=beside_data),
         "node_disk_short",
         "Free up space in /var/lib: a backup temporarily needs twice the database size.",
     )
 
 
-def tools(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
-    return check_member_nodes(surveys, lacks_tools, "node_tool_missing", "Install the tool on the node.")
+def check_tools(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+    return check_member_nodes(surveys, tools_problem, "node_tool_missing", "Install the tool on the node.")
 
 
-def etcd_tools(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def check_etcd_tools(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     hint = "Put a container runtime client on root's PATH. If etcd runs on the host, put etcdctl there instead."
-    return check_member_nodes(surveys, lacks_etcdctl, "etcd_tool_missing", hint)
+    return check_member_nodes(surveys, etcdctl_problem, "etcd_tool_missing", hint)
 
 
-def unqueryable_members(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def check_queryable(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     for survey in surveys:
         if survey.etcd_problem:
             yield warn(
@@ -80,10 +80,10 @@ def unqueryable_members(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
             )
 
 
-def clocks(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def check_clocks(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     for survey in surveys:
         offset = survey.clock_offset_s
-        if abs(offset) >= CLOCK_OFF_S:
+        if abs(offset) >= CLOCK_SKEW_WARN_S:
             yield warn(
                 "node_clock_off",
                 f"the clock of {survey.node} is {abs(offset):.0f} s {'ahead' if offset > 0 else 'behind'}",
@@ -91,7 +91,7 @@ def clocks(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
             )
 
 
-def unsurveyed(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> Iterator[Finding]:
+def check_unsurveyed_members(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> Iterator[Finding]:
     """Warn about members that match no surveyed node by name or client URL.
 
     An unreachable node has no survey, so it can match only by name. If no member has its name, the node is assumed to
@@ -112,7 +112,7 @@ def unsurveyed(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> Iterator[Fi
         )
 
 
-def key_services(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+def check_kms(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
     sockets = sorted({socket for survey in surveys for socket in survey.key_services})
     if sockets:
         yield info(
@@ -123,8 +123,8 @@ def key_services(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
         )
 
 
-def compressors(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
-    names = [survey.node for survey in members(surveys) if "zstd" not in survey.tools and "gzip" in survey.tools]
+def check_compressors(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+    names = [survey.node for survey in member_surveys(surveys) if "zstd" not in survey.tools and "gzip" in survey.tools]
     if names:
         yield info(
             "node_no_zstd",

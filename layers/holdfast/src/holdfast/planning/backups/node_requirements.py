@@ -10,7 +10,7 @@ _COMPRESSORS = ("zstd", "gzip")
 _RUNTIMES = ("crictl", "ctr", "docker")
 
 
-def lacks_room(survey: NodeSurvey, expected_bytes: int, *, beside_data: bool = True) -> str:
+def disk_space_problem(survey: NodeSurvey, expected_bytes: int, *, beside_data: bool = True) -> str:
     """Return why there is not enough disk space, or "".
 
     The work directory needs twice the database size. `beside_data` means that a containerized etcdctl first saves the
@@ -24,14 +24,14 @@ def lacks_room(survey: NodeSurvey, expected_bytes: int, *, beside_data: bool = T
     return ""
 
 
-def lacks_tools(survey: NodeSurvey) -> str:
+def tools_problem(survey: NodeSurvey) -> str:
     missing = [tool for tool in _TOOLS if tool not in survey.tools]
     if not any(tool in survey.tools for tool in _COMPRESSORS):
         missing.append("zstd or gzip")
     return f"it has no {', '.join(missing)}" if missing else ""
 
 
-def lacks_etcdctl(survey: NodeSurvey) -> str:
+def etcdctl_problem(survey: NodeSurvey) -> str:
     """Return why etcdctl cannot be run, or "". A containerized member only needs a runtime client."""
     if survey.etcd is None:
         return ""
@@ -44,14 +44,14 @@ def why_unusable(
     survey: NodeSurvey,
     expected_bytes: int,
     *,
-    lacks_etcdctl: Callable[[NodeSurvey], str] = lacks_etcdctl,
-    lacks_more: Callable[[NodeSurvey], str] = lambda _survey: "",
+    etcdctl_check: Callable[[NodeSurvey], str] = etcdctl_problem,
+    extra_check: Callable[[NodeSurvey], str] = lambda _survey: "",
     beside_data: bool = True,
 ) -> str:
-    """Return why the node cannot take a snapshot, or "". Distributions customize `lacks_etcdctl` and `lacks_more`."""
+    """Return why the node cannot take a snapshot, or "". Distributions customize `etcdctl_check` and `extra_check`."""
     if survey.etcd is None:
         return survey.etcd_problem or "it has no etcd member"
     if not survey.root:
         return "commands do not run as root there"
-    problem = lacks_tools(survey) or lacks_etcdctl(survey) or lacks_more(survey)
-    return problem or lacks_room(survey, expected_bytes, beside_data=beside_data)
+    problem = tools_problem(survey) or etcdctl_check(survey) or extra_check(survey)
+    return problem or disk_space_problem(survey, expected_bytes, beside_data=beside_data)

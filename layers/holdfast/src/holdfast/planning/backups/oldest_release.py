@@ -9,7 +9,7 @@ from holdfast.models.plan import Finding, warn
 _OLDEST_MINOR = 17  # the first release with etcd 3.4
 
 
-def outdated(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
+def check_outdated(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
     """Yield one finding for all outdated nodes. It is only a warning, so it does not block backups that still work."""
     old = {survey.node: survey.kubernetes_version for survey in surveys if _is_outdated(survey.kubernetes_version)}
     if old:

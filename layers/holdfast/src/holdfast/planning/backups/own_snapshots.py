@@ -21,13 +21,13 @@ from holdfast.planning.backups.parts import node_part_size, part_size
 from holdfast.planning.naming import backup_id
 
 # A snapshot file newer than this may still be incomplete.
-SETTLED = timedelta(minutes=1)
+MIN_SNAPSHOT_AGE = timedelta(minutes=1)
 # The usual upper bound of a zipped snapshot's compression ratio.
 _ZIP_RATIO = 12
 _NAME: TypeAdapter[str] = TypeAdapter(SnapshotName)
 
 
-def refuse_unknown_location(spec: ClusterSpec) -> None:
+def require_known_location(spec: ClusterSpec) -> None:
     """Raise RefusedError `own_snapshots_unknown` if the snapshots' location is unknown."""
     if not spec.can_adopt:
         raise RefusedError(
@@ -41,40 +41,42 @@ def refuse_unknown_location(spec: ClusterSpec) -> None:
         )
 
 
-def snapshot_name(typed: str) -> str:
+def snapshot_name(text: str) -> str:
     """Extract a snapshot name from a file name or path. Raises InvalidInputError `snapshot_name_invalid`."""
-    name = typed.rpartition("/")[2].strip().removesuffix(".zip")
+    name = text.rpartition("/")[2].strip().removesuffix(".zip")
     try:
         return _NAME.validate_python(name)
     except ValidationError as error:
         raise InvalidInputError(
             "snapshot_name_invalid",
-            f"{typed[:80]!r} is not a valid snapshot name",
+            f"{text[:80]!r} is not a valid snapshot name",
             hint="List the snapshots: holdfast backup adopt CLUSTER --list",
         ) from error
 
 
-def backup_of(cluster_id: str, snapshot: OwnSnapshot, kind: Kind) -> str:
+def backup_id_of_snapshot(cluster_id: str, snapshot: OwnSnapshot, kind: Kind) -> str:
     """Return the id of the backup that the snapshot becomes."""
     return backup_id(snapshot.taken_at, kind, f"{cluster_id} {snapshot.name}")
 
 
-def newest_first(found: Iterable[OwnSnapshot], now: datetime | None = None) -> list[OwnSnapshot]:
+def newest_first(snapshots: Iterable[OwnSnapshot], now: datetime | None = None) -> list[OwnSnapshot]:
     """Sort snapshots newest first. With `now`, omit those that may still be incomplete."""
-    settled = (each for each in found if now is None or each.taken_at <= now - SETTLED)
+    settled = (each for each in snapshots if now is None or each.taken_at <= now - MIN_SNAPSHOT_AGE)
     return sorted(settled, key=lambda each: (each.taken_at, each.name, each.node), reverse=True)
 
 
-def choose(cluster_id: str, found: Sequence[OwnSnapshot], name: str | None, now: datetime | None = None) -> OwnSnapshot:
+def choose_own_snapshot(
+    cluster_id: str, snapshots: Sequence[OwnSnapshot], name: str | None, now: datetime | None = None
+) -> OwnSnapshot:
     """Return the named snapshot, or the newest one.
 
     Raises RefusedError `own_snapshot_missing` if there is no match. With `now`, raises `own_snapshot_young` if the only
     match may still be incomplete.
     """
-    matching = [each for each in found if name in (None, each.name)]
+    matching = [each for each in snapshots if name in (None, each.name)]
     chosen = next(iter(newest_first(matching, now)), None)
     if chosen is None and matching:
-        ready_at = matching[-1].taken_at + SETTLED
+        ready_at = matching[-1].taken_at + MIN_SNAPSHOT_AGE
         raise RefusedError(
             "own_snapshot_young",
             f"{cluster_id} saved {matching[-1].name} less than a minute ago, and may still be writing it",
@@ -99,13 +101,14 @@ def plan_adoption(
     etcd: EtcdFacts,
     nodes: dict[str, str],
     findings: tuple[Finding, ...],
-    named: bool,
+    chosen_by_name: bool,
     now: datetime,
 ) -> BackupPlan:
     """Plan the adoption of a snapshot.
 
     `nodes` maps member ids to nodes. Both `nodes` and `etcd` may be empty, because no running member is needed.
-    `named` means that the user chose the snapshot by name, which skips the check that it belongs to this cluster.
+    `chosen_by_name` means that the user chose the snapshot by name, which skips the check that it belongs to this
+    cluster.
     """
     largest = max((status.db_size for status in etcd.statuses), default=0)
     expected = max(largest, snapshot.size * (_ZIP_RATIO if snapshot.path.endswith(".zip") else 1))
@@ -123,7 +126,7 @@ def plan_adoption(
         part_bytes=node_part_size(expected) if snapshot.node else part_size(expected),
         surveys=surveys,
         adopted=snapshot,
-        members=() if snapshot.node or named else _member_names(surveys, etcd),
+        members=() if snapshot.node or chosen_by_name else _member_names(surveys, etcd),
         findings=findings,
         phases=(),
     )
@@ -158,7 +161,7 @@ def _member_names(surveys: tuple[NodeSurvey, ...], etcd: EtcdFacts) -> tuple[str
     return tuple(sorted(name for name in names if name))
 
 
-def refuse_other_cluster(plan: BackupPlan, members: tuple[str, ...]) -> None:
+def require_same_cluster(plan: BackupPlan, members: tuple[str, ...]) -> None:
     """Raise RefusedError `own_snapshot_of_other_cluster` if none of the snapshot's `members` is in the cluster.
 
     Several clusters may share one bucket.

@@ -6,13 +6,13 @@ from datetime import timedelta
 from holdfast.models.etcd import EtcdFacts, Member, MemberStatus
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.backups.member_choice import quorum_lost
-from holdfast.planning.backups.node_findings import in_order
-from holdfast.planning.etcd_versions import before_upgrade, fixed_in, flaws_of
+from holdfast.planning.backups.node_findings import sort_findings
+from holdfast.planning.etcd_versions import fixed_in, known_bugs, upgrade_prerequisite
 
 # etcd's own suggested maximum. Above this size, restores and restarts become slow.
 LARGE_DATABASE_BYTES = 8 * 1024**3
 # Report a database if more than this fraction of it is free pages, because snapshots include them.
-FREE_SHARE = 0.5
+MAX_FREE_FRACTION = 0.5
 # Warn at this fraction of the quota. etcd rejects writes once the quota is reached.
 NEAR_QUOTA = 0.8
 # Free pages are not worth reporting below this size.
@@ -20,7 +20,7 @@ SMALL_DATABASE_BYTES = 64 * 1024**2
 
 # Warn this long before Holdfast's client certificate expires, in case the operator is on holiday. Unlike kubeadm's
 # certificates, this one is not renewed automatically.
-EXPIRES_SOON = timedelta(days=14)
+EXPIRY_WARNING_PERIOD = timedelta(days=14)
 
 
 def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[Finding, ...]:
@@ -50,7 +50,7 @@ def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[F
         for finding in check(facts)
         if not (through_nodes and check is _members_without_endpoint)
     ]
-    return in_order(findings)
+    return sort_findings(findings)
 
 
 def _quorum(facts: EtcdFacts) -> Iterator[Finding]:
@@ -109,7 +109,7 @@ def _corrupt(facts: EtcdFacts) -> Iterator[Finding]:
 
 def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
     remaining = facts.client_certificate_left
-    if remaining is not None and remaining < EXPIRES_SOON:
+    if remaining is not None and remaining < EXPIRY_WARNING_PERIOD:
         yield warn(
             "client_certificate_expires",
             f"the etcd client certificate expires in {_duration(remaining)}, after which backups will fail",
@@ -119,8 +119,8 @@ def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
 
 def _flawed_versions(facts: EtcdFacts) -> Iterator[Finding]:
     """Warn about serious etcd bugs. Minor bugs are listed only for members that have no serious one."""
-    flaws = {status.member_id: flaws_of(status.version) for status in facts.statuses}
-    serious = [status for status in facts.statuses if any(flaw.grave for flaw in flaws[status.member_id])]
+    flaws = {status.member_id: known_bugs(status.version) for status in facts.statuses}
+    serious = [status for status in facts.statuses if any(flaw.serious for flaw in flaws[status.member_id])]
     others = [status for status in facts.statuses if flaws[status.member_id] and status not in serious]
     if serious:
         yield warn(
@@ -141,14 +141,14 @@ def _describe_flaws(facts: EtcdFacts, statuses: list[MemberStatus], *, serious: 
     descriptions = {
         f"{flaw.text} (fixed in {fixed_in(status.version, flaw)})": None
         for status in statuses
-        for flaw in flaws_of(status.version)
-        if flaw.grave == serious
+        for flaw in known_bugs(status.version)
+        if flaw.serious == serious
     }
     return f"etcd {_versions(statuses)} on {_labels(facts, statuses)}: {'; '.join(descriptions)}"
 
 
 def _upgrade_prerequisites(statuses: list[MemberStatus]) -> str:
-    return "".join(f" {text}" for text in sorted({before_upgrade(status.version) for status in statuses} - {""}))
+    return "".join(f" {text}" for text in sorted({upgrade_prerequisite(status.version) for status in statuses} - {""}))
 
 
 def _quota(facts: EtcdFacts) -> Iterator[Finding]:
@@ -200,7 +200,7 @@ def _free_pages(facts: EtcdFacts) -> Iterator[Finding]:
     sparse = [
         status
         for status in facts.statuses
-        if status.db_size > SMALL_DATABASE_BYTES and status.db_size_in_use < (1 - FREE_SHARE) * status.db_size
+        if status.db_size > SMALL_DATABASE_BYTES and status.db_size_in_use < (1 - MAX_FREE_FRACTION) * status.db_size
     ]
     if sparse:
         worst = min(sparse, key=lambda status: status.db_size_in_use / status.db_size)

@@ -22,11 +22,11 @@ type Level = Literal["refuse", "warn"]
 # The number of backups in the baseline. A week of daily backups is enough that an outlier barely moves the median.
 BASELINE_SIZE = 7
 # Keys are deleted every day, but losing more than half between two backups suggests a mistake.
-KEYS_FELL_BELOW = 0.5
+MIN_KEYS_RATIO = 0.5
 # The file keeps its free pages, so it shrinks only when it is defragmented or replaced.
-SIZE_FELL_BELOW = 0.5
+MIN_SIZE_RATIO = 0.5
 # If a database shrank but still has this fraction of its usual keys, it lost free pages rather than data.
-KEYS_KEPT_ABOVE = 0.9
+KEYS_KEPT_RATIO = 0.9
 
 # Resources that exist in every cluster and that no controller recreates. Do not reorder them: an entry's position
 # determines its bit in a stored digest (see `resources_digest`). A new entry needs a new bit.
@@ -62,7 +62,7 @@ def suspicions(entries: Sequence[BackupEntry]) -> tuple[Finding, ...]:
     return _baseline_and_findings(entries)[1]
 
 
-def to_compare(entries: Sequence[BackupEntry]) -> tuple[BackupEntry, BackupEntry] | None:
+def backups_to_compare(entries: Sequence[BackupEntry]) -> tuple[BackupEntry, BackupEntry] | None:
     """Return the (earlier, newest) backups whose `verified.json` should be compared, or None if all digests match."""
     baseline, _ = _baseline_and_findings(entries)
     comparable = _comparable(entries)
@@ -73,16 +73,16 @@ def to_compare(entries: Sequence[BackupEntry]) -> tuple[BackupEntry, BackupEntry
     return (differing[-1], newest) if differing else None
 
 
-def vanished(before: DatabaseSummary, now: DatabaseSummary) -> tuple[str, ...]:
+def vanished_resources(before: DatabaseSummary, after: DatabaseSummary) -> tuple[str, ...]:
     """Return the resources that had keys and now have none, except for `SHORT_LIVED` ones."""
-    return tuple(sorted(_nonempty_resources(before) - _nonempty_resources(now) - SHORT_LIVED.keys()))
+    return tuple(sorted(_nonempty_resources(before) - _nonempty_resources(after) - SHORT_LIVED.keys()))
 
 
-def vanished_findings(before: BackupEntry, now: BackupEntry, names: Sequence[str]) -> tuple[Finding, ...]:
-    """Turn the result of `vanished` into findings: `refuse` for essential resources, `warn` for the rest."""
+def vanished_findings(before: BackupEntry, after: BackupEntry, names: Sequence[str]) -> tuple[Finding, ...]:
+    """Turn the result of `vanished_resources` into findings: `refuse` for essential resources, `warn` for the rest."""
     essential = [name for name in names if name in ESSENTIAL]
     others = [name for name in names if name not in ESSENTIAL]
-    findings = (_vanished_finding(before, now, essential), _vanished_finding(before, now, others, level="warn"))
+    findings = (_vanished_finding(before, after, essential), _vanished_finding(before, after, others, level="warn"))
     return tuple(finding for finding in findings if finding)
 
 
@@ -142,7 +142,7 @@ def _joins_baseline(entry: BackupEntry, baseline: Sequence[BackupEntry], finding
 
 
 def _kept_its_keys(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> bool:
-    return entry.live_keys >= _usual_keys(baseline) * KEYS_KEPT_ABOVE
+    return entry.live_keys >= _usual_keys(baseline) * KEYS_KEPT_RATIO
 
 
 def _usual_keys(baseline: Sequence[BackupEntry]) -> int:
@@ -158,14 +158,14 @@ def _check_key_count(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Fin
     usual = _usual_keys(baseline)
     if usual and not entry.live_keys:
         return _finding(entry, "backup_empty", f"the database has no keys; it usually has {usual}")
-    if entry.live_keys < usual * KEYS_FELL_BELOW:
+    if entry.live_keys < usual * MIN_KEYS_RATIO:
         return _finding(entry, "backup_keys_fell", f"only {entry.live_keys} of the usual {usual} keys are left")
     return None
 
 
 def _check_size(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
     usual = int(median(each.raw_size for each in baseline))
-    if entry.raw_size >= usual * SIZE_FELL_BELOW:
+    if entry.raw_size >= usual * MIN_SIZE_RATIO:
         return None
     text = f"the database shrank to {entry.raw_size} bytes from the usual {usual}"
     caveat = " but kept its keys, as after a defragmentation" if _kept_its_keys(entry, baseline) else ""

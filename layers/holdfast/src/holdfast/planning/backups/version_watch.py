@@ -31,26 +31,26 @@ class VersionCheck:
     reason: str
 
 
-def reported_release(told: Iterable[Release]) -> str:
+def reported_release(releases: Iterable[Release]) -> str:
     """Return the release that all API servers report, or "" if it is unknown.
 
     The release is also unknown while an upgrade may be in progress: the API then reports the target release, but each
     host may run either the old or the new one.
     """
-    told = tuple(told)
-    versions = {each.version for each in told}
-    return versions.pop() if len(versions) == 1 and all(each.settled for each in told) else ""
+    releases = tuple(releases)
+    versions = {each.version for each in releases}
+    return versions.pop() if len(versions) == 1 and all(each.settled for each in releases) else ""
 
 
-def check_version(told: Iterable[Release], last: LastBackup | None) -> VersionCheck:
+def check_version(releases: Iterable[Release], last: LastBackup | None) -> VersionCheck:
     """Decide whether a backup is due. If the cluster has no backup yet, the schedule or a user must take the first."""
-    told = tuple(told)
-    versions = sorted({each.version for each in told})
+    releases = tuple(releases)
+    versions = sorted({each.version for each in releases})
     if not versions:
         return VersionCheck(due=False, reason="no API server reported the cluster's version")
     if len(versions) > 1:
         return VersionCheck(due=False, reason=f"the API servers report different versions: {', '.join(versions)}")
-    if not all(each.settled for each in told):
+    if not all(each.settled for each in releases):
         return VersionCheck(due=False, reason=f"the cluster is upgrading to {versions[0]}")
     if last is None:
         return VersionCheck(due=False, reason="there is no backup yet to compare the version with")

@@ -9,7 +9,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.models.freshness import RestoredBackup
 from holdfast.models.plan import Finding, refuse, warn
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.planning.drills.schedule import SCHEDULER, is_nightly
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.text.figures import human_seconds, minute
@@ -112,7 +112,7 @@ def is_overdue(spec: ClusterSpec, latest: DrillEntry, now: datetime) -> bool:
     return is_nightly(spec) and now - latest.requested_at > OVERDUE_AFTER
 
 
-def caveat(drill: DrillEntry | RestoredBackup) -> str:
+def decryption_caveat(drill: DrillEntry | RestoredBackup) -> str:
     """Return a suffix for a drill's level or restore time if the drill did not decrypt Secrets, otherwise ""."""
     return ", not decrypted" if drill.decryption_skipped else ""
 
@@ -128,7 +128,7 @@ def _explain(drill: DrillEntry, outcome: str) -> tuple[str, str]:
     error = drill.error if isinstance(drill, DrillRecord) else None
     if error is None:
         return text, details
-    return f"{text}: {plain(error.message, _MAX_CAUSE_LENGTH)} [{error.shown}]", error.hint or details
+    return f"{text}: {sanitize(error.message, _MAX_CAUSE_LENGTH)} [{error.display_code}]", error.hint or details
 
 
 def _taken_at(drill: DrillEntry) -> datetime:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from holdfast.errors import DamagedError
 from holdfast.models.drill import DrillCheck, DrillResult
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
 # These errors do not mean that the data is damaged. The drill still counts as failed, because a real restore would
 # refuse the backup.
@@ -13,25 +13,25 @@ _UNUSABLE = ("manifest_signature_invalid", "backup_of_other_cluster", "backup_pl
 _OUT_OF_RESOURCES = ("drill_too_large", "drill_disk_full", "drill_killed", "drill_timeout")
 
 
-def compare(name: str, expected: object, found: object) -> DrillCheck:
-    status = "passed" if expected == found else "failed"
-    return DrillCheck.model_validate({"name": name, "status": status, "expected": str(expected), "found": str(found)})
+def compare(name: str, expected: object, actual: object) -> DrillCheck:
+    status = "passed" if expected == actual else "failed"
+    return DrillCheck.model_validate({"name": name, "status": status, "expected": str(expected), "found": str(actual)})
 
 
 def skipped(name: str, reason: str) -> DrillCheck:
     return DrillCheck(name=name, status="skipped", found=reason)
 
 
-def compare_counts(expected: Mapping[str, int], found: Mapping[str, int]) -> DrillCheck:
+def compare_counts(expected: Mapping[str, int], actual: Mapping[str, int]) -> DrillCheck:
     """Compare object counts by resource. A failed check names the resources that differ."""
-    differing = [name for name, count in expected.items() if found[name] != count]
+    differing = [name for name, count in expected.items() if actual[name] != count]
 
     def describe(counts: Mapping[str, int]) -> str:
         if differing:
-            return first_of([f"{counts[name]} {name}" for name in differing], 5)
+            return join_first([f"{counts[name]} {name}" for name in differing], 5)
         return f"{sum(expected.values())} in {len(expected)} resources"
 
-    return compare("objects", describe(expected), describe(found))
+    return compare("objects", describe(expected), describe(actual))
 
 
 def result_of(error: ErrorInfo | None) -> DrillResult:

@@ -100,7 +100,7 @@ def firings(span: ScheduleSpan, period: Period, anchor: datetime | None = None) 
     def after(moment: datetime) -> datetime | None:
         if isinstance(schedule, Rate):
             return origin + ((moment - origin) // schedule.interval + 1) * schedule.interval
-        return schedule.following(moment)
+        return schedule.next_firing(moment)
 
     first = min(anchor, span.start) if anchor and isinstance(schedule, Rate) else span.start + timedelta.resolution
     due = after(max(first, period.start) - timedelta.resolution)

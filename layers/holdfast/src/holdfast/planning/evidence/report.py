@@ -54,7 +54,7 @@ class TrailRecords:
 
 
 @dataclass(frozen=True)
-class Audit:
+class AuditContext:
     """The inputs that are shared by all clusters in a report."""
 
     period: Period
@@ -67,7 +67,7 @@ class Audit:
         return Period(start=self.period.start - MARGIN, end=self.period.end + MARGIN)
 
 
-def cluster_evidence(audit: Audit, cluster_id: str, store: StoreRecords, trail: TrailRecords) -> ClusterEvidence:
+def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, trail: TrailRecords) -> ClusterEvidence:
     period, history = audit.period, audit.history
     settings, schedules = history.last_settings(cluster_id, period.end), history.schedules(cluster_id, period)
     removals = [each for each in trail.removals if each.backup_id not in store.existing]
@@ -105,7 +105,7 @@ def in_scope(cluster: ClusterEvidence) -> bool:
     return bool(cluster.schedules or cluster.backups or cluster.failed_runs or cluster.restores or cluster.drills)
 
 
-def _registration(audit: Audit, cluster_id: str) -> tuple[datetime | None, datetime | None, datetime | None]:
+def _registration(audit: AuditContext, cluster_id: str) -> tuple[datetime | None, datetime | None, datetime | None]:
     """Return (registered_at, removed_at, unknown_until). The cluster's schedule is unknown before `unknown_until`."""
     records, period = audit.history.records(cluster_id), audit.period
     if not records:
@@ -179,7 +179,7 @@ def _next_drill(settings: Mapping[str, Any], after: datetime) -> datetime | None
     if not settings or drill.get("paused") or schedule.get("paused"):
         return None
     hour = str(drill.get("hour", DrillSpec().hour))
-    return Cron(("0", hour, "*", "*", "?", "*"), schedule.get("timezone", "UTC")).following(after)
+    return Cron(("0", hour, "*", "*", "?", "*"), schedule.get("timezone", "UTC")).next_firing(after)
 
 
 def _encryption(storage: Mapping[str, Any], installation: InstallationFacts) -> Encryption:

@@ -5,14 +5,14 @@ from dataclasses import dataclass
 from typing import Any
 
 # A placeholder for stack-specific values: the account, a key, or roles.
-OWN = "own"
+STACK_SPECIFIC = "own"
 
 
 @dataclass(frozen=True)
 class DenyStatement:
-    """A Deny statement of the template. `what` describes it in messages."""
+    """A Deny statement of the template. `description` describes it in messages."""
 
-    what: str
+    description: str
     actions: tuple[str, ...]
     condition: Mapping[str, Mapping[str, str]]
 
@@ -24,7 +24,7 @@ _BUCKET_CHANGES = (
     "s3:PutReplicationConfiguration",
 )
 _PRINCIPAL = "aws:PrincipalArn"
-_OTHER_PRINCIPALS = {"ArnNotLike": {_PRINCIPAL: OWN}}
+_OTHER_PRINCIPALS = {"ArnNotLike": {_PRINCIPAL: STACK_SPECIFIC}}
 _ENCRYPTION = "s3:x-amz-server-side-encryption"
 
 
@@ -39,13 +39,18 @@ DENY_STATEMENTS: Mapping[str, DenyStatement] = {
     "NoForeignAccount": DenyStatement(
         "other accounts",
         ("s3:*",),
-        {"StringNotEquals": {"aws:PrincipalAccount": OWN}, "BoolIfExists": {"aws:PrincipalIsAWSService": "false"}},
+        {
+            "StringNotEquals": {"aws:PrincipalAccount": STACK_SPECIFIC},
+            "BoolIfExists": {"aws:PrincipalIsAWSService": "false"},
+        },
     ),
     "NoOtherEncryption": DenyStatement(
         "objects without KMS", ("s3:PutObject",), _set_to_other_than(_ENCRYPTION, "aws:kms")
     ),
     "NoOtherKey": DenyStatement(
-        "objects encrypted with other keys", ("s3:PutObject",), _set_to_other_than(f"{_ENCRYPTION}-aws-kms-key-id", OWN)
+        "objects encrypted with other keys",
+        ("s3:PutObject",),
+        _set_to_other_than(f"{_ENCRYPTION}-aws-kms-key-id", STACK_SPECIFIC),
     ),
     "NoKeyOfTheCaller": DenyStatement(
         "objects encrypted with a caller's key",
@@ -97,9 +102,9 @@ def _weaknesses(
         if sid in SECRETS_ONLY and not secrets:
             continue
         if actual is None:
-            yield f"{expected.what} are not denied ({sid} is missing)"
+            yield f"{expected.description} are not denied ({sid} is missing)"
         elif not _is_as_strict(actual, expected, bucket):
-            yield f"{expected.what} might no longer be denied ({sid} was modified)"
+            yield f"{expected.description} might no longer be denied ({sid} was modified)"
         else:
             yield from (f"{sid} exempts {each}" for each in _exempted(actual) if not each.startswith(exempt))
     for each in statements:
@@ -137,7 +142,7 @@ def _same_conditions(actual: Mapping[str, Mapping[str, Any]], expected: Mapping[
     }
     expected_values = {(operator, key): value for operator, keys in expected.items() for key, value in keys.items()}
     return set(actual_values) == set(expected_values) and all(
-        actual_values[pair] == [value] for pair, value in expected_values.items() if value != OWN
+        actual_values[pair] == [value] for pair, value in expected_values.items() if value != STACK_SPECIFIC
     )
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Hashable
 
 from holdfast.models.cluster import ClusterSpec, KubernetesTransport, SshTransport, SsmTransport, Transport
-from holdfast.planning.installation.storage_places import places_of
+from holdfast.planning.installation.storage_locations import storage_locations
 
 
 def same_target(one: ClusterSpec, other: ClusterSpec) -> bool:
@@ -17,7 +17,7 @@ def same_target(one: ClusterSpec, other: ClusterSpec) -> bool:
 
 def _target(spec: ClusterSpec) -> Hashable:
     via = spec.transport.via if isinstance(spec.transport, KubernetesTransport) else ""
-    return spec.driver, spec.transport.kind, via, places_of(spec)
+    return spec.driver, spec.transport.kind, via, storage_locations(spec)
 
 
 def _same_nodes(one: Transport, other: Transport) -> bool:
@@ -37,5 +37,5 @@ def _same_nodes(one: Transport, other: Transport) -> bool:
 def _names(transport: Transport) -> dict[str, str]:
     """Map node addresses to names, or to "" if the transport has no names."""
     if isinstance(transport, SshTransport | SsmTransport):
-        return dict(zip(transport.places, (node.name for node in transport.nodes), strict=True))
-    return dict.fromkeys(transport.places, "")
+        return dict(zip(transport.addresses, (node.name for node in transport.nodes), strict=True))
+    return dict.fromkeys(transport.addresses, "")

@@ -10,7 +10,7 @@ from datetime import datetime
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import InstallationFacts
 from holdfast.models.plan import Finding, info, warn
-from holdfast.planning.backups.node_findings import in_order
+from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.installation.resource_findings import resource_findings
 from holdfast.planning.installation.stack_findings import stack_findings
 from holdfast.planning.schedules.schedule_findings import schedule_findings
@@ -37,7 +37,7 @@ def installation_findings(
     findings += resource_findings(facts, specs or (), now)
     findings += schedule_findings(facts, specs, unreadable, now=now)
     findings += _skipped_checks(facts)
-    return in_order(findings)
+    return sort_findings(findings)
 
 
 def _clock(facts: InstallationFacts) -> Iterator[Finding]:

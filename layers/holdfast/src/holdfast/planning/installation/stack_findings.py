@@ -8,7 +8,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.text.name_lists import summarize
 
 # The outputs that every stack must have: the template's unconditional ones, except those added in later releases.
-OUTPUTS = frozenset(
+REQUIRED_OUTPUTS = frozenset(
     {
         *(
             "BreakGlassRoleArn",
@@ -39,7 +39,7 @@ def stack_findings(facts: InstallationFacts, release: str) -> Iterator[Finding]:
 def _no_stack(facts: InstallationFacts) -> Finding:
     location = f"in the account {facts.account}, region {facts.region}"
     similar = f"Found {summarize(facts.alike)}: pass --stack." if facts.alike else ""
-    if facts.saw("stack"):
+    if facts.was_checked("stack"):
         deleted = f": it was deleted at {facts.deleted_at:%Y-%m-%d %H:%M} UTC" if facts.deleted_at else ""
         if not deleted and not similar:
             return info(
@@ -98,7 +98,7 @@ def _outputs(stack: StackState, release: str) -> Iterator[Finding]:
     if stack.status.startswith((*_NEVER_CREATED, "CREATE_IN_PROGRESS", "DELETE")):
         return
     deployed = stack.outputs.get("Release", "")
-    if missing := OUTPUTS - set(stack.outputs):
+    if missing := REQUIRED_OUTPUTS - set(stack.outputs):
         yield refuse(
             "outputs_missing",
             f"the stack lacks the outputs {summarize(missing)}: it is from an older release, or not a Holdfast stack",

@@ -6,15 +6,15 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.run import ErrorInfo
 from holdfast.models.storage import StorageSpec
 from holdfast.models.store import StoreFacts
-from holdfast.planning.backups.node_findings import in_order
+from holdfast.planning.backups.node_findings import sort_findings
 
 # S3 rejects signatures at a clock skew of 15 minutes. A skew of one minute shows that the clock is drifting.
 CLOCK_WARN_S, CLOCK_REFUSE_S = 60.0, 900.0
 _DOCS_PAGE = "docs/reference/storage.md"
 
 
-def store_findings(spec: StorageSpec, facts: StoreFacts, *, locks: bool = False) -> tuple[Finding, ...]:
-    """Return the findings in the order refuse, warn, info. `locks` means that backups must be locked.
+def store_findings(spec: StorageSpec, facts: StoreFacts, *, require_lock: bool = False) -> tuple[Finding, ...]:
+    """Return the findings in the order refuse, warn, info. `require_lock` means that backups must be locked.
 
     The check writes, reads and removes a test object, the probe. If the spec names a role or keys, the check has the
     same access as the Lambda functions. Otherwise it uses the user's permissions, so a denied request does not mean
@@ -36,9 +36,9 @@ def store_findings(spec: StorageSpec, facts: StoreFacts, *, locks: bool = False)
         _leftovers,
     )
     findings = [finding for check in checks for finding in check(spec, facts)]
-    if locks:
+    if require_lock:
         findings += _required_locks(facts)
-    return in_order(findings) or (_success(facts),)
+    return sort_findings(findings) or (_success(facts),)
 
 
 def _from_error(facts: StoreFacts, error: ErrorInfo, level: str) -> Finding:

@@ -23,18 +23,18 @@ def backup_days(
     runs: Sequence[RunRecord],
     now: datetime,
     *,
-    all_runs: bool,
+    runs_complete: bool,
 ) -> tuple[Day, ...]:
     """Return the last 30 days in UTC, oldest first, including today.
 
-    All days are judged by the current schedule. `all_runs` means that `runs` is complete for the period.
+    All days are judged by the current schedule. `runs_complete` means that `runs` is complete for the period.
     """
     verified = {each.taken_at.date() for each in backups if each.state == "verified"}
     damaged = {each.taken_at.date() for each in backups if each.state == "damaged"}
     verified_by_runs = {moment.date() for moment in _verified_by_runs(runs)}
     backup_times = sorted({*(each.taken_at for each in backups if each.state == "verified"), *_verified_by_runs(runs)})
     window = timedelta(minutes=schedule.flexible_minutes if schedule else 0)
-    known_since = _known_since(backups, runs, now, window, all_runs=all_runs)
+    known_since = _known_since(backups, runs, now, window, all_runs=runs_complete)
     firings = parse_expression(schedule.expression, schedule.timezone) if schedule and schedule.enabled else None
     cutoff = now - GRACE - window
 
@@ -89,7 +89,7 @@ def _was_due(
     if end <= begin:
         return False
     if isinstance(firings, Cron):
-        return firings.count(begin - timedelta(microseconds=1), end - timedelta(microseconds=1), most=1) > 0
+        return firings.count(begin - timedelta(microseconds=1), end - timedelta(microseconds=1), limit=1) > 0
     # A rate schedule's exact times are unknown, so count from the last backup, or else from the start of the day.
     last = max((each for each in backup_times if each < end), default=begin)
     return end - last > firings.interval + GRACE

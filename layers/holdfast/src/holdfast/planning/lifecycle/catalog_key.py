@@ -31,32 +31,32 @@ _HOLD, _ACCEPT = "hold", "accept"
 class Catalog:
     """A parsed catalogue, with one entry per backup, newest first.
 
-    `held` and `accepted` contain backup ids. `superseded` lists outdated keys, and `strangers` lists keys that Holdfast
-    did not write.
+    `held` and `accepted` contain backup ids. `superseded` lists outdated keys, and `unrecognized` lists keys that
+    Holdfast did not write.
     """
 
     entries: tuple[BackupEntry, ...]
     held: frozenset[str] = frozenset()
     accepted: frozenset[str] = frozenset()
     superseded: tuple[str, ...] = ()
-    strangers: tuple[str, ...] = ()
+    unrecognized: tuple[str, ...] = ()
 
 
 def catalog_prefix(cluster_id: str) -> str:
     return f"{cluster_id}/catalog/"
 
 
-def names_prefix(cluster_id: str, backup: str) -> str:
+def backup_keys_prefix(cluster_id: str, backup: str) -> str:
     """Return the prefix of all catalogue keys of one backup."""
     return f"{catalog_prefix(cluster_id)}{backup}."
 
 
 def hold_key(cluster_id: str, backup: str) -> str:
-    return f"{names_prefix(cluster_id, backup)}{_HOLD}"
+    return f"{backup_keys_prefix(cluster_id, backup)}{_HOLD}"
 
 
 def accept_key(cluster_id: str, backup: str) -> str:
-    return f"{names_prefix(cluster_id, backup)}{_ACCEPT}"
+    return f"{backup_keys_prefix(cluster_id, backup)}{_ACCEPT}"
 
 
 def catalog_key(entry: BackupEntry) -> str:
@@ -64,11 +64,11 @@ def catalog_key(entry: BackupEntry) -> str:
     letter = next(letter for letter, state in _STATE_BY_LETTER.items() if state == entry.state)
     resources = _DIRTY if entry.possibly_dirty else entry.resources or "-"
     statistics = f"{entry.size}.{entry.raw_size}.{entry.live_keys}.{resources}"
-    return f"{names_prefix(entry.cluster_id, entry.backup_id)}{letter}.{statistics}"
+    return f"{backup_keys_prefix(entry.cluster_id, entry.backup_id)}{letter}.{statistics}"
 
 
-def read_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
-    """Parse arbitrary keys in any order. Unrecognized ones are returned as `strangers`."""
+def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
+    """Parse arbitrary keys in any order."""
     best: dict[str, tuple[int, str, BackupEntry]] = {}
     marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set()}
     superseded: list[str] = []
@@ -97,7 +97,7 @@ def read_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
         held=held,
         accepted=accepted,
         superseded=tuple(superseded),
-        strangers=tuple(unrecognized),
+        unrecognized=tuple(unrecognized),
     )
 
 

@@ -53,17 +53,17 @@ def decide(
     current: str = "",
     locks: Mapping[str, Lock] | None = None,
     findings: Sequence[Finding] = (),
-    restored: str = "",
+    last_drilled: str = "",
 ) -> tuple[Verdict, ...]:
     """Return a verdict for every entry of one cluster, newest first.
 
-    `current` is the backup that this run took, and `restored` is the last one that passed a drill; both are kept.
+    `current` is the backup that this run took, and `last_drilled` is the last one that passed a drill; both are kept.
     `locks` are keyed by backup id. If any finding has the level `refuse`, all verified backups are kept. The caller
     holds the cluster's lease, so an unsealed entry other than `current` must have been left by a run that has ended.
     """
     ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
     pause_reason = next((each.text for each in findings if each.level == "refuse"), "")
-    policy = _build_policy(ordered, spec, current, pause_reason, restored)
+    policy = _build_policy(ordered, spec, current, pause_reason, last_drilled)
     return tuple(policy.verdict(entry, (locks or {}).get(entry.backup_id), now) for entry in ordered)
 
 
@@ -149,7 +149,7 @@ class _Policy:
             return f"{entry.state}, and there is no verified backup"
         if entry.backup_id > self.newest_verified:
             return f"{entry.state}, and newer than every verified backup"
-        if entry.state != "unsealed" and not older(entry, self.age_reference, self.spec.unverified_days):
+        if entry.state != "unsealed" and not is_older_than(entry, self.age_reference, self.spec.unverified_days):
             return (
                 f"{entry.state}, and no more than {self.spec.unverified_days} days older than the newest verified one"
             )
@@ -180,7 +180,7 @@ def _build_policy(
         last_drilled=last_drilled,
         rules=rules,
         newest_verified=verified[0].backup_id if verified else "",
-        age_reference=counted_from(verified, spec.unverified_days, at_least=spec.keep_at_least),
+        age_reference=age_reference_time(verified, spec.unverified_days, at_least=spec.keep_at_least),
     )
 
 
@@ -190,7 +190,7 @@ def kept_by(rule: RetentionRule, verified: Sequence[BackupEntry], *, at_least: i
     Periods without a backup are not counted: a daily rule of 7 keeps the last seven days that have a backup.
     """
     rules_by_backup: dict[str, list[RuleName]] = {}
-    for name, number in rule.numbers.items():
+    for name, number in rule.active_rules.items():
         for entry in _kept_by_rule(name, number, verified, at_least):
             rules_by_backup.setdefault(entry.backup_id, []).append(name)
     return {backup: tuple(names) for backup, names in rules_by_backup.items()}
@@ -200,8 +200,8 @@ def _kept_by_rule(name: RuleName, number: int, verified: Sequence[BackupEntry], 
     if name == "last":
         return verified[:number]
     if name == "days":
-        since = counted_from(verified, number, at_least=at_least)
-        return [] if since is None else [entry for entry in verified if not older(entry, since, number)]
+        since = age_reference_time(verified, number, at_least=at_least)
+        return [] if since is None else [entry for entry in verified if not is_older_than(entry, since, number)]
     return _newest_per_period(_PERIODS[name], number, verified)
 
 
@@ -217,12 +217,12 @@ def _newest_per_period(
     return list(newest.values())
 
 
-def older(entry: BackupEntry, than: datetime, days: int) -> bool:
+def is_older_than(entry: BackupEntry, reference: datetime, days: int) -> bool:
     """Return whether the backup was taken more than `days` before the given time."""
-    return than - entry.taken_at > timedelta(days=days)
+    return reference - entry.taken_at > timedelta(days=days)
 
 
-def counted_from(verified: Sequence[BackupEntry], days: int, *, at_least: int) -> datetime | None:
+def age_reference_time(verified: Sequence[BackupEntry], days: int, *, at_least: int) -> datetime | None:
     """Return the reference time from which ages are measured: that of the newest verified backup, if any.
 
     After a gap longer than `days`, the reference time advances only once `at_least` new backups exist. Otherwise a
@@ -239,7 +239,7 @@ def describe_rule(rule: RetentionRule) -> str:
     """Describe a rule, such as `the newest 30, 90 days, 7 daily`."""
     return ", ".join(
         _RULE_LABELS.get(name, "{number} {name}").format(number=number, name=name)
-        for name, number in rule.numbers.items()
+        for name, number in rule.active_rules.items()
     )
 
 
@@ -258,7 +258,7 @@ def describe_retention(spec: RetentionSpec) -> str:
 
 
 def why_kept(rule: RetentionRule, names: tuple[RuleName, ...], kind: Kind) -> str:
-    numbers = rule.numbers
+    numbers = rule.active_rules
     return f"{kind}: " + ", ".join(_REASONS[name].format(number=numbers[name]) for name in names)
 
 

@@ -5,14 +5,14 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from holdfast.errors import DamagedError
-from holdfast.objects.etcd_key import Place
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import kind_of
 from holdfast.objects.messages import messages_of
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.manifest import Object, group_kind, manifest_of
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
-DEFINITION = "CustomResourceDefinition.apiextensions.k8s.io"
+CRD_GROUP_KIND = "CustomResourceDefinition.apiextensions.k8s.io"
 _OTHER = "*"
 # The restore order. It uses the resource names in etcd keys, because those are readable even for encrypted objects.
 # Network policies and Services precede workloads, so that pods start with their network policies in force and their
@@ -40,7 +40,7 @@ class Obstacle(NamedTuple):
 class Candidate:
     """An object selected for a restore. `stored` and `manifest` are empty if its value is encrypted or damaged."""
 
-    place: Place
+    place: ParsedKey
     kind: str
     api_version: str = ""
     stored: Object = field(default_factory=dict, repr=False)
@@ -49,8 +49,8 @@ class Candidate:
     opaque: bytes = field(default=b"", repr=False)  # the raw value, if only its metadata can be decoded
     encryption: str = ""
     obstacle: Obstacle | None = None
-    named: bool = False  # requested as KIND/NAME
-    dependency: bool = False  # included only because a requested object needs it
+    requested_by_name: bool = False  # requested as KIND/NAME
+    is_dependency: bool = False  # included only because a requested object needs it
 
     @property
     def group_kind(self) -> str:
@@ -66,7 +66,7 @@ class Candidate:
         return spec if isinstance(spec, dict) else {}
 
 
-def candidate_of(value: StoredObject, place: Place, *, allow_unknown_fields: bool = False) -> Candidate:
+def candidate_of(value: StoredObject, place: ParsedKey, *, allow_unknown_fields: bool = False) -> Candidate:
     """Decode a stored value. If it cannot be restored, set `obstacle` instead of raising an error."""
     undecoded = Candidate(place, kind_of(place.resource))
     if value.encryption:
@@ -78,18 +78,18 @@ def candidate_of(value: StoredObject, place: Place, *, allow_unknown_fields: boo
         return replace(undecoded, obstacle=Obstacle("object_damaged", "the stored value is not a valid object"))
 
 
-def undecodable(candidate: Candidate) -> Obstacle:
+def undecodable_obstacle(candidate: Candidate) -> Obstacle:
     """Return the obstacle for an opaque (undecodable) object, which can be created but not overwritten."""
     return Obstacle("object_kind_unknown", f"Holdfast cannot decode {candidate.api_version} {candidate.kind}")
 
 
-def restore_order(candidate: Candidate) -> tuple[int, Place]:
+def restore_order(candidate: Candidate) -> tuple[int, ParsedKey]:
     """Return a sort key that puts an object after the objects that it needs."""
     resource = candidate.place.resource
     return _ORDER.index(resource if resource in _ORDER else _OTHER), candidate.place
 
 
-def _decode(value: StoredObject, place: Place, allow_unknown_fields: bool) -> Candidate:
+def _decode(value: StoredObject, place: ParsedKey, allow_unknown_fields: bool) -> Candidate:
     stored, unknown = value.decoded()
     if (stored["metadata"].get("namespace", ""), stored["metadata"]["name"]) != (place.namespace, place.name):
         raise DamagedError("object_damaged", "the value belongs to another key")
@@ -100,7 +100,7 @@ def _decode(value: StoredObject, place: Place, allow_unknown_fields: bool) -> Ca
     if unknown and not messages_of(stored["apiVersion"]).get(stored["kind"]):
         opaque = value.value
     elif unknown and not allow_unknown_fields:
-        reason = f"unknown fields {first_of(unknown, 3)}; --allow-unknown-fields drops them"
+        reason = f"unknown fields {join_first(unknown, 3)}; --allow-unknown-fields drops them"
         obstacle = Obstacle("object_fields_unknown", reason)
     references = stored["metadata"].get("ownerReferences") or ()
     owners = tuple(each | {name: str(each[name]) for name in _OWNER_FIELDS} for each in references)

@@ -4,8 +4,8 @@ from collections.abc import Collection, Sequence
 from typing import Any, Protocol
 
 from holdfast.models.object_restore import ObjectAction, ObjectRequest, ObjectState, PlannedObject
-from holdfast.objects.etcd_key import Place
-from holdfast.planning.object_restore.candidates import DEFINITION, Candidate, Obstacle, undecodable
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate, Obstacle, undecodable_obstacle
 from holdfast.planning.object_restore.comparison import differences, version_of
 from holdfast.planning.object_restore.generated import GeneratedObjects
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object
@@ -35,7 +35,7 @@ def decide(
     return tuple(map(_Decider(candidates, cluster, request, keys).decide, candidates))
 
 
-def wanted_manifest(candidate: Candidate, item: PlannedObject, api_version: str) -> Object:
+def desired_manifest(candidate: Candidate, item: PlannedObject, api_version: str) -> Object:
     """Return the manifest with the adjustments that the plan decided on."""
     manifest = convert(candidate.manifest, api_version)
     if item.new_volume:
@@ -59,7 +59,7 @@ class _Decider:
     ) -> None:
         self._cluster, self._request, self._keys = cluster, request, keys
         self._selected = {each.place: each for each in candidates}
-        self._definitions = {each.place.name for each in candidates if each.group_kind == DEFINITION}
+        self._definitions = {each.place.name for each in candidates if each.group_kind == CRD_GROUP_KIND}
         self._generated = GeneratedObjects(candidates, cluster.owner)
 
     def decide(self, candidate: Candidate) -> PlannedObject:
@@ -83,7 +83,7 @@ class _Decider:
             if not fields:
                 return self._item(candidate, "unchanged", "keep")
             state = "different" if live["metadata"].get("uid") == candidate.metadata.get("uid") else "newer"
-        if candidate.dependency or not self._request.overwrite:
+        if candidate.is_dependency or not self._request.overwrite:
             return self._item(candidate, state, "keep", fields=fields)
         return self._decide_write(candidate, state, "overwrite", fields=fields, live_version=version_of(live))
 
@@ -95,7 +95,7 @@ class _Decider:
             version = candidate.api_version
         obstacle = candidate.obstacle or self._undecryptable(candidate) or (None if version else _unserved(candidate))
         if candidate.opaque and not (action == "create" and is_wire_compatible(candidate.api_version, version)):
-            obstacle = obstacle or undecodable(candidate)
+            obstacle = obstacle or undecodable_obstacle(candidate)
         if obstacle:
             return self._item(candidate, state, "blocked", code=obstacle.code, reason=obstacle.reason)
         if candidate.api_version not in ("", version):
@@ -113,8 +113,10 @@ class _Decider:
     def _decide_volume(self, volume: Candidate, live: Object | None) -> PlannedObject | None:
         """Decide what to do with a PersistentVolume whose claim is restored. Return None if the general rules apply."""
         reference = volume.spec.get("claimRef", {})
-        claim = self._selected.get(Place("persistentvolumeclaims", reference.get("namespace"), reference.get("name")))
-        if claim is None or not volume.dependency:
+        claim = self._selected.get(
+            ParsedKey("persistentvolumeclaims", reference.get("namespace"), reference.get("name"))
+        )
+        if claim is None or not volume.is_dependency:
             return None
         if self._generated.skip_reason(claim) or self._cluster.current(claim):
             return self._item(volume, "unchecked", "skip", reason="its claim is not recreated")
@@ -128,8 +130,8 @@ class _Decider:
     def _claim_details(self, claim: Candidate) -> dict[str, Any]:
         if claim.group_kind != "PersistentVolumeClaim" or not (name := claim.spec.get("volumeName")):
             return {}
-        volume = self._selected.get(Place("persistentvolumes", "", name))
-        if volume and not (volume.dependency and _why_lost(volume, self._cluster.current(volume))):
+        volume = self._selected.get(ParsedKey("persistentvolumes", "", name))
+        if volume and not (volume.is_dependency and _why_lost(volume, self._cluster.current(volume))):
             return {}
         return {"new_volume": True, "reason": f"without its data: volume {name} is gone"}
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from holdfast.models.object_restore import ExtractedObject, ObjectRequest, PlannedObject
-from holdfast.planning.object_restore.candidates import Candidate, restore_order, undecodable
-from holdfast.planning.object_restore.decisions import decide, wanted_manifest
+from holdfast.planning.object_restore.candidates import Candidate, restore_order, undecodable_obstacle
+from holdfast.planning.object_restore.decisions import decide, desired_manifest
 from holdfast.planning.object_restore.manifest import Object
 from holdfast.planning.object_restore.versions import writable_versions
 
@@ -15,7 +15,7 @@ _MAX_STEM = 200
 
 
 @dataclass(frozen=True)
-class Exported:
+class ExportedObject:
     """An exported object. If it is skipped, `file` is "" and `item` has the reason."""
 
     item: PlannedObject
@@ -27,22 +27,26 @@ class Exported:
         return ExtractedObject.model_validate(self.item.model_dump() | {"file": self.file})
 
 
-def export(candidates: Sequence[Candidate], request: ObjectRequest, *, secrets: bool) -> Iterator[Exported]:
+def export(
+    candidates: Sequence[Candidate], request: ObjectRequest, *, include_secrets: bool
+) -> Iterator[ExportedObject]:
     """Yield the objects that a restore into an empty, up-to-date cluster would create.
 
-    Secrets are skipped unless `secrets` is true.
+    Secrets are skipped unless `include_secrets` is true.
     """
     for candidate, item in zip(candidates, decide(candidates, _EmptyCluster(), request, None), strict=True):
-        if not secrets and item.action != "skip" and candidate.place.resource == "secrets":
-            yield Exported(
+        if not include_secrets and item.action != "skip" and candidate.place.resource == "secrets":
+            yield ExportedObject(
                 item.model_copy(update={"action": "skip", "code": "", "reason": "add --reveal to include Secrets"})
             )
         elif item.writes and candidate.opaque:
-            yield Exported(item.model_copy(update={"action": "blocked", **undecodable(candidate)._asdict()}))
+            yield ExportedObject(
+                item.model_copy(update={"action": "blocked", **undecodable_obstacle(candidate)._asdict()})
+            )
         elif item.writes:
-            yield Exported(item, _file_name(candidate), wanted_manifest(candidate, item, item.api_version))
+            yield ExportedObject(item, _file_name(candidate), desired_manifest(candidate, item, item.api_version))
         else:
-            yield Exported(item)
+            yield ExportedObject(item)
 
 
 def _file_name(candidate: Candidate) -> str:

@@ -37,7 +37,7 @@ class GeneratedObjects:
         """Return why the object is not restored, or ""."""
         if candidate.place.resource in _GENERATED_RESOURCES or self._is_generated(candidate):
             return _GENERATED
-        if candidate.named:
+        if candidate.requested_by_name:
             return ""
         for owner in candidate.owners:
             if self._is_managed_by(candidate, owner):
@@ -65,7 +65,7 @@ class GeneratedObjects:
                 return not extras
             case "secrets" if manifest.get("type") == SERVICE_ACCOUNT_TOKEN:
                 return bool(re.search(r"-token-[a-z0-9]{5}$", name))
-            case "endpoints" if not candidate.named:
+            case "endpoints" if not candidate.requested_by_name:
                 # If a Service has no selector, its Endpoints are written by users, not generated.
                 service = self._selected.get(("Service", namespace, name))
                 return service is None or "selector" in service.spec

@@ -6,7 +6,7 @@ Validation errors and webhooks can quote field values, including those of Secret
 import re
 
 from holdfast.planning.object_restore.manifest import Object
-from holdfast.planning.text.name_lists import first_of
+from holdfast.planning.text.name_lists import join_first
 
 _NAME = r"[\w.:/@-]{0,253}"
 _KNOWN_PHRASE = re.compile(
@@ -37,7 +37,7 @@ def rejection_reason(status: int, body: Object) -> str:
     match body:
         case {"details": {"causes": list(causes)}}:
             if fields := [_cause(each) for each in causes if isinstance(each, dict) and each.get("field")]:
-                return f"invalid: {first_of(fields, 3)}"
+                return f"invalid: {join_first(fields, 3)}"
     return f"the API server responded with HTTP status {status}"
 
 

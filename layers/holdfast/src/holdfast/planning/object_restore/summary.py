@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from holdfast.models.object_restore import ObjectEntry, ObjectPlan, ObjectRequest, PlannedObject
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import NodeCommand, RestoreStep
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.text.name_lists import first_of, summarize
+from holdfast.planning.text.name_lists import join_first, summarize
 
 # Used in place of a node name in the steps and in the journal.
 API_SERVER = "api-server"
@@ -42,16 +42,16 @@ PREDICTIONS = frozenset(("objects_rejected", "objects_overwritten", "volume_lost
 _VOLUMES = ("persistentvolumeclaims", "persistentvolumes")
 
 
-def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], hidden: int) -> Iterator[Finding]:
-    """Warn about objects that the selection may have missed. `hidden` counts objects with encrypted labels."""
+def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], encrypted_count: int) -> Iterator[Finding]:
+    """Warn about objects that the selection may have missed. `encrypted_count` counts objects with encrypted labels."""
     for candidate in candidates:
         if candidate.group_kind == "Namespace" and candidate.metadata.get("deletionTimestamp"):
-            text = plain(
+            text = sanitize(
                 f"namespace {candidate.place.name} was being deleted during the backup, so objects may be missing"
             )
             yield warn("backup_during_deletion", text, f"Consider an earlier backup: holdfast backup list {cluster_id}")
-    if hidden:
-        text = f"the label selector cannot match encrypted objects ({hidden} left out)"
+    if encrypted_count:
+        text = f"the label selector cannot match encrypted objects ({encrypted_count} left out)"
         yield warn("labels_encrypted", text, "Select them as KIND/NAME, or with --kind.")
 
 
@@ -60,25 +60,29 @@ def findings(cluster_id: str, candidates: Sequence[Candidate], items: Sequence[P
     yield from _refusals(items)
     written = [(candidate, item) for candidate, item in zip(candidates, items, strict=True) if item.writes]
     if blocked := [each for each in items if each.action == "blocked"]:
-        yield warn("objects_blocked", f"cannot restore {reasons(blocked)}")
+        yield warn("objects_blocked", f"cannot restore {format_reasons(blocked)}")
     if rejected := [each for each in items if each.dry_run == "rejected"]:
-        yield warn("objects_rejected", f"the dry run rejected {reasons(rejected)}", "Fix the cause before you approve.")
+        yield warn(
+            "objects_rejected", f"the dry run rejected {format_reasons(rejected)}", "Fix the cause before you approve."
+        )
     if claims := [each for each in items if each.new_volume]:
         yield warn(
-            "volume_lost", f"the data of {names(claims)} is gone", "Restore the data from a backup of the volume."
+            "volume_lost",
+            f"the data of {format_names(claims)} is gone",
+            "Restore the data from a backup of the volume.",
         )
     if unchecked := [
         item for candidate, item in written if candidate.encryption and candidate.place.resource in _VOLUMES
     ]:
-        text = f"cannot check whether the data of {names(unchecked)} still exists: the objects are encrypted"
+        text = f"cannot check whether the data of {format_names(unchecked)} still exists: the objects are encrypted"
         yield warn("volume_unchecked", text, "Check that the claims bind and their disks exist: kubectl get pv")
     if overwritten := [each for each in items if each.action == "overwrite"]:
-        text = f"overwrites {names(overwritten)}"
+        text = f"overwrites {format_names(overwritten)}"
         if newer := [each for each in overwritten if each.state == "newer"]:
-            text += f"; recreated since the backup: {names(newer)}"
+            text += f"; recreated since the backup: {format_names(newer)}"
         yield warn("objects_overwritten", text, f"To save their current state first: holdfast backup run {cluster_id}")
     created = [candidate.manifest for candidate, item in written if item.action == "create" and candidate.manifest]
-    if finalizers := {plain(str(name)) for each in created for name in each["metadata"].get("finalizers", ())}:
+    if finalizers := {sanitize(str(name)) for each in created for name in each["metadata"].get("finalizers", ())}:
         hint = "Make sure that their controllers run, or the objects cannot be deleted later."
         yield warn("finalizers_kept", f"objects keep their finalizers: {summarize(finalizers)}", hint)
 
@@ -92,18 +96,21 @@ def _refusals(items: Sequence[PlannedObject]) -> Iterator[Finding]:
     elif not any(each.writes for each in items):
         text, hint = "no object is missing from the cluster", "Add --dry-run to see each object."
         if blocked := [each for each in items if each.action == "blocked"]:
-            text = f"cannot restore {reasons(blocked)}"
+            text = f"cannot restore {format_reasons(blocked)}"
         elif changed := [each for each in items if each.action == "keep" and each.fields]:
-            text, hint = f"{text}; changed since the backup: {names(changed)}", "Add --overwrite to revert changes."
+            text, hint = (
+                f"{text}; changed since the backup: {format_names(changed)}",
+                "Add --overwrite to revert changes.",
+            )
         yield refuse("nothing_to_restore", text, hint)
 
 
-def names(entries: Sequence[ObjectEntry]) -> str:
-    return first_of([each.label for each in entries], 5)
+def format_names(entries: Sequence[ObjectEntry]) -> str:
+    return join_first([each.label for each in entries], 5)
 
 
-def reasons(entries: Sequence[ObjectEntry]) -> str:
-    return first_of([f"{each.label} ({each.reason})" for each in entries], 3)
+def format_reasons(entries: Sequence[ObjectEntry]) -> str:
+    return join_first([f"{each.label} ({each.reason})" for each in entries], 3)
 
 
 def tally(words: Iterable[str]) -> str:
@@ -113,14 +120,14 @@ def tally(words: Iterable[str]) -> str:
 
 def impact(plan: ObjectPlan) -> Iterator[tuple[str, str]]:
     """Yield the summary shown to the approver, as (label, value) pairs."""
-    yield "selection", plain(arguments(plan.request))
+    yield "selection", sanitize(cli_arguments(plan.request))
     actions = (each.action for each in plan.items)
     yield "objects", tally(each if each in ("blocked", "lost") else f"to {each}" for each in actions)
     if dry_runs := [each.dry_run for each in plan.items if each.dry_run]:
         yield "dry run", tally(dry_runs)
 
 
-def arguments(request: ObjectRequest) -> str:
+def cli_arguments(request: ObjectRequest) -> str:
     """Return the request as arguments of `holdfast object restore`."""
     words = list(request.names)
     for option, value in (("-n", request.namespace), ("--kind", request.kind), ("-l", request.selector)):

@@ -11,7 +11,7 @@ from holdfast.planning.restores.restore_plan import OTHER_KEYS
 Reports = Mapping[str, Mapping[str, Any]]
 
 
-def check(name: str, step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
+def check_agreement(name: str, step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
     """Run one of the checks listed in `step.agree` on the results that the nodes reported.
 
     Raises PermanentError `members_differ`, `hash_differs`, `hash_not_compared`, `counts_differ` or `leaders_differ`.

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
-from holdfast.planning.timeouts import SLACK_S, snapshot_timeout_s
+from holdfast.planning.timeouts import TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 Nodes = Sequence[TaskNode]
 
@@ -54,11 +54,11 @@ def data_paths(run_id: str, node: TaskNode) -> dict[str, str]:
     return {"keep": f"{node.data_dir}.holdfast-{run_id}", "data_dir": node.data_dir}
 
 
-def snapshot(task: RestoreTask) -> dict[str, str]:
+def snapshot_variables(task: RestoreTask) -> dict[str, str]:
     return {"sha256": task.sha256, "raw_size": str(task.raw_size), "compression": task.compression}
 
 
-def bundle(node: TaskNode) -> dict[str, str]:
+def bundle_variables(node: TaskNode) -> dict[str, str]:
     secrets_bundle = node.bundle
     return (
         {"bundle_sha256": secrets_bundle.object_sha256, "compression": secrets_bundle.compression}
@@ -74,7 +74,9 @@ def fetch(task: RestoreTask, nodes: Nodes, *, phase: ChangePhase = "Restore") ->
             phase=phase,
             title="Download the snapshot to the nodes and verify its hash",
             script="fetch",
-            commands=tuple(node_command(each, data_paths(task.run_id, each), snapshot(task)) for each in nodes),
+            commands=tuple(
+                node_command(each, data_paths(task.run_id, each), snapshot_variables(task)) for each in nodes
+            ),
             grant="snapshot",
             timeout_s=snapshot_timeout_s(task.raw_size),
             done_when="the snapshot's hash matches its trailer and the manifest",
@@ -91,7 +93,9 @@ def fetch_bundle(run_id: str, nodes: Nodes, *, phase: ChangePhase = "Restore") -
             phase=phase,
             title="Download each node's certificates, keys and manifests",
             script="fetch_bundle",
-            commands=tuple(node_command(each, data_paths(run_id, each), bundle(each)) for each in nodes if each.bundle),
+            commands=tuple(
+                node_command(each, data_paths(run_id, each), bundle_variables(each)) for each in nodes if each.bundle
+            ),
             grant="bundle",
             timeout_s=snapshot_timeout_s(0),
             done_when="the bundle's hash matches the manifest, and it is unpacked next to the data",
@@ -101,7 +105,7 @@ def fetch_bundle(run_id: str, nodes: Nodes, *, phase: ChangePhase = "Restore") -
     )
 
 
-def put_aside(run_id: str, nodes: Nodes) -> RestoreStep | None:
+def move_data_aside(run_id: str, nodes: Nodes) -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
             name="put-aside",
@@ -109,7 +113,7 @@ def put_aside(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Move the old data aside on members that will sync from the others",
             script="put_aside",
             commands=tuple(node_command(each, data_paths(run_id, each)) for each in nodes),
-            timeout_s=2 * SLACK_S,
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the member's data is out of the data directory, and kept next to it",
             no_return=True,
         )
@@ -124,7 +128,7 @@ def tidy(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Remove the downloaded snapshot and temporary files; keep the old data",
             script="forget_new",
             commands=tuple(node_command(each, data_paths(run_id, each)) for each in nodes),
-            timeout_s=2 * SLACK_S,
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="only the old data remains in the run's folder",
         )
     )

@@ -8,7 +8,7 @@ requesting from approving: with four-eyes approval enabled, operators cannot app
 
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec, Caller
-from holdfast.planning.access import caller_of, is_named, person_of
+from holdfast.planning.access import is_listed_person, parse_caller, person_of
 
 
 def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec | None = None) -> None:
@@ -27,7 +27,7 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
                 "member replace, which record the requester."
             ),
         )
-    requester, approver = caller_of(requested_by), caller_of(approved_by)
+    requester, approver = parse_caller(requested_by), parse_caller(approved_by)
     if _is_same_person(access, requester, approver):
         raise RefusedError(
             "approval_own_request",
@@ -40,7 +40,7 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
         ("approval_requester_unknown", requester, requested_by, "on the command line: holdfast restore approve"),
         ("approval_approver_unknown", approver, approved_by, "in the chat"),
     ):
-        if not is_named(access, caller):
+        if not is_listed_person(access, caller):
             raise RefusedError(
                 code,
                 f"requester {requested_by} and approver {approved_by} may be the same person: the access file has no "
@@ -52,20 +52,20 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
             )
 
 
-def person(name: str, access: AccessSpec | None = None) -> str:
+def person_name(name: str, access: AccessSpec | None = None) -> str:
     """Return the person behind an identity in a plan or approval.
 
     This is their name in the access file, or else the IAM user name, the role session name or "root". A session name
     identifies a person if IAM Identity Center sets it or the trust policy enforces it (`sts:RoleSessionName`). A person
     who requests a restore with one role and approves it with another is then still recognized.
     """
-    return person_of(access, caller_of(name))
+    return person_of(access, parse_caller(name))
 
 
 def _is_same_person(access: AccessSpec | None, requester: Caller, approver: Caller) -> bool:
     """Treat identical session names as one person, unless the access file lists both identities."""
     if person_of(access, requester) == person_of(access, approver):
         return True
-    if is_named(access, requester) and is_named(access, approver):
+    if is_listed_person(access, requester) and is_listed_person(access, approver):
         return False
     return requester.kind == approver.kind and person_of(None, requester) == person_of(None, approver)

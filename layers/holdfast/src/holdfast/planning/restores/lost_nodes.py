@@ -20,10 +20,10 @@ def unreachable_nodes(steps: Iterable[NodeStep]) -> dict[str, UnreachableNode]:
     }
 
 
-def describe_unreachable(away: Mapping[str, UnreachableNode]) -> tuple[str, ...]:
+def describe_unreachable(nodes: Mapping[str, UnreachableNode]) -> tuple[str, ...]:
     """Describe each unreachable node, with its deadline rounded up to the minute."""
     return tuple(
         f"{node} has not responded since {each.since:%H:%M:%S}; "
         f"giving up at {each.until + _MINUTE - timedelta(microseconds=1):%H:%M} UTC"
-        for node, each in sorted(away.items())
+        for node, each in sorted(nodes.items())
     )

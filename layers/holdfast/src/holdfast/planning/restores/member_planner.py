@@ -8,12 +8,12 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.naming import token_of_run
+from holdfast.planning.naming import initial_cluster_token
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner, RunDetails
 from holdfast.planning.restores.replace_plan import plan_replacement, replacement_findings
 from holdfast.planning.restores.restore_findings import restore_findings
 from holdfast.planning.restores.restore_plan import plan_restore
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import RestoreDriver
 
 
@@ -26,7 +26,7 @@ class MemberPlanner(Planner):
     def findings(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         now: datetime,
@@ -41,15 +41,15 @@ class MemberPlanner(Planner):
                 ),
             )
         if request.csrs:
-            raise no_csrs(spec)
+            raise csrs_unsupported_error(spec)
         if backup and request.backup:
-            return restore_findings(self.driver, spec, seen, backup, request, now)
-        return replacement_findings(self.driver, spec, seen, request.replace or "", request, now, backup=backup)
+            return restore_findings(self.driver, spec, observed, backup, request, now)
+        return replacement_findings(self.driver, spec, observed, request.replace or "", request, now, backup=backup)
 
     def plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
@@ -58,16 +58,16 @@ class MemberPlanner(Planner):
             return plan_restore(
                 self.driver,
                 spec,
-                seen,
+                observed,
                 backup,
                 request,
-                token=token_of_run(run["run_id"]),
+                token=initial_cluster_token(run["run_id"]),
                 **run,
             )
         return plan_replacement(
             self.driver,
             spec,
-            seen,
+            observed,
             request.replace or "",
             request,
             **run,
@@ -75,7 +75,7 @@ class MemberPlanner(Planner):
         )
 
 
-def no_csrs(spec: ClusterSpec) -> RefusedError:
+def csrs_unsupported_error(spec: ClusterSpec) -> RefusedError:
     """Return the error for `csr approve` on a cluster that approves kubelet certificates automatically."""
     return RefusedError(
         "mode_unsupported",

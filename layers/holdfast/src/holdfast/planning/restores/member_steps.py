@@ -9,18 +9,18 @@ from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning import etcdctl
 from holdfast.planning.restores.data_steps import Nodes, data_paths, node_command, unless_empty
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
-from holdfast.planning.timeouts import ETCD_READY_S, NODE_READY_S, SLACK_S, snapshot_timeout_s
+from holdfast.planning.timeouts import ETCD_READY_S, NODE_READY_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 
-def access(node: TaskNode) -> dict[str, str]:
-    return etcdctl.access(node.member) if node.member else {}
+def etcd_access_variables(node: TaskNode) -> dict[str, str]:
+    return etcdctl.connection_variables(node.member) if node.member else {}
 
 
-def owner(node: TaskNode) -> dict[str, str]:
-    return etcdctl.owner(node.member) if node.member else {}
+def owner_variables(node: TaskNode) -> dict[str, str]:
+    return etcdctl.owner_variables(node.member) if node.member else {}
 
 
-def api(node: TaskNode) -> dict[str, str]:
+def api_variables(node: TaskNode) -> dict[str, str]:
     server = node.apiserver
     return {
         "api_url": server.url if server else "",
@@ -30,12 +30,12 @@ def api(node: TaskNode) -> dict[str, str]:
     }
 
 
-def ready(node: TaskNode, *, voters: int, asked: int, at: int) -> dict[str, str]:
-    numbers = {"voters": voters, "asked": asked, "at": at, "limit_s": ETCD_READY_S}
-    return access(node) | {name: str(number) for name, number in numbers.items()}
+def etcd_ready_variables(node: TaskNode, *, voters: int, member_count: int, revision: int) -> dict[str, str]:
+    numbers = {"voters": voters, "asked": member_count, "at": revision, "limit_s": ETCD_READY_S}
+    return etcd_access_variables(node) | {name: str(number) for name, number in numbers.items()}
 
 
-def new_member(task: RestoreTask, node: TaskNode, members: Iterable[TaskNode]) -> dict[str, str]:
+def rebuild_variables(task: RestoreTask, node: TaskNode, members: Iterable[TaskNode]) -> dict[str, str]:
     """Return the variables of the rebuild script. `members` is the initial cluster, in the same order on all nodes."""
     layout = node.member
     return {
@@ -45,9 +45,9 @@ def new_member(task: RestoreTask, node: TaskNode, members: Iterable[TaskNode]) -
         "initial_cluster": initial_cluster(members),
         "token": task.token,
         "bump": str(task.bump) if task.bump else "",
-        "how": access(node).get("how", ""),
+        "how": etcd_access_variables(node).get("how", ""),
         "etcd_image": layout.image if layout else "",
-    } | owner(node)
+    } | owner_variables(node)
 
 
 def initial_cluster(members: Iterable[TaskNode]) -> str:
@@ -56,7 +56,7 @@ def initial_cluster(members: Iterable[TaskNode]) -> str:
 
 def rebuild(task: RestoreTask, nodes: Nodes, members: Nodes) -> RestoreStep | None:
     def command(node: TaskNode) -> NodeCommand:
-        return node_command(node, data_paths(task.run_id, node), new_member(task, node, members))
+        return node_command(node, data_paths(task.run_id, node), rebuild_variables(task, node, members))
 
     return unless_empty(
         RestoreStep(
@@ -80,37 +80,44 @@ def swap(run_id: str, nodes: Nodes) -> RestoreStep | None:
             phase="Restore",
             title="Move the old data aside and the new data into place",
             script="swap",
-            commands=tuple(node_command(each, data_paths(run_id, each), owner(each)) for each in nodes),
-            timeout_s=2 * SLACK_S,
+            commands=tuple(node_command(each, data_paths(run_id, each), owner_variables(each)) for each in nodes),
+            timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the new data is in the data directory, and the old data is kept next to it",
             no_return=True,
         )
     )
 
 
-def etcd_ready(nodes: Nodes, *, voters: int, at: int, name: str = "etcd-ready") -> RestoreStep | None:
+def etcd_ready(nodes: Nodes, *, voters: int, revision: int, name: str = "etcd-ready") -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
             name=name,
             phase="RestartCluster",
             title=f"Wait until etcd is healthy with {voters} voting member{'s' if voters > 1 else ''}; compare data",
             script="etcd_ready",
-            commands=tuple(node_command(each, ready(each, voters=voters, asked=len(nodes), at=at)) for each in nodes),
-            timeout_s=ETCD_READY_S + SLACK_S,
+            commands=tuple(
+                node_command(
+                    each, etcd_ready_variables(each, voters=voters, member_count=len(nodes), revision=revision)
+                )
+                for each in nodes
+            ),
+            timeout_s=ETCD_READY_S + TIMEOUT_MARGIN_S,
             done_when="every member is healthy, follows the same leader, and has the same HashKV",
             agree=("one-leader", "same-hash"),
         )
     )
 
 
-def count_keys(nodes: Nodes, *, at: int, size: int) -> RestoreStep | None:
+def count_keys(nodes: Nodes, *, revision: int, size: int) -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
             name="count-keys",
             phase="RestartCluster",
             title="Count the objects of each resource",
             script="count_keys",
-            commands=tuple(node_command(each, access(each), {"at": str(at)}) for each in nodes[:1]),
+            commands=tuple(
+                node_command(each, etcd_access_variables(each), {"at": str(revision)}) for each in nodes[:1]
+            ),
             timeout_s=snapshot_timeout_s(size),
             done_when="the counts match the backup",
             agree=("same-counts",),
@@ -126,11 +133,11 @@ def node_ready(nodes: Nodes) -> RestoreStep | None:
             title="Wait until the nodes are Ready and renew their leases",
             script="node_ready",
             commands=tuple(
-                node_command(each, api(each), {"node_name": each.name, "limit_s": str(NODE_READY_S)})
+                node_command(each, api_variables(each), {"node_name": each.name, "limit_s": str(NODE_READY_S)})
                 for each in nodes
                 if each.kubelet and each.apiserver
             ),
-            timeout_s=NODE_READY_S + SLACK_S,
+            timeout_s=NODE_READY_S + TIMEOUT_MARGIN_S,
             done_when="the node is Ready and has renewed its lease during this step",
         )
     )

@@ -7,86 +7,88 @@ from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
 from holdfast.models.etcd import Member, MemberStatus
 from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.restores.quorum import healthy_voters, tally
 from holdfast.planning.restores.replace_findings import QuorumForecast, forecast_quorum
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, node_names
 
 _NO_MEMBER_LIST_NOTE = "the member list is unavailable: only responding members are counted"
 _NO_NODE_TRANSPORT_NOTE = "replacing a member requires transport ssh or ssm"
 
 
-def nodes_without_files(spec: ClusterSpec, seen: ObservedCluster) -> tuple[str, ...]:
+def nodes_without_files(spec: ClusterSpec, observed: ObservedCluster) -> tuple[str, ...]:
     """Return the member nodes that lost their manifests. A replacement restores their files from a backup."""
-    surveys = {node: seen.survey_of(node) for node in node_names(spec, seen)}
+    surveys = {node: observed.survey_of(node) for node in node_names(spec, observed)}
     without_etcd = (node for node, survey in surveys.items() if survey and survey.etcd is None)
-    return tuple(node for node in without_etcd if (forecast := forecast_quorum(seen, node)) and forecast.gone)
+    return tuple(node for node in without_etcd if (forecast := forecast_quorum(observed, node)) and forecast.outgoing)
 
 
 def member_report(
     planner: Planner | None,
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     now: datetime,
-    files: Mapping[str, ChosenBackup] | None = None,
+    file_backups: Mapping[str, ChosenBackup] | None = None,
 ) -> MemberReport:
     """Build the member report.
 
-    `planner` is None if the nodes cannot be inspected, in which case the report lists no replacements. `files` maps
-    each node in `nodes_without_files` to a backup that has its files.
+    `planner` is None if the nodes cannot be inspected, in which case the report lists no replacements. `file_backups`
+    maps each node in `nodes_without_files` to a backup that has its files.
     """
     has_node_transport = isinstance(spec.transport, SshTransport | SsmTransport)
-    member_nodes = _member_nodes(planner, spec, seen)
-    counts = tally(seen.etcd) if seen.etcd else None
+    member_nodes = _member_nodes(planner, spec, observed)
+    counts = tally(observed.etcd) if observed.etcd else None
     voters, healthy = (counts.voters, counts.healthy) if counts else (0, 0)
     needed = counts.needed if counts and counts.voters else 0
     return MemberReport(
         cluster_id=spec.id,
-        members=tuple(_rows(seen, member_nodes)),
+        members=tuple(_rows(observed, member_nodes)),
         voters=voters,
         healthy=healthy,
         needed=needed,
         may_fail=healthy - needed,
-        replacements=tuple(_replacements(planner, spec, seen, now, files or {}))
+        replacements=tuple(_replacements(planner, spec, observed, now, file_backups or {}))
         if planner and has_node_transport
         else (),
         notes=(
-            *((_NO_MEMBER_LIST_NOTE,) if not seen.member_list() else ()),
+            *((_NO_MEMBER_LIST_NOTE,) if not observed.member_list() else ()),
             *(() if has_node_transport else (_NO_NODE_TRANSPORT_NOTE,)),
         ),
     )
 
 
-def _member_nodes(planner: Planner | None, spec: ClusterSpec, seen: ObservedCluster) -> dict[str, str]:
+def _member_nodes(planner: Planner | None, spec: ClusterSpec, observed: ObservedCluster) -> dict[str, str]:
     """Map member ids to nodes, including unreachable members."""
-    forecasts = {node: _forecast(planner, spec, seen, node) for node in node_names(spec, seen)}
+    forecasts = {node: _forecast(planner, spec, observed, node) for node in node_names(spec, observed)}
     from_member_list = {
-        forecast.gone.member_id: node for node, forecast in forecasts.items() if forecast and forecast.gone
+        forecast.outgoing.member_id: node for node, forecast in forecasts.items() if forecast and forecast.outgoing
     }
-    return from_member_list | dict(seen.nodes)
+    return from_member_list | dict(observed.nodes)
 
 
-def _forecast(planner: Planner | None, spec: ClusterSpec, seen: ObservedCluster, node: str) -> QuorumForecast | None:
-    return forecast_quorum(seen, node, name=planner.member_name(spec, seen, node) if planner else "")
+def _forecast(
+    planner: Planner | None, spec: ClusterSpec, observed: ObservedCluster, node: str
+) -> QuorumForecast | None:
+    return forecast_quorum(observed, node, name=planner.member_name(spec, observed, node) if planner else "")
 
 
-def _rows(seen: ObservedCluster, member_nodes: dict[str, str]) -> Iterator[MemberRow]:
-    statuses = {status.member_id: status for status in seen.etcd.statuses} if seen.etcd else {}
-    listed = {member.member_id: member for member in seen.member_list()}
+def _rows(observed: ObservedCluster, member_nodes: dict[str, str]) -> Iterator[MemberRow]:
+    statuses = {status.member_id: status for status in observed.etcd.statuses} if observed.etcd else {}
+    listed = {member.member_id: member for member in observed.member_list()}
     unlisted = {each: Member(member_id=each, name="") for each in statuses if each not in listed}
     for member in sorted((listed | unlisted).values(), key=lambda each: (each.name, each.member_id)):
         node = member_nodes.get(member.member_id, "")
-        yield _row(seen, member, statuses.get(member.member_id), node)
+        yield _row(observed, member, statuses.get(member.member_id), node)
 
 
-def _row(seen: ObservedCluster, member: Member, status: MemberStatus | None, node: str) -> MemberRow:
+def _row(observed: ObservedCluster, member: Member, status: MemberStatus | None, node: str) -> MemberRow:
     row = MemberRow(
         name=member.name,
         member_id=member.member_id,
         node=node,
-        health=_health(seen, member, status),
+        health=_health(observed, member, status),
         is_learner=member.is_learner,
-        problem=_problem(seen, member, node) if status is None else "; ".join(status.errors),
+        problem=_problem(observed, member, node) if status is None else "; ".join(status.errors),
     )
     if status is None:
         return row
@@ -102,48 +104,48 @@ def _row(seen: ObservedCluster, member: Member, status: MemberStatus | None, nod
     )
 
 
-def _health(seen: ObservedCluster, member: Member, status: MemberStatus | None) -> Health:
+def _health(observed: ObservedCluster, member: Member, status: MemberStatus | None) -> Health:
     if status is None:
         return "no answer" if member.name else "not started"
-    corrupt = {alarm.member_id for alarm in seen.etcd.alarms if alarm.kind == "CORRUPT"} if seen.etcd else set()
+    corrupt = {alarm.member_id for alarm in observed.etcd.alarms if alarm.kind == "CORRUPT"} if observed.etcd else set()
     if member.member_id in corrupt:
         return "corrupt"
     return "no leader" if status.leader_id == "0" else "healthy"
 
 
-def _problem(seen: ObservedCluster, member: Member, node: str) -> str:
+def _problem(observed: ObservedCluster, member: Member, node: str) -> str:
     """Return the first failure recorded for the member's node or client URLs."""
     addresses = {node, *member.client_urls} - {""}
-    messages = [f"{failure.code}: {failure.message}" for failure in seen.failures if failure.endpoint in addresses]
+    messages = [f"{failure.code}: {failure.message}" for failure in observed.failures if failure.endpoint in addresses]
     return messages[0] if messages else ""
 
 
 def _replacements(
-    planner: Planner, spec: ClusterSpec, seen: ObservedCluster, now: datetime, files: Mapping[str, ChosenBackup]
+    planner: Planner, spec: ClusterSpec, observed: ObservedCluster, now: datetime, files: Mapping[str, ChosenBackup]
 ) -> Iterator[Replacement]:
     """Yield a replacement for each node whose member is unhealthy or missing from the member list."""
-    healthy = healthy_voters(seen.etcd) if seen.etcd else frozenset[str]()
-    for node in node_names(spec, seen):
-        forecast, survey = _forecast(planner, spec, seen, node), seen.survey_of(node)
-        outgoing = forecast.gone if forecast else None
+    healthy = healthy_voters(observed.etcd) if observed.etcd else frozenset[str]()
+    for node in node_names(spec, observed):
+        forecast, survey = _forecast(planner, spec, observed, node), observed.survey_of(node)
+        outgoing = forecast.outgoing if forecast else None
         if outgoing is None and (survey is None or survey.etcd is None):
             continue
-        if outgoing and (outgoing.member_id in healthy or _is_healthy_learner(seen, outgoing)):
+        if outgoing and (outgoing.member_id in healthy or _is_healthy_learner(observed, outgoing)):
             continue
         request = ChangeRequest(cluster=spec.id, replace=node)
-        findings = planner.findings(spec, seen, files.get(node), request, now)
-        cause = planner.cause(spec, seen, node, now)
+        findings = planner.findings(spec, observed, files.get(node), request, now)
+        cause = planner.failure_cause(spec, observed, node, now)
         yield Replacement(
             node=node,
             member=(outgoing.name or outgoing.member_id) if outgoing else "",
             refusals=tuple(finding for finding in findings if finding.level == "refuse"),
             command=f"holdfast member replace {spec.id} {node}",
-            cause=cause.word if cause else "",
+            cause=cause.keyword if cause else "",
             reason=cause.reason if cause else "",
         )
 
 
-def _is_healthy_learner(seen: ObservedCluster, member: Member) -> bool:
+def _is_healthy_learner(observed: ObservedCluster, member: Member) -> bool:
     """Return whether the member is a responding learner, which only needs a promotion."""
-    statuses = seen.etcd.statuses if seen.etcd else ()
+    statuses = observed.etcd.statuses if observed.etcd else ()
     return any(status.member_id == member.member_id and status.is_learner for status in statuses)

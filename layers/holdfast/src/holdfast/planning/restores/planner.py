@@ -13,14 +13,14 @@ from holdfast.errors import RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 
 @dataclass(frozen=True)
 class Cause:
     """Why a member is unhealthy, as a keyword and a sentence."""
 
-    word: str
+    keyword: str
     reason: str
 
 
@@ -33,13 +33,13 @@ class RunDetails(TypedDict):
     now: datetime
 
 
-def refused(finding: Finding) -> RefusedError:
+def refusal_error(finding: Finding) -> RefusedError:
     return RefusedError(finding.code, finding.text, hint=finding.hint)
 
 
-def no_plan(findings: tuple[Finding, ...], code: str, text: str) -> RefusedError:
+def no_plan_error(findings: tuple[Finding, ...], code: str, text: str) -> RefusedError:
     """Return the first refusal in `findings` as an error, falling back to `code` and `text`."""
-    return refused(next((finding for finding in findings if finding.level == "refuse"), refuse(code, text)))
+    return refusal_error(next((finding for finding in findings if finding.level == "refuse"), refuse(code, text)))
 
 
 class Planner(ABC):
@@ -55,7 +55,7 @@ class Planner(ABC):
     def findings(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         now: datetime,
@@ -66,32 +66,32 @@ class Planner(ABC):
     def plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. If no plan is possible, raise RefusedError with the code of the first refusal."""
 
-    def refuse_at_once(self, spec: ClusterSpec, request: ChangeRequest) -> None:
+    def precheck(self, spec: ClusterSpec, request: ChangeRequest) -> None:
         """Raise RefusedError if the request can be refused without contacting the nodes, which may no longer exist."""
         del spec, request
 
-    def restores(self, request: ChangeRequest) -> bool:
+    def is_supported_restore(self, request: ChangeRequest) -> bool:
         """Return whether the request is a restore in a supported mode."""
         return bool(request.backup) and request.mode in self.modes
 
-    def member_name(self, spec: ClusterSpec, seen: ObservedCluster, node: str) -> str:
+    def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
         """Return the member name that the distribution assigns to a node, even if its host is lost.
 
         Returns "" if the name is recorded only on the host.
         """
-        del spec, seen, node
+        del spec, observed, node
         return ""
 
-    def cause(self, spec: ClusterSpec, seen: ObservedCluster, node: str, now: datetime) -> Cause | None:
+    def failure_cause(self, spec: ClusterSpec, observed: ObservedCluster, node: str, now: datetime) -> Cause | None:
         """Return why the node's member is unhealthy, or None if the cause can be found only on its host."""
-        del spec, seen, node, now
+        del spec, observed, node, now
         return None
 
 
@@ -101,19 +101,19 @@ class BackupOnlyPlanner(Planner):
 
     modes = ()
 
-    def refuse_at_once(self, spec: ClusterSpec, request: ChangeRequest) -> None:
+    def precheck(self, spec: ClusterSpec, request: ChangeRequest) -> None:
         del request
-        raise refused(self._unsupported(spec))
+        raise refusal_error(self._unsupported(spec))
 
     def findings(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
-        del seen, backup, request, now
+        del observed, backup, request, now
         return (self._unsupported(spec),)
 
     def _unsupported(self, spec: ClusterSpec) -> Finding:
@@ -126,10 +126,10 @@ class BackupOnlyPlanner(Planner):
     def plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
-        del seen, backup, request, run
-        raise refused(self._unsupported(spec))
+        del observed, backup, request, run
+        raise refusal_error(self._unsupported(spec))

@@ -9,11 +9,16 @@ from holdfast.models.etcd import Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
-from holdfast.planning.restores.restore_backup_checks import expiring, signature
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_node_checks import LOG_BYTES, root, unfinished, why_unreachable
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, node_names, restored
+from holdfast.planning.restores.restore_backup_checks import check_expiries, check_signature
+from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.restore_node_checks import (
+    WAL_BYTES,
+    check_root_access,
+    check_unfinished_restores,
+    why_unreachable,
+)
 from holdfast.planning.restores.restore_task import RestoreDriver
 
 _RESTORE_HINT = "Recover more voting members, or restore the cluster from a backup: holdfast restore run."
@@ -26,46 +31,46 @@ _REPLACE_MANUALLY = (
 class QuorumForecast:
     """The quorum at each stage of a replacement.
 
-    `gone` is the member to remove, or None if it is no longer listed. `staying` are all the others.
+    `outgoing` is the member to remove, or None if it is no longer listed. `remaining` are all the others.
     """
 
-    gone: Member | None
-    staying: tuple[Member, ...]
+    outgoing: Member | None
+    remaining: tuple[Member, ...]
     before: Tally
-    removed: Tally
-    promoted: Tally
+    after_removal: Tally
+    after_promotion: Tally
 
 
 def forecast_quorum(
-    seen: ObservedCluster, node: str, backup: ChosenBackup | None = None, *, name: str = ""
+    observed: ObservedCluster, node: str, backup: ChosenBackup | None = None, *, name: str = ""
 ) -> QuorumForecast | None:
     """Forecast the quorum during a replacement, or return None if the member list is unavailable.
 
     `backup` is used to identify the member of a host that lost its files. `name` is another name that the member may
     have, besides the node's.
     """
-    members = seen.member_list()
-    if seen.etcd is None or not members:
+    members = observed.member_list()
+    if observed.etcd is None or not members:
         return None
-    outgoing = _member_of(seen, node, members, backup, name)
+    outgoing = _member_of(observed, node, members, backup, name)
     remaining = tuple(member for member in members if member is not outgoing)
     voters = sum(not member.is_learner for member in remaining)
-    before = tally(seen.etcd, without=outgoing.member_id if outgoing else "")
+    before = tally(observed.etcd, without=outgoing.member_id if outgoing else "")
     return QuorumForecast(
-        gone=outgoing,
-        staying=remaining,
+        outgoing=outgoing,
+        remaining=remaining,
         before=before,
-        removed=Tally(voters, before.healthy),
-        promoted=Tally(voters + 1, before.healthy + 1),
+        after_removal=Tally(voters, before.healthy),
+        after_promotion=Tally(voters + 1, before.healthy + 1),
     )
 
 
 def _member_of(
-    seen: ObservedCluster, node: str, members: tuple[Member, ...], backup: ChosenBackup | None, name: str
+    observed: ObservedCluster, node: str, members: tuple[Member, ...], backup: ChosenBackup | None, name: str
 ) -> Member | None:
     """Find a node's member by reported id, then by peer URL, then by name. An unstarted member has no name."""
-    reported_ids = {member for member, member_node in seen.nodes.items() if member_node == node}
-    current = seen.survey_of(node)
+    reported_ids = {member for member, member_node in observed.nodes.items() if member_node == node}
+    current = observed.survey_of(node)
     survey = target_layout(current, backup) if current else None
     urls = set(survey.etcd.peer_urls) if survey and survey.etcd else set()
     names = {node, name or node} | (
@@ -82,7 +87,7 @@ def _member_of(
 def replacement_findings(
     driver: RestoreDriver,
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     node: str,
     request: ChangeRequest,
     now: datetime,
@@ -90,47 +95,47 @@ def replacement_findings(
     backup: ChosenBackup | None = None,
 ) -> tuple[Finding, ...]:
     """Check a replacement. Findings are sorted by level, then in the order of the checks."""
-    forecast, facts = forecast_quorum(seen, node, backup), seen.facts.get(node)
+    forecast, facts = forecast_quorum(observed, node, backup), observed.facts.get(node)
     findings = (
-        *unknown_node(spec, seen, node),
-        *_unreachable_nodes(spec, seen, node),
-        *root(seen),
-        *unfinished(seen),
+        *unknown_node(spec, observed, node),
+        *_unreachable_nodes(spec, observed, node),
+        *check_root_access(observed),
+        *check_unfinished_restores(observed),
         *quorum_loss(node, forecast, _RESTORE_HINT),
-        *_check_member_health(seen, node, forecast),
+        *_check_member_health(observed, node, forecast),
         *joining_members(forecast, "Start and promote it, or remove it: etcdctl member remove ID."),
-        *_check_layout(seen, node, backup),
-        *(space_for_copy(seen, node, facts.data_free) if facts else ()),
-        *_check_certificates(driver, seen, node, backup, now),
-        *_check_lost_files(seen, node, backup),
+        *_check_layout(observed, node, backup),
+        *(check_disk_space(observed, node, facts.data_free) if facts else ()),
+        *_check_certificates(driver, observed, node, backup, now),
+        *_check_lost_files(observed, node, backup),
     )
-    return ordered(request.allow, findings)
+    return override_and_sort(request.allow, findings)
 
 
-def unknown_node(spec: ClusterSpec, seen: ObservedCluster, node: str) -> Iterator[Finding]:
-    if node not in node_names(spec, seen):
+def unknown_node(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Iterator[Finding]:
+    if node not in node_names(spec, observed):
         yield refuse(
             "node_unknown",
-            f"the cluster file has no node {node}; it has {', '.join(node_names(spec, seen))}",
+            f"the cluster file has no node {node}; it has {', '.join(node_names(spec, observed))}",
             "Use a node name from the cluster file, not a member id.",
         )
 
 
-def _unreachable_nodes(spec: ClusterSpec, seen: ObservedCluster, node: str) -> Iterator[Finding]:
+def _unreachable_nodes(spec: ClusterSpec, observed: ObservedCluster, node: str) -> Iterator[Finding]:
     hint = "Provision a machine with that name and address first, with kubelet and a container runtime."
-    for each in node_names(spec, seen):
-        if seen.survey_of(each) is None or each not in seen.facts:
-            yield unreachable_target(seen, each, hint) if each == node else unreachable_peer(seen, each)
+    for each in node_names(spec, observed):
+        if observed.survey_of(each) is None or each not in observed.facts:
+            yield unreachable_target(observed, each, hint) if each == node else unreachable_peer(observed, each)
 
 
-def unreachable_target(seen: ObservedCluster, node: str, hint: str) -> Finding:
-    return refuse("node_unreachable", why_unreachable(seen, node), hint)
+def unreachable_target(observed: ObservedCluster, node: str, hint: str) -> Finding:
+    return refuse("node_unreachable", why_unreachable(observed, node), hint)
 
 
-def unreachable_peer(seen: ObservedCluster, node: str) -> Finding:
+def unreachable_peer(observed: ObservedCluster, node: str) -> Finding:
     return warn(
         "node_unreachable",
-        why_unreachable(seen, node),
+        why_unreachable(observed, node),
         "Make the node reachable: until then, its member counts as unhealthy.",
     )
 
@@ -140,18 +145,23 @@ def quorum_loss(node: str, forecast: QuorumForecast | None, hint: str) -> Iterat
         text = "no member returned the member list, and changing that list needs a quorum"
     elif not forecast.before.has_quorum:
         text = f"the cluster has no quorum with {node} stopped: {forecast.before}"
-    elif not forecast.removed.has_quorum:
-        text = f"the cluster has no quorum with {node} removed: {forecast.removed}"
+    elif not forecast.after_removal.has_quorum:
+        text = f"the cluster has no quorum with {node} removed: {forecast.after_removal}"
     else:
         return
     yield refuse("quorum_would_be_lost", text, hint)
 
 
-def _check_member_health(seen: ObservedCluster, node: str, forecast: QuorumForecast | None) -> Iterator[Finding]:
-    if forecast and forecast.gone and seen.etcd and forecast.gone.member_id in healthy_voters(seen.etcd):
+def _check_member_health(observed: ObservedCluster, node: str, forecast: QuorumForecast | None) -> Iterator[Finding]:
+    if (
+        forecast
+        and forecast.outgoing
+        and observed.etcd
+        and forecast.outgoing.member_id in healthy_voters(observed.etcd)
+    ):
         yield refuse(
             "member_healthy",
-            f"member {forecast.gone.name or forecast.gone.member_id} on {node} is healthy",
+            f"member {forecast.outgoing.name or forecast.outgoing.member_id} on {node} is healthy",
             "Only a member that is unreachable, has no leader or has a CORRUPT alarm can be replaced. To move a "
             "healthy one, stop its etcd first.",
         )
@@ -162,14 +172,14 @@ def joining_members(forecast: QuorumForecast | None, hint: str) -> Iterator[Find
 
     etcd allows only one learner, and a new member needs the names of all its peers.
     """
-    joining = [member for member in forecast.staying if member.is_learner or not member.name] if forecast else []
+    joining = [member for member in forecast.remaining if member.is_learner or not member.name] if forecast else []
     if joining:
         details = ", ".join(f"{member.name or 'unnamed'} ({member.member_id})" for member in joining)
         yield refuse("member_half_joined", f"another member has not finished joining: {details}", hint)
 
 
-def _check_layout(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
-    survey, facts = seen.survey_of(node), seen.facts.get(node)
+def _check_layout(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
+    survey, facts = observed.survey_of(node), observed.facts.get(node)
     if survey is None:
         return
     layout = target_layout(survey, backup)
@@ -196,13 +206,13 @@ def _check_layout(seen: ObservedCluster, node: str, backup: ChosenBackup | None)
 def target_layout(survey: NodeSurvey, backup: ChosenBackup | None) -> NodeSurvey:
     """Return the node's layout, taken from the backup if the node lost its manifests."""
     backed_up = backup.survey_of(survey.node) if backup and backup.bundle_of(survey.node) else None
-    return restored(survey, backed_up) if backed_up and survey.etcd is None else survey
+    return with_restored_layout(survey, backed_up) if backed_up and survey.etcd is None else survey
 
 
-def space_for_copy(seen: ObservedCluster, node: str, free: int) -> Iterator[Finding]:
+def check_disk_space(observed: ObservedCluster, node: str, free: int) -> Iterator[Finding]:
     """Check that there is enough space to keep the old data and receive a full copy from the other members."""
-    size = max((status.db_size for status in seen.etcd.statuses), default=0) if seen.etcd else 0
-    needed = 2 * size + LOG_BYTES
+    size = max((status.db_size for status in observed.etcd.statuses), default=0) if observed.etcd else 0
+    needed = 2 * size + WAL_BYTES
     if free < needed:
         yield refuse(
             "restore_disk_short",
@@ -212,22 +222,24 @@ def space_for_copy(seen: ObservedCluster, node: str, free: int) -> Iterator[Find
 
 
 def _check_certificates(
-    driver: RestoreDriver, seen: ObservedCluster, node: str, backup: ChosenBackup | None, now: datetime
+    driver: RestoreDriver, observed: ObservedCluster, node: str, backup: ChosenBackup | None, now: datetime
 ) -> Iterator[Finding]:
     """Check the certificates that the member will use: the node's own, or those restored from its secrets bundle."""
-    survey, facts = seen.survey_of(node), seen.facts.get(node)
+    survey, facts = observed.survey_of(node), observed.facts.get(node)
     bundle = backup.bundle_of(node) if backup and survey and target_layout(survey, backup) is not survey else None
     expiries = {path: float(expiry) for path, expiry in facts.certificates} if facts else {}
     if survey and bundle:
         used = set(driver.certificates(target_layout(survey, backup)))
         expiries = {each.path: each.not_after.timestamp() for each in bundle.certificates if each.path in used}
-    yield from expiring({f"{node}: {path}": expiry for path, expiry in expiries.items()}, now, driver.renewal)
+    yield from check_expiries(
+        {f"{node}: {path}": expiry for path, expiry in expiries.items()}, now, driver.renewal_hint
+    )
 
 
-def _check_lost_files(seen: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
-    survey = seen.survey_of(node)
+def _check_lost_files(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
+    survey = observed.survey_of(node)
     if backup and survey and target_layout(survey, backup) is not survey:
         yield info(
             "files_from_backup", f"{node} has lost its files and will get them from backup {backup.manifest.backup_id}"
         )
-        yield from signature(backup)
+        yield from check_signature(backup)

@@ -6,7 +6,8 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EtcdFacts, Member
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestoreFacts, RestorePlan
-from holdfast.planning.restores.planner import no_plan
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import no_plan_error
 from holdfast.planning.restores.quorum import healthy_voters
 from holdfast.planning.restores.replace_findings import (
     QuorumForecast,
@@ -15,7 +16,6 @@ from holdfast.planning.restores.replace_findings import (
     target_layout,
 )
 from holdfast.planning.restores.restore_nodes import node_with_files, task_node
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import ReplaceTask, RestoreDriver, TaskNode
 
 __all__ = ["plan_replacement", "replacement_findings"]
@@ -24,7 +24,7 @@ __all__ = ["plan_replacement", "replacement_findings"]
 def plan_replacement(
     driver: RestoreDriver,
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     node: str,
     request: ChangeRequest,
     *,
@@ -39,25 +39,25 @@ def plan_replacement(
     `backup` is used only to restore the files of a host that lost them. If no plan is possible, raises RefusedError
     with the code of the first refusal.
     """
-    survey = seen.survey_of(node)
-    forecast = forecast_quorum(seen, node, backup)
-    helper = _choose_helper(seen, node)
-    if survey is None or forecast is None or helper is None or seen.etcd is None:
-        raise no_plan(findings, "node_unreachable", f"{node} is unreachable, or no healthy member responded")
+    survey = observed.survey_of(node)
+    forecast = forecast_quorum(observed, node, backup)
+    helper = _choose_helper(observed, node)
+    if survey is None or forecast is None or helper is None or observed.etcd is None:
+        raise no_plan_error(findings, "node_unreachable", f"{node} is unreachable, or no healthy member responded")
     layout = target_layout(survey, backup)
     files_backup = backup if layout is not survey else None
-    target = node_with_files(driver, layout, seen.facts.get(node, RestoreFacts()), files_backup)
-    others = tuple(each for each in _healthy_nodes(seen, node) if each.node != helper.node)
+    target = node_with_files(driver, layout, observed.facts.get(node, RestoreFacts()), files_backup)
+    others = tuple(each for each in _healthy_nodes(observed, node) if each.node != helper.node)
     task = ReplaceTask(
         run_id=run_id,
         node=target,
         helper=helper,
         others=(helper, *others),
-        member_id=forecast.gone.member_id if forecast.gone else "",
+        member_id=forecast.outgoing.member_id if forecast.outgoing else "",
         initial_cluster=_initial_cluster(forecast, target),
-        voters=forecast.promoted.voters,
-        raw_size=max((status.db_size for status in seen.etcd.statuses), default=0),
-        tallies=(str(forecast.before), str(forecast.removed), str(forecast.promoted)),
+        voters=forecast.after_promotion.voters,
+        raw_size=max((status.db_size for status in observed.etcd.statuses), default=0),
+        tallies=(str(forecast.before), str(forecast.after_removal), str(forecast.after_promotion)),
     )
     return RestorePlan(
         job="replace-member",
@@ -77,19 +77,19 @@ def plan_replacement(
     )
 
 
-def _healthy_nodes(seen: ObservedCluster, excluded_node: str) -> tuple[TaskNode, ...]:
+def _healthy_nodes(observed: ObservedCluster, excluded_node: str) -> tuple[TaskNode, ...]:
     """Return the nodes of healthy voters, sorted by name."""
-    healthy = healthy_voters(seen.etcd) if seen.etcd else frozenset[str]()
-    names = sorted(node for member, node in seen.nodes.items() if member in healthy and node != excluded_node)
-    surveys = [survey for name in names if (survey := seen.survey_of(name)) and survey.etcd]
-    return tuple(task_node(survey, seen.facts.get(survey.node, RestoreFacts())) for survey in surveys)
+    healthy = healthy_voters(observed.etcd) if observed.etcd else frozenset[str]()
+    names = sorted(node for member, node in observed.nodes.items() if member in healthy and node != excluded_node)
+    surveys = [survey for name in names if (survey := observed.survey_of(name)) and survey.etcd]
+    return tuple(task_node(survey, observed.facts.get(survey.node, RestoreFacts())) for survey in surveys)
 
 
-def _choose_helper(seen: ObservedCluster, excluded_node: str) -> TaskNode | None:
+def _choose_helper(observed: ObservedCluster, excluded_node: str) -> TaskNode | None:
     """Choose the node that runs the membership commands. Prefer a follower; etcd forwards its calls to the leader."""
-    healthy = _healthy_nodes(seen, excluded_node)
-    leaders = _leaders(seen.etcd) if seen.etcd else frozenset[str]()
-    leader_nodes = {node for member, node in seen.nodes.items() if member in leaders}
+    healthy = _healthy_nodes(observed, excluded_node)
+    leaders = _leaders(observed.etcd) if observed.etcd else frozenset[str]()
+    leader_nodes = {node for member, node in observed.nodes.items() if member in leaders}
     return min(healthy, key=lambda node: (node.node in leader_nodes, node.node), default=None)
 
 
@@ -98,7 +98,7 @@ def _leaders(etcd: EtcdFacts) -> frozenset[str]:
 
 
 def _initial_cluster(forecast: QuorumForecast, target: TaskNode) -> str:
-    members = [*forecast.staying, _as_member(target)]
+    members = [*forecast.remaining, _as_member(target)]
     return ",".join(f"{member.name}={url}" for member in members for url in member.peer_urls)
 
 

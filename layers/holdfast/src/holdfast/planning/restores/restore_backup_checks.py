@@ -7,16 +7,18 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.etcd_versions import same_minor
-from holdfast.planning.restores.restore_nodes import WITH_FILES
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, expected, node_names
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, survey_after_restore
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_task import MemberRestorer, RestoreDriver
-from holdfast.planning.restores.restore_version_checks import versions as versions  # re-exported for compatibility
+from holdfast.planning.restores.restore_version_checks import (
+    check_etcd_versions as check_etcd_versions,  # re-exported for compatibility
+)
 
 # Certificates that expire within this time would take the restored control plane down again.
-EXPIRES = timedelta(days=1)
+MIN_CERTIFICATE_VALIDITY = timedelta(days=1)
 
 
-def state(backup: ChosenBackup) -> Iterator[Finding]:
+def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
     name = backup.manifest.backup_id
     if backup.state == "damaged":
         yield refuse(
@@ -39,7 +41,7 @@ def state(backup: ChosenBackup) -> Iterator[Finding]:
         )
 
 
-def signature(backup: ChosenBackup) -> Iterator[Finding]:
+def check_signature(backup: ChosenBackup) -> Iterator[Finding]:
     """Refuse a backup whose signature is missing. An invalid signature has already raised an error."""
     if backup.signature == "missing":
         yield refuse(
@@ -51,13 +53,13 @@ def signature(backup: ChosenBackup) -> Iterator[Finding]:
         )
 
 
-def members(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def check_member_names(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Warn if no member name matches the backup's.
 
     The members may only have been renamed, but the backup may also belong to another cluster.
     """
     backup_names = set(backup.manifest.database.members)
-    current_names = {survey.etcd.name for survey in seen.surveys if survey.etcd}
+    current_names = {survey.etcd.name for survey in observed.surveys if survey.etcd}
     if backup_names and current_names and not backup_names & current_names:
         yield warn(
             "members_renamed",
@@ -67,8 +69,8 @@ def members(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
         )
 
 
-def kubernetes_versions(seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
-    pairs = [(survey, backup.survey_of(survey.node)) for survey in seen.surveys]
+def check_kubernetes_versions(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    pairs = [(survey, backup.survey_of(survey.node)) for survey in observed.surveys]
     changed = [
         f"{current.node} was {before.kubernetes_version} and is {current.kubernetes_version}"
         for current, before in pairs
@@ -83,12 +85,12 @@ def kubernetes_versions(seen: ObservedCluster, backup: ChosenBackup) -> Iterator
         )
 
 
-def bundles(
-    driver: RestoreDriver, spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+def check_bundles(
+    driver: RestoreDriver, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
 ) -> Iterator[Finding]:
-    if request.mode not in WITH_FILES:
+    if request.mode not in FILE_RESTORING_MODES:
         return
-    nodes = [node for node in node_names(spec, seen) if not backup.was_worker(node)]
+    nodes = [node for node in node_names(spec, observed) if not backup.was_worker(node)]
     incomplete = [node for node in nodes if backup.bundle_of(node) is None]
     if incomplete:
         yield refuse(
@@ -96,25 +98,25 @@ def bundles(
             f"the backup has no secrets bundle for {', '.join(incomplete)}",
             "Choose a backup that has a bundle. If the nodes still have their files, use `--mode etcd` instead.",
         )
-    lost = {node: paths for node in nodes if (paths := _missing_kubelet_files(seen, backup, node))}
+    lost = {node: paths for node in nodes if (paths := _missing_kubelet_files(observed, backup, node))}
     if lost:
         details = "; ".join(f"{node}: {', '.join(paths)}" for node, paths in lost.items())
         yield refuse(
             "bundle_missing",
             f"kubelet's kubeconfig refers to files that are neither in the bundle nor on the node: {details}",
-            f"Create them ({driver.kubelet_certificate}), or choose a backup that has them.",
+            f"Create them ({driver.kubelet_certificate_hint}), or choose a backup that has them.",
         )
 
 
-def _missing_kubelet_files(seen: ObservedCluster, backup: ChosenBackup, node: str) -> list[str]:
-    before, current = backup.survey_of(node), seen.survey_of(node)
+def _missing_kubelet_files(observed: ObservedCluster, backup: ChosenBackup, node: str) -> list[str]:
+    before, current = backup.survey_of(node), observed.survey_of(node)
     if before is None or backup.bundle_of(node) is None:
         return []
     present = set(current.kubelet_files) - set(current.missing) if current else set()
     return [path for path in before.kubelet_files if path in before.missing and path not in present]
 
 
-def encryption(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Check that every API server will have the database's encryption keys ("provider:version:name").
 
     The keys come from the node's configuration, or from the bundle if the restore replaces that configuration.
@@ -123,11 +125,11 @@ def encryption(seen: ObservedCluster, backup: ChosenBackup, request: ChangeReque
         return
     needed = {_key_name(label) for label in backup.verified.database.encryption_keys}
     incomplete: dict[str, list[str]] = {}
-    for survey in seen.surveys:
-        if expected(request.mode, survey, backup).apiserver is None:
+    for survey in observed.surveys:
+        if survey_after_restore(request.mode, survey, backup).apiserver is None:
             continue
-        bundle = backup.bundle_of(survey.node) if request.mode in WITH_FILES else None
-        facts = seen.facts.get(survey.node)
+        bundle = backup.bundle_of(survey.node) if request.mode in FILE_RESTORING_MODES else None
+        facts = observed.facts.get(survey.node)
         available = bundle.encryption_keys if bundle else facts.encryption_keys if facts else ()
         if missing := sorted(needed - set(available)):
             incomplete[survey.node] = missing
@@ -145,35 +147,35 @@ def _key_name(label: str) -> str:
     return f"{provider}:{rest.partition(':')[2]}"
 
 
-def certificates(
-    driver: MemberRestorer, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
+def check_certificates(
+    driver: MemberRestorer, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
 ) -> Iterator[Finding]:
     """Check the certificates that will be in use: the node's own, or those restored from its secrets bundle."""
     expiries: dict[str, float] = {}
-    for survey in seen.surveys:
-        bundle = backup.bundle_of(survey.node) if request.mode in WITH_FILES else None
-        facts = seen.facts.get(survey.node)
+    for survey in observed.surveys:
+        bundle = backup.bundle_of(survey.node) if request.mode in FILE_RESTORING_MODES else None
+        facts = observed.facts.get(survey.node)
         if bundle:
-            used = set(driver.certificates(expected(request.mode, survey, backup)))
+            used = set(driver.certificates(survey_after_restore(request.mode, survey, backup)))
             node_expiries = [
                 (each.path, each.not_after.timestamp()) for each in bundle.certificates if each.path in used
             ]
         else:
             node_expiries = [(path, float(expiry)) for path, expiry in facts.certificates] if facts else []
         expiries |= {f"{survey.node}: {path}": expiry for path, expiry in node_expiries}
-    yield from expiring(
+    yield from check_expiries(
         expiries,
         now,
-        driver.renewal
-        if request.mode not in WITH_FILES
-        else f"Use `--mode etcd`: the bundle's certificates are too old. {driver.renewal}",
+        driver.renewal_hint
+        if request.mode not in FILE_RESTORING_MODES
+        else f"Use `--mode etcd`: the bundle's certificates are too old. {driver.renewal_hint}",
     )
 
 
-def expiring(ends: Mapping[str, float], now: datetime, hint: str) -> Iterator[Finding]:
-    """Refuse certificates that expire soon. `ends` maps each one to its expiry in Unix seconds."""
-    cutoff = (now + EXPIRES).timestamp()
-    due = sorted((expiry, label) for label, expiry in ends.items() if expiry <= cutoff)
+def check_expiries(expiries: Mapping[str, float], now: datetime, hint: str) -> Iterator[Finding]:
+    """Refuse certificates that expire soon. `expiries` maps each one to its expiry in Unix seconds."""
+    cutoff = (now + MIN_CERTIFICATE_VALIDITY).timestamp()
+    due = sorted((expiry, label) for label, expiry in expiries.items() if expiry <= cutoff)
     if due:
         details = "; ".join(f"{label} {_describe_expiry(expiry, now)}" for expiry, label in due[:5])
         yield refuse(

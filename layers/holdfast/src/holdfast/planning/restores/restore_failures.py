@@ -4,9 +4,9 @@ See also planning/node_failures.py. A script that fails does no damage, and can 
 """
 
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
-from holdfast.planning.node_failures import meanings
+from holdfast.planning.node_failures import failures_by_code
 
-# `advice` in restore_end.py appends the next command to these hints.
+# `advice` in restore_advice.py appends the next command to these hints.
 _TRANSIENT: dict[str, str] = {
     "download_unreachable": "Check the node's routes, firewall and proxy settings (HTTPS_PROXY, NO_PROXY).",
     "download_url_expired": "The retry uses a new URL. If it also fails, check the node's clock.",
@@ -68,6 +68,6 @@ _PERMANENT: dict[str, str] = {
     "restore_unit_failed": "Check the unit with `systemctl status` and `journalctl -u` on the node.",
 }
 
-FAILURES = meanings(
+FAILURES = failures_by_code(
     {TransientError: _TRANSIENT, RefusedError: _REFUSED, DamagedError: _DAMAGED, PermanentError: _PERMANENT}
 )

@@ -8,11 +8,11 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import Allowance, ChangeRequest
-from holdfast.planning.backups.node_findings import in_order
+from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
 from holdfast.planning.restores import restore_version_checks as version_checks
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import RestoreDriver
 
 OVERRIDABLE: frozenset[str] = frozenset(get_args(Allowance))
@@ -21,57 +21,57 @@ OVERRIDABLE: frozenset[str] = frozenset(get_args(Allowance))
 def restore_findings(
     driver: RestoreDriver,
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     backup: ChosenBackup,
     request: ChangeRequest,
     now: datetime,
 ) -> tuple[Finding, ...]:
     """Check a restore. Findings are sorted by level, then in the order of the checks."""
-    return ordered(request.allow, _run_checks(driver, spec, seen, backup, request, now))
+    return override_and_sort(request.allow, _run_checks(driver, spec, observed, backup, request, now))
 
 
 def _run_checks(
     driver: RestoreDriver,
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     backup: ChosenBackup,
     request: ChangeRequest,
     now: datetime,
 ) -> Iterator[Finding]:
-    yield from backup_checks.state(backup)
-    yield from backup_checks.signature(backup)
-    yield from node_checks.unreachable(spec, seen, backup)
-    yield from node_checks.owners(seen)
-    yield from node_checks.root(seen)
-    yield from node_checks.unfinished(seen)
-    yield from backup_checks.bundles(driver, spec, seen, backup, request)
-    yield from node_checks.layouts(seen, backup, request)
-    yield from node_checks.mode_fits(seen, backup, request)
-    yield from version_checks.versions(seen, backup, request)
-    yield from version_checks.tools_fit(seen, backup, request)
-    yield from version_checks.images(seen, backup, request)
-    yield from version_checks.flags(seen, backup, request)
-    yield from node_checks.etcd_tools(seen, backup, request)
-    yield from backup_checks.encryption(seen, backup, request)
-    yield from backup_checks.certificates(driver, seen, backup, request, now)
-    yield from node_checks.disks(seen, backup, request)
-    yield from node_checks.healthy(seen)
-    yield from backup_checks.members(seen, backup)
-    yield from node_checks.unlisted_members(seen)
-    yield from backup_checks.kubernetes_versions(seen, backup)
-    yield from node_checks.revision_reuse(seen, seen.facts)
+    yield from backup_checks.check_backup_state(backup)
+    yield from backup_checks.check_signature(backup)
+    yield from node_checks.check_reachability(spec, observed, backup)
+    yield from node_checks.check_data_ownership(observed)
+    yield from node_checks.check_root_access(observed)
+    yield from node_checks.check_unfinished_restores(observed)
+    yield from backup_checks.check_bundles(driver, spec, observed, backup, request)
+    yield from node_checks.check_layouts(observed, backup, request)
+    yield from node_checks.check_mode(observed, backup, request)
+    yield from version_checks.check_etcd_versions(observed, backup, request)
+    yield from version_checks.check_tool_versions(observed, backup, request)
+    yield from version_checks.check_images(observed, backup, request)
+    yield from version_checks.check_removed_flags(observed, backup, request)
+    yield from node_checks.check_etcd_tools(observed, backup, request)
+    yield from backup_checks.check_encryption_keys(observed, backup, request)
+    yield from backup_checks.check_certificates(driver, observed, backup, request, now)
+    yield from node_checks.check_disk_space(observed, backup, request)
+    yield from node_checks.check_cluster_health(observed)
+    yield from backup_checks.check_member_names(observed, backup)
+    yield from node_checks.check_unlisted_members(observed)
+    yield from backup_checks.check_kubernetes_versions(observed, backup)
+    yield from node_checks.check_revision_reuse(observed, observed.facts)
 
 
 def emergency_findings(
-    seen: ObservedCluster, made: str | None, failure: EndpointFailure | None, allow: tuple[Allowance, ...]
+    observed: ObservedCluster, backup_id: str | None, failure: EndpointFailure | None, allow: tuple[Allowance, ...]
 ) -> tuple[Finding, ...]:
     """Return findings about the emergency backup, given its id if it succeeded or its error if it failed."""
-    if made is not None:
+    if backup_id is not None:
         return ()
-    if seen.etcd is None or not seen.etcd.statuses:
+    if observed.etcd is None or not observed.etcd.statuses:
         text = "no member responds, so no emergency backup can be taken"
         return (info("no_emergency_snapshot", text),)
-    return ordered(allow, (emergency_backup_failed(failure),))
+    return override_and_sort(allow, (emergency_backup_failed(failure),))
 
 
 def emergency_backup_failed(failure: EndpointFailure | None) -> Finding:
@@ -84,9 +84,11 @@ def emergency_backup_failed(failure: EndpointFailure | None) -> Finding:
     )
 
 
-def ordered(allow: tuple[Allowance, ...], findings: Iterator[Finding] | tuple[Finding, ...]) -> tuple[Finding, ...]:
+def override_and_sort(
+    allow: tuple[Allowance, ...], findings: Iterator[Finding] | tuple[Finding, ...]
+) -> tuple[Finding, ...]:
     """Sort findings by level, turning the refusals that `allow` overrides into warnings."""
-    return in_order(
+    return sort_findings(
         _overridden(finding) if finding.code in OVERRIDABLE & set(allow) else finding for finding in findings
     )
 

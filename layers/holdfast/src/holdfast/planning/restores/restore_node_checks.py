@@ -7,39 +7,41 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.planning.backups import node_findings
-from holdfast.planning.backups.node_requirements import lacks_tools
-from holdfast.planning.restores.restore_nodes import WITH_FILES
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, expected, node_names
+from holdfast.planning.backups.node_requirements import tools_problem
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, survey_after_restore
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 
 # The old data, the new data and the downloaded snapshot are on disk at the same time.
 DISK_SPACE_FACTOR = 3
 # etcd preallocates two WAL files of 64 MB.
-LOG_BYTES = 128 * 1000**2
+WAL_BYTES = 128 * 1000**2
 
 
-def unreachable(spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+def check_reachability(spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
     """Refuse unreachable nodes, which could keep running on the old data.
 
     Nodes that were workers at the time of the backup are exempt.
     """
-    unreached = [node for node in node_names(spec, seen) if seen.survey_of(node) is None or node not in seen.facts]
+    unreached = [
+        node for node in node_names(spec, observed) if observed.survey_of(node) is None or node not in observed.facts
+    ]
     required = [node for node in unreached if not backup.was_worker(node)]
     if required:
         yield refuse(
             "node_unreachable",
-            "; ".join(why_unreachable(seen, node) for node in required),
+            "; ".join(why_unreachable(observed, node) for node in required),
             "Make the node reachable. If it is gone for good, remove it from the cluster file first.",
         )
 
 
-def why_unreachable(seen: ObservedCluster, node: str) -> str:
-    reasons = {failure.endpoint: f"{failure.code}: {failure.message}" for failure in seen.failures}
+def why_unreachable(observed: ObservedCluster, node: str) -> str:
+    reasons = {failure.endpoint: f"{failure.code}: {failure.message}" for failure in observed.failures}
     return f"{node}: {reasons.get(node, 'unreachable')}"
 
 
-def owners(seen: ObservedCluster) -> Iterator[Finding]:
+def check_data_ownership(observed: ObservedCluster) -> Iterator[Finding]:
     """Warn if etcd's files have the wrong owner. `chown` fixes that without the data loss of a restore."""
-    details = [failure.message for failure in seen.failures if failure.code == "etcd_data_owner"]
+    details = [failure.message for failure in observed.failures if failure.code == "etcd_data_owner"]
     if details:
         yield warn(
             "etcd_data_owner",
@@ -48,12 +50,12 @@ def owners(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def root(seen: ObservedCluster) -> Iterator[Finding]:
-    return node_findings.root(seen.surveys)
+def check_root_access(observed: ObservedCluster) -> Iterator[Finding]:
+    return node_findings.check_root(observed.surveys)
 
 
-def unfinished(seen: ObservedCluster) -> Iterator[Finding]:
-    runs_by_node = {node: facts.unfinished for node, facts in seen.facts.items() if facts.unfinished}
+def check_unfinished_restores(observed: ObservedCluster) -> Iterator[Finding]:
+    runs_by_node = {node: facts.unfinished for node, facts in observed.facts.items() if facts.unfinished}
     if runs_by_node:
         runs = sorted({run for each in runs_by_node.values() for run in each})
         yield refuse(
@@ -67,13 +69,13 @@ def unfinished(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def layouts(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_layouts(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     reasons = {
         survey.node: reason
-        for survey in seen.surveys
-        if (reason := _layout_problem(survey, seen.facts.get(survey.node), backup, request))
+        for survey in observed.surveys
+        if (reason := _layout_problem(survey, observed.facts.get(survey.node), backup, request))
     }
-    targets = [expected(request.mode, survey, backup) for survey in seen.surveys]
+    targets = [survey_after_restore(request.mode, survey, backup) for survey in observed.surveys]
     if reasons:
         details = "; ".join(f"{node}: {reason}" for node, reason in reasons.items())
     elif not any(layout.etcd for layout in targets):
@@ -93,7 +95,7 @@ def layouts(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest)
 def _layout_problem(
     survey: NodeSurvey, facts: RestoreFacts | None, backup: ChosenBackup, request: ChangeRequest
 ) -> str:
-    layout, restores_files = expected(request.mode, survey, backup), request.mode in WITH_FILES
+    layout, restores_files = survey_after_restore(request.mode, survey, backup), request.mode in FILE_RESTORING_MODES
     pods = None if facts is None or restores_files else {pod.container for pod in facts.pods}
     if facts and facts.unread:
         return f"{', '.join(facts.unread)}: cannot determine its containers, so they cannot be stopped"
@@ -139,8 +141,8 @@ def _api_layout_problem(layout: NodeSurvey, pods: set[str] | None) -> str:
     return ""
 
 
-def mode_fits(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
-    targets = [expected(request.mode, survey, backup) for survey in seen.surveys]
+def check_mode(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+    targets = [survey_after_restore(request.mode, survey, backup) for survey in observed.surveys]
     members = [layout.etcd for layout in targets if layout.etcd]
     if request.mode == "one-first" and any(not member.container for member in members):
         yield refuse(
@@ -159,18 +161,18 @@ def mode_fits(seen: ObservedCluster, backup: ChosenBackup, request: ChangeReques
         )
 
 
-def etcd_tools(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_etcd_tools(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     reasons: dict[str, str] = {}
-    for survey in seen.surveys:
-        layout, facts = expected(request.mode, survey, backup), seen.facts.get(survey.node)
+    for survey in observed.surveys:
+        layout, facts = survey_after_restore(request.mode, survey, backup), observed.facts.get(survey.node)
         if layout.etcd and facts and not facts.etcd_tool:
             where = f"the image {layout.etcd.image}" if layout.etcd.container and layout.etcd.image else "root's PATH"
             reasons[survey.node] = f"neither etcdutl nor etcdctl (3.5 or older) found in {where}"
         compression = backup.manifest.snapshot.compression
         if layout.etcd and compression not in survey.tools:
             reasons[survey.node] = f"no {compression} to decompress the snapshot"
-        needs_download = layout.etcd or (request.mode in WITH_FILES and backup.bundle_of(survey.node))
-        if needs_download and (missing := lacks_tools(survey)):
+        needs_download = layout.etcd or (request.mode in FILE_RESTORING_MODES and backup.bundle_of(survey.node))
+        if needs_download and (missing := tools_problem(survey)):
             reasons[survey.node] = missing
     if reasons:
         yield refuse(
@@ -180,13 +182,13 @@ def etcd_tools(seen: ObservedCluster, backup: ChosenBackup, request: ChangeReque
         )
 
 
-def disks(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
-    needed = DISK_SPACE_FACTOR * backup.manifest.snapshot.raw_size + LOG_BYTES
+def check_disk_space(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+    needed = DISK_SPACE_FACTOR * backup.manifest.snapshot.raw_size + WAL_BYTES
     low_on_space = {
         survey.node: facts.data_free
-        for survey in seen.surveys
-        if expected(request.mode, survey, backup).etcd
-        if (facts := seen.facts.get(survey.node)) and facts.data_free < needed
+        for survey in observed.surveys
+        if survey_after_restore(request.mode, survey, backup).etcd
+        if (facts := observed.facts.get(survey.node)) and facts.data_free < needed
     }
     if low_on_space:
         yield refuse(
@@ -197,8 +199,8 @@ def disks(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -
         )
 
 
-def healthy(seen: ObservedCluster) -> Iterator[Finding]:
-    voters = seen.voters()
+def check_cluster_health(observed: ObservedCluster) -> Iterator[Finding]:
+    voters = observed.voters()
     if voters.has_quorum:
         yield refuse(
             "cluster_healthy",
@@ -207,10 +209,10 @@ def healthy(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def unlisted_members(seen: ObservedCluster) -> Iterator[Finding]:
-    known = {name for survey in seen.surveys for name in (survey.node, survey.hostname)}
-    known |= {survey.etcd.name for survey in seen.surveys if survey.etcd}
-    names = sorted({member.name for member in seen.member_list() if member.name} - known)
+def check_unlisted_members(observed: ObservedCluster) -> Iterator[Finding]:
+    known = {name for survey in observed.surveys for name in (survey.node, survey.hostname)}
+    known |= {survey.etcd.name for survey in observed.surveys if survey.etcd}
+    names = sorted({member.name for member in observed.member_list() if member.name} - known)
     if names:
         yield warn(
             "nodes_missing",
@@ -219,9 +221,9 @@ def unlisted_members(seen: ObservedCluster) -> Iterator[Finding]:
         )
 
 
-def revision_reuse(seen: ObservedCluster, facts: Mapping[str, RestoreFacts]) -> Iterator[Finding]:
+def check_revision_reuse(observed: ObservedCluster, facts: Mapping[str, RestoreFacts]) -> Iterator[Finding]:
     """Warn if the revision cannot be bumped, in which case revision numbers will be reused."""
-    if any(survey.etcd and not facts[survey.node].tool_bumps for survey in seen.surveys if survey.node in facts):
+    if any(survey.etcd and not facts[survey.node].tool_bumps for survey in observed.surveys if survey.node in facts):
         yield warn(
             "revisions_repeat",
             "this etcd version cannot bump the revision, so kubelets and controllers may keep stale caches",

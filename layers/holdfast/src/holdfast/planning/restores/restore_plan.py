@@ -5,14 +5,14 @@ from datetime import datetime
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_nodes import restore_nodes
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import MemberRestorer, RestoreTask, TaskNode
 from holdfast.planning.restores.restored_hash import hash_after_restore
 
 # A restore raises the revision at least this far above the backup's revision and that of any running member. Watchers
 # that are ahead of the backup then get a "compacted" error and list again.
-BUMP = 1_000_000_000
+MIN_REVISION_BUMP = 1_000_000_000
 # More writes per second than any etcd can handle. A restore raises the revision to at least this rate multiplied by the
 # current Unix time. The result exceeds every revision that the cluster has reached, even after earlier restores, so
 # earlier bumps need not be recorded.
@@ -24,7 +24,7 @@ OTHER_KEYS = "other keys"
 def plan_restore(
     driver: MemberRestorer,
     spec: ClusterSpec,
-    seen: ObservedCluster,
+    observed: ObservedCluster,
     backup: ChosenBackup,
     request: ChangeRequest,
     *,
@@ -36,9 +36,9 @@ def plan_restore(
 ) -> RestorePlan:
     """Build the plan. `token` identifies the new cluster, and must be unique to the run."""
     manifest = backup.manifest
-    nodes = restore_nodes(driver, seen, backup, request.mode)
+    nodes = restore_nodes(driver, observed, backup, request.mode)
     revision = manifest.database.revision
-    bump = _bump(seen, nodes, revision, now)
+    bump = _bump(observed, nodes, revision, now)
     task = RestoreTask(
         run_id=run_id,
         mode=request.mode,
@@ -108,15 +108,15 @@ def plan_from_backup(
     )
 
 
-def _bump(seen: ObservedCluster, nodes: tuple[TaskNode, ...], revision: int, now: datetime) -> int:
+def _bump(observed: ObservedCluster, nodes: tuple[TaskNode, ...], revision: int, now: datetime) -> int:
     """Return the revision bump. It is 0 unless all nodes can bump, because all members need the same revision."""
-    supported = [node.node in seen.facts and seen.facts[node.node].tool_bumps for node in nodes if node.member]
+    supported = [node.node in observed.facts and observed.facts[node.node].tool_bumps for node in nodes if node.member]
     if not supported or not all(supported):
         return 0
-    newest = max((status.revision for status in seen.etcd.statuses), default=0) if seen.etcd else 0
+    newest = max((status.revision for status in observed.etcd.statuses), default=0) if observed.etcd else 0
     return revision_bump(revision, now, newest)
 
 
 def revision_bump(revision: int, now: datetime, newest: int = 0) -> int:
     """Return how far to raise a backup's revision. `newest` is the highest revision that a member still reports."""
-    return max(int(now.timestamp()) * REVISIONS_PER_S, max(newest, revision) + BUMP) - revision
+    return max(int(now.timestamp()) * REVISIONS_PER_S, max(newest, revision) + MIN_REVISION_BUMP) - revision

@@ -10,7 +10,7 @@ from typing import Protocol
 from holdfast.models.backup import Compression, SecretsBundle
 from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode, RestoreStep
-from holdfast.planning.timeouts import SLACK_S
+from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 
 @dataclass(frozen=True)
@@ -31,15 +31,15 @@ class TaskNode:
     node: str
     name: str
     data_dir: str
-    manifests: str = ""
+    static_pod_dir: str = ""
     member: EtcdLayout | None = None
     unit: str = ""
     apiserver: ApiServerLayout | None = None
-    running: tuple[PodFile, ...] = ()
-    wanted: tuple[PodFile, ...] = ()
+    current_pods: tuple[PodFile, ...] = ()
+    desired_pods: tuple[PodFile, ...] = ()
     kubelet: bool = True
     bundle: SecretsBundle | None = None
-    odd_name: str = ""
+    name_override: str = ""
     boot_units: tuple[str, ...] = ()
 
 
@@ -84,9 +84,9 @@ class ReplaceTask:
 
 
 class MemberRestorer(Protocol):
-    """Restores members on nodes that keep their files. `renewal` is the hint for expiring certificates."""
+    """Restores members on nodes that keep their files. `renewal_hint` is the hint for expiring certificates."""
 
-    renewal: str
+    renewal_hint: str
 
     def certificates(self, survey: NodeSurvey) -> tuple[str, ...]:
         """Return the host paths of the control plane's certificates, which may not all exist."""
@@ -100,20 +100,20 @@ class MemberRestorer(Protocol):
 class RestoreDriver(MemberRestorer, Protocol):
     """A `MemberRestorer` that also replaces members and restores node files from a backup.
 
-    `kubelet_certificate` explains how to create a kubelet's certificate.
+    `kubelet_certificate_hint` explains how to create a kubelet's certificate.
     """
 
-    kubelet_certificate: str
+    kubelet_certificate_hint: str
 
     def replace_steps(self, task: ReplaceTask) -> tuple[RestoreStep, ...]: ...
 
 
-def report() -> RestoreStep:
+def report_step() -> RestoreStep:
     """Return the last step of every plan, which has no script."""
     return RestoreStep(
         name="report",
         phase="Finished",
         title="Store the report, publish the outcome, release the lease",
-        timeout_s=SLACK_S,
+        timeout_s=TIMEOUT_MARGIN_S,
         done_when="the outcome is published",
     )

@@ -6,17 +6,17 @@ from collections.abc import Iterator
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.etcd_versions import can_read_data, refuses_experimental, same_minor
-from holdfast.planning.restores.restore_nodes import WITH_FILES
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster, expected
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, survey_after_restore
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 
 # Matches "registry.k8s.io/etcd:3.5.21-0", with or without a digest.
 _TAG = re.compile(r":v?(\d+\.\d+\.\d+)")
 
 
-def versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_etcd_versions(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Check the backup's version. Only tested upgrades are accepted, and an older etcd cannot read newer data."""
     backup_version = backup.manifest.source.etcd_version
-    node_versions = _node_versions(seen, backup, request)
+    node_versions = _node_versions(observed, backup, request)
     if incompatible := [text for text, version in node_versions.items() if not can_read_data(version, backup_version)]:
         yield refuse(
             "version_differs",
@@ -26,7 +26,7 @@ def versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
         )
         return
     newer = [text for text, version in node_versions.items() if not same_minor(version, backup_version)]
-    if newer and not any(tools_fit(seen, backup, request)):
+    if newer and not any(check_tool_versions(observed, backup, request)):
         yield info(
             "version_newer",
             f"the backup is from etcd {backup_version}, and a newer etcd will upgrade its data: {'; '.join(newer)}",
@@ -34,18 +34,18 @@ def versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
         )
 
 
-def _node_versions(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
+def _node_versions(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
     """Return {description: version} for each restore tool and each running member.
 
     Skips nodes that will have no member. If the restore brings back an etcd image from the backup, that image's version
     is used instead of the current one.
     """
-    from_bundle = _bundle_images(seen, backup, request)
-    surveys = [survey for survey in seen.surveys if expected(request.mode, survey, backup).etcd]
-    tool_versions = {each.node: seen.facts[each.node].etcd_tool for each in surveys if each.node in seen.facts}
+    from_bundle = _bundle_images(observed, backup, request)
+    surveys = [survey for survey in observed.surveys if survey_after_restore(request.mode, survey, backup).etcd]
+    tool_versions = {each.node: observed.facts[each.node].etcd_tool for each in surveys if each.node in observed.facts}
     tool_versions |= {node: _version_of(image) for node, image in from_bundle.items()}
     tools = {f"{node} restores with {version}": version for node, version in tool_versions.items()}
-    statuses = seen.etcd.statuses if seen.etcd and not from_bundle else ()
+    statuses = observed.etcd.statuses if observed.etcd and not from_bundle else ()
     running = {f"{status.endpoint} runs {status.version}": status.version for status in statuses}
     return {text: version for text, version in (tools | running).items() if version}
 
@@ -55,12 +55,12 @@ def _version_of(image: str) -> str:
     return tag[1] if tag else ""
 
 
-def _bundle_images(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
+def _bundle_images(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> dict[str, str]:
     """Map each node to its bundle's etcd image, if that differs from the node's current image.
 
     That image both restores and runs the member.
     """
-    pairs = ((survey, expected(request.mode, survey, backup).etcd) for survey in seen.surveys)
+    pairs = ((survey, survey_after_restore(request.mode, survey, backup).etcd) for survey in observed.surveys)
     return {
         current.node: target.image
         for current, target in pairs
@@ -68,12 +68,12 @@ def _bundle_images(seen: ObservedCluster, backup: ChosenBackup, request: ChangeR
     }
 
 
-def images(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_images(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Warn that the nodes may lack the backup's etcd image.
 
     Only a node's current image has been checked, and a restore does not pull images.
     """
-    if from_bundle := _bundle_images(seen, backup, request):
+    if from_bundle := _bundle_images(observed, backup, request):
         yield warn(
             "etcd_image_brought",
             "the backup's manifests use a different etcd image, and the restore will use it too: "
@@ -82,12 +82,12 @@ def images(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) 
         )
 
 
-def tools_fit(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_tool_versions(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Refuse a restore tool that is newer than the etcd image, because etcd would crash on the tool's output."""
     incompatible = []
-    from_bundle = _bundle_images(seen, backup, request)
-    for survey in seen.surveys:
-        layout, facts = expected(request.mode, survey, backup).etcd, seen.facts.get(survey.node)
+    from_bundle = _bundle_images(observed, backup, request)
+    for survey in observed.surveys:
+        layout, facts = survey_after_restore(request.mode, survey, backup).etcd, observed.facts.get(survey.node)
         version = _version_of(layout.image) if layout and survey.node not in from_bundle else ""
         if version and facts and facts.etcd_tool and not can_read_data(version, facts.etcd_tool):
             incompatible.append(f"{survey.node} restores with {facts.etcd_tool} and then starts {version}")
@@ -99,7 +99,7 @@ def tools_fit(seen: ObservedCluster, backup: ChosenBackup, request: ChangeReques
         )
 
 
-def flags(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
+def check_removed_flags(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Warn if a bundle's manifest has an unversioned etcd image.
 
     That image may now be a newer etcd, which rejects the manifest's flags.
@@ -107,10 +107,10 @@ def flags(seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -
     backup_version = backup.manifest.source.etcd_version
     nodes = [
         survey.node
-        for survey in seen.surveys
-        if request.mode in WITH_FILES and not refuses_experimental(backup_version)
-        if (layout := expected(request.mode, survey, backup).etcd) and not _TAG.search(layout.image)
-        if survey.node in seen.facts and refuses_experimental(seen.facts[survey.node].etcd_tool)
+        for survey in observed.surveys
+        if request.mode in FILE_RESTORING_MODES and not refuses_experimental(backup_version)
+        if (layout := survey_after_restore(request.mode, survey, backup).etcd) and not _TAG.search(layout.image)
+        if survey.node in observed.facts and refuses_experimental(observed.facts[survey.node].etcd_tool)
     ]
     if nodes:
         yield warn(

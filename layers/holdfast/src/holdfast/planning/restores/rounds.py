@@ -12,9 +12,9 @@ from typing import Any
 class Round:
     """The decision after a round.
 
-    `told` is the report to record in the journal. `values` are the extra variables for the next round, or None if the
+    `report` is the report to record in the journal. `values` are the extra variables for the next round, or None if the
     step is done.
     """
 
-    told: dict[str, Any]
+    report: dict[str, Any]
     values: dict[str, str] | None

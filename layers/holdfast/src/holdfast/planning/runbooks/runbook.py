@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from holdfast import node
 from holdfast.models.restore import CHANGE_PHASES, RestorePlan, RestoreStep
 from holdfast.models.storage import StorageSpec
-from holdfast.planning.runbooks.markdown import prose
-from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, code
+from holdfast.planning.runbooks.markdown import escape_markdown
+from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, shell_code_block
 from holdfast.planning.runbooks.runbook_prepare import prepare, prepare_bundles
 from holdfast.planning.runbooks.runbook_rollback import after_no_return, before_no_return, restoring_again
 from holdfast.planning.runbooks.runbook_store import store_lines
@@ -45,7 +45,7 @@ class RunbookText:
         """Return how to continue or revert after the point of no return."""
         return after_no_return(plan)
 
-    def second_time(self, plan: RestorePlan) -> Iterable[str]:
+    def restoring_again(self, plan: RestorePlan) -> Iterable[str]:
         """Return what to do first if the cluster was restored after the runbook was written."""
         return restoring_again(plan)
 
@@ -63,34 +63,34 @@ class Buckets:
     store: tuple[str, ...] = ()
 
 
-def buckets_of(spec: StorageSpec, own_snapshots: str, own_secrets: str) -> Buckets:
+def buckets_of(spec: StorageSpec, default_snapshots: str, default_secrets: str) -> Buckets:
     """Return the spec's buckets, defaulting to the stack's."""
-    names = (spec.bucket or own_snapshots, spec.secrets_bucket or own_secrets)
+    names = (spec.bucket or default_snapshots, spec.secrets_bucket or default_secrets)
     snapshots, secrets = (f"{name}/{spec.folder}" if spec.folder else name for name in names)
     return Buckets(snapshots, secrets, store_lines(spec))
 
 
 def runbook(
-    plan: RestorePlan, words: RunbookText, buckets: Buckets | None = None, *, lost_files: RestorePlan | None = None
+    plan: RestorePlan, text: RunbookText, buckets: Buckets | None = None, *, lost_files_plan: RestorePlan | None = None
 ) -> str:
     """Render the runbook as Markdown, with literal values and POSIX sh blocks.
 
-    `words` is the distribution-specific text. `lost_files` is a plan for the same restore that also restores node
+    `text` is the distribution-specific text. `lost_files_plan` is a plan for the same restore that also restores node
     files; its extra steps get their own section.
     """
     names = buckets or Buckets()
     parts = [
-        *_introduction(plan, words),
+        *_introduction(plan, text),
         *prepare(plan, names.snapshots, names.secrets, names.store),
-        *_steps(plan, words),
-        *(_lost_files(lost_files, names.secrets) if lost_files else ()),
+        *_steps(plan, text),
+        *(_lost_files(lost_files_plan, names.secrets) if lost_files_plan else ()),
         *before_no_return(plan),
-        *words.after_no_return(plan),
-        *words.second_time(plan),
+        *text.after_no_return(plan),
+        *text.restoring_again(plan),
         *_counts(plan),
         "## Functions",
         "All blocks share these shell functions. The *Prepare* section extracts them from this file.",
-        code(f"# functions: begin\n{node.runbook_functions(_script_distribution(plan))}# functions: end"),
+        shell_code_block(f"# functions: begin\n{node.runbook_functions(_script_distribution(plan))}# functions: end"),
     ]
     return "\n\n".join(parts) + "\n"
 
@@ -129,7 +129,10 @@ def _introduction(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
             "If an etcd member still responds, back it up first and keep the file: run `etcdctl snapshot save` "
             "against that one member, with its certificates."
         )
-    findings = [f"- `{each.code}`: {prose(each.text)}. {prose(each.hint)}".rstrip() for each in plan.findings]
+    findings = [
+        f"- `{each.code}`: {escape_markdown(each.text)}. {escape_markdown(each.hint)}".rstrip()
+        for each in plan.findings
+    ]
     if findings:
         yield "Findings when this page was generated:"
         yield "\n".join(findings)
@@ -233,6 +236,6 @@ def _counts(plan: RestorePlan) -> Iterator[str]:
             [
                 "| resource | objects |",
                 "|---|---|",
-                *(f"| {prose(name)} | {count} |" for name, count in plan.counts.items()),
+                *(f"| {escape_markdown(name)} | {count} |" for name, count in plan.counts.items()),
             ]
         )

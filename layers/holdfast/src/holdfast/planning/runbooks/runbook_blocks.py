@@ -12,19 +12,19 @@ from holdfast.planning.runbooks.markdown import fenced
 MANUAL_DIR = "/root/holdfast"
 
 
-def code(text: str) -> str:
+def shell_code_block(text: str) -> str:
     return fenced(text, "sh")
 
 
 def command_group(lines: Iterable[str]) -> str:
     """Group lines so that the shell reads them all before it runs any. A password prompt then cannot consume a line."""
-    return code("\n".join(("{", *lines, "}")))
+    return shell_code_block("\n".join(("{", *lines, "}")))
 
 
 def block(values: dict[str, str], where: str, body: str) -> str:
     """Return a block that loads the shared functions, sets the variables and runs the script."""
     lines = "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
-    return code(f"# on {where}, as root\n(\n. {MANUAL_DIR}/functions.sh\n{lines}\n{body.rstrip()}\n)")
+    return shell_code_block(f"# on {where}, as root\n(\n. {MANUAL_DIR}/functions.sh\n{lines}\n{body.rstrip()}\n)")
 
 
 def blocks(commands: Iterable[NodeCommand], body: str) -> Iterator[str]:

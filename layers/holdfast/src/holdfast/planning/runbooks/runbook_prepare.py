@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from holdfast.models.restore import NodeCommand, RestorePlan
 from holdfast.planning.naming import MANIFEST, SIGNATURE
-from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, code, command_group
+from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, command_group, shell_code_block
 
 _WORK_DIR = "$HOME/holdfast-restore"
 
@@ -22,7 +22,7 @@ def prepare(plan: RestorePlan, snapshots: str, secrets: str, store: tuple[str, .
     fetch_commands = _commands(plan, "fetch")
     if store:
         yield "Point `aws` at the store that has the backups. The settings last for this terminal session:"
-        yield code("\n".join(store))
+        yield shell_code_block("\n".join(store))
     if fetch_commands:
         yield from _snapshot(plan, fetch_commands[0], snapshots)
     nodes = tuple(dict.fromkeys(command.node for step in plan.steps for command in step.commands))
@@ -73,7 +73,7 @@ def _bucket(name: str, variable: str, description: str) -> Iterator[str]:
     """Set the bucket variable in a separate block, because the operator may need to edit it."""
     if not name:
         yield f"Replace BUCKET with the name of {description}:"
-    yield code(f"{variable}={shlex.quote(name) if name else 'BUCKET'}")
+    yield shell_code_block(f"{variable}={shlex.quote(name) if name else 'BUCKET'}")
 
 
 def _snapshot(plan: RestorePlan, command: NodeCommand, bucket: str) -> Iterator[str]:

@@ -43,7 +43,7 @@ def expand_macro(text: str) -> str:
     return text
 
 
-def five_to_six(text: str) -> str:
+def to_eventbridge_cron(text: str) -> str:
     """Convert five fields to `cron(…)`. Weekdays become names, which are unambiguous.
 
     Raises InvalidInputError `cron_invalid`, `cron_not_convertible` or `cron_never_fires`.
@@ -61,7 +61,7 @@ def five_to_six(text: str) -> str:
     if (
         not relative
         and weekdays == "?"
-        and not days_exist(DAY.values(day) if days != "*" else DAY.full, months, leap_year=True)
+        and not days_exist(DAY.values(day) if days != "*" else DAY.all_values, months, leap_year=True)
     ):
         raise never_fires(text)
     fields = (_render(MINUTE, minute), _render(HOUR, hour), days, _render(MONTH, month), weekdays, "*")
@@ -72,10 +72,10 @@ def _days_in_month(text: str, day: str, weekday: str) -> tuple[str, str] | None:
     """Return EventBridge's day fields if one is relative to the month, such as `L` or `SUNL`; else None."""
     relative = weekday_in_month(weekday, crontab=True)
     if is_day_in_month(day):
-        if relative or CRON_WEEKDAY.values(weekday) != CRON_WEEKDAY.full:
+        if relative or CRON_WEEKDAY.values(weekday) != CRON_WEEKDAY.all_values:
             raise _both_days_restricted_error(text, "and")
         return day.upper(), "?"
-    if relative and DAY.values(day) != DAY.full:
+    if relative and DAY.values(day) != DAY.all_values:
         raise _both_days_restricted_error(text, "and")
     return ("?", relative) if relative else None
 
@@ -87,8 +87,8 @@ def _days(text: str, day: str, weekday: str) -> tuple[str, str]:
     is enough. A field that matches every day can be dropped. If both fields restrict the days, EventBridge cannot
     express the schedule.
     """
-    every_day = DAY.values(day) == DAY.full
-    every_weekday = CRON_WEEKDAY.values(weekday) == CRON_WEEKDAY.full
+    every_day = DAY.values(day) == DAY.all_values
+    every_weekday = CRON_WEEKDAY.values(weekday) == CRON_WEEKDAY.all_values
     both_must_match = day.startswith("*") or weekday.startswith("*")
     if every_day and every_weekday:
         return "*", "?"
@@ -118,7 +118,7 @@ def _weekdays(values: frozenset[int]) -> str:
 def _render(field: Field, text: str) -> str:
     """Render a field using only the syntax that EventBridge defines: `*`, numbers, ranges, lists and `first/step`."""
     values = field.values(text)
-    if values == field.full:
+    if values == field.all_values:
         return "*"
     if text.startswith("*/") and "," not in text and len(values) > 1:
         return f"{field.low}/{text[2:]}"

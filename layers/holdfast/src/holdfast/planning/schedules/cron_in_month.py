@@ -8,7 +8,7 @@ or the last Saturday. Source: EventBridge user guide, "Cron expressions referenc
 import re
 
 from holdfast.errors import InvalidInputError
-from holdfast.planning.schedules.cron_fields import CRON_WEEKDAY, DAY, SIX, WEEKDAYS
+from holdfast.planning.schedules.cron_fields import CRON_WEEKDAY, DAY, EVENTBRIDGE_FIELDS, WEEKDAYS
 
 _DAY = re.compile(r"L|LW|([0-9]{1,2})W")
 _WEEKDAY = re.compile(
@@ -34,18 +34,22 @@ def weekday_in_month(weekday: str, *, crontab: bool = False) -> str | None:
     """
     if crontab and weekday.upper() == "L":
         hint = 'for the last day of every month write "0 3 L * *"; for every Saturday write "0 3 * * SAT"'
-        raise CRON_WEEKDAY.wrong(weekday, "does not specify a weekday", hint)
+        raise CRON_WEEKDAY.error(weekday, "does not specify a weekday", hint)
     match = _WEEKDAY.fullmatch(weekday.upper())
     if match is None:
         return None
     day = match["last"] or match["last_of"] or match["nth"]
     suffix = f"#{int(match['number'])}" if match["number"] else "L"
     if match["number"] and not 1 <= int(match["number"]) <= len(_ORDINALS):
-        raise SIX.weekday.wrong(weekday, "has a count outside 1-5: a month has at most five of a weekday")
+        raise EVENTBRIDGE_FIELDS.weekday.error(
+            weekday, "has a count outside 1-5: a month has at most five of a weekday"
+        )
     if not crontab:
         if day == "0":
-            raise SIX.weekday.wrong(weekday, "is outside 1-7", f"EventBridge counts from Sunday = 1: write 1{suffix}")
-        (number,) = SIX.weekday.values(day)
+            raise EVENTBRIDGE_FIELDS.weekday.error(
+                weekday, "is outside 1-7", f"EventBridge counts from Sunday = 1: write 1{suffix}"
+            )
+        (number,) = EVENTBRIDGE_FIELDS.weekday.values(day)
         return f"{number}{suffix}"
     (number,) = CRON_WEEKDAY.values(day)
     if day.isdecimal() and day != "0":

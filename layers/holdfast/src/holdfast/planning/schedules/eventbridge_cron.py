@@ -6,19 +6,19 @@ halfway through `cluster apply`.
 
 from holdfast.errors import InvalidInputError
 from holdfast.planning.schedules.cron import never_fires
-from holdfast.planning.schedules.cron_fields import SIX, days_exist
+from holdfast.planning.schedules.cron_fields import EVENTBRIDGE_FIELDS, days_exist
 from holdfast.planning.schedules.cron_in_month import is_day_in_month, weekday_in_month
 
 # EventBridge Scheduler API reference, CreateSchedule, ScheduleExpression.
 _MAX_EXPRESSION_LENGTH = 256
 
 
-def check_six(text: str) -> str:
+def normalize_six_fields(text: str) -> str:
     """Return the normalized `cron(…)`. Raises InvalidInputError `cron_invalid` or `cron_never_fires`."""
     minute, hour, day, month, weekday, year = text.upper().split()
-    SIX.minute.values(minute)
-    SIX.hour.values(hour)
-    months, years = SIX.month.values(month), SIX.year.values(year)
+    EVENTBRIDGE_FIELDS.minute.values(minute)
+    EVENTBRIDGE_FIELDS.hour.values(hour)
+    months, years = EVENTBRIDGE_FIELDS.month.values(month), EVENTBRIDGE_FIELDS.year.values(year)
     if (day == "?") == (weekday == "?"):
         raise InvalidInputError(
             "cron_invalid",
@@ -42,8 +42,8 @@ def check_six(text: str) -> str:
 def _days(day: str) -> frozenset[int]:
     """Return the days of the month on which the schedule can fire. L and LW occur in every month."""
     if is_day_in_month(day):
-        return SIX.day.values(day.removesuffix("W")) if day[0] != "L" else frozenset({1})
-    return SIX.day.values(day)
+        return EVENTBRIDGE_FIELDS.day.values(day.removesuffix("W")) if day[0] != "L" else frozenset({1})
+    return EVENTBRIDGE_FIELDS.day.values(day)
 
 
 def _normalize_weekday(weekday: str) -> str:
@@ -53,10 +53,10 @@ def _normalize_weekday(weekday: str) -> str:
     if relative := weekday_in_month(weekday):
         return relative
     if "/" in weekday:
-        raise SIX.weekday.wrong(
+        raise EVENTBRIDGE_FIELDS.weekday.error(
             weekday, "has a step, which EventBridge does not support here", "list the days: MON,WED,FRI"
         )
-    SIX.weekday.values(weekday)
+    EVENTBRIDGE_FIELDS.weekday.values(weekday)
     return weekday
 
 

@@ -12,7 +12,7 @@ from functools import cached_property, lru_cache
 from itertools import pairwise
 from zoneinfo import ZoneInfo
 
-from holdfast.planning.schedules.cron_fields import SIX
+from holdfast.planning.schedules.cron_fields import EVENTBRIDGE_FIELDS
 
 _UNITS = {"minute": timedelta(minutes=1), "hour": timedelta(hours=1), "day": timedelta(days=1)}
 # How far to search for a firing. Any eight years contain every date, even 29 February (2100 is not a leap year).
@@ -28,7 +28,7 @@ class Rate:
     interval: timedelta
 
     @property
-    def most_a_day(self) -> int:
+    def max_per_day(self) -> int:
         return timedelta(days=1) // self.interval
 
     def shortest_span(self, count: int) -> timedelta:
@@ -44,23 +44,26 @@ class Cron:
 
     @cached_property
     def _times(self) -> tuple[time, ...]:
-        hours, minutes = SIX.hour.values(self.fields[1]), SIX.minute.values(self.fields[0])
+        hours, minutes = (
+            EVENTBRIDGE_FIELDS.hour.values(self.fields[1]),
+            EVENTBRIDGE_FIELDS.minute.values(self.fields[0]),
+        )
         return tuple(time(hour, minute) for hour in sorted(hours) for minute in sorted(minutes))
 
     @cached_property
     def _months(self) -> frozenset[int]:
-        return SIX.month.values(self.fields[3])
+        return EVENTBRIDGE_FIELDS.month.values(self.fields[3])
 
     @cached_property
     def _years(self) -> frozenset[int]:
-        return SIX.year.values(self.fields[5])
+        return EVENTBRIDGE_FIELDS.year.values(self.fields[5])
 
     @cached_property
     def _zone(self) -> ZoneInfo:
         return ZoneInfo(self.timezone)
 
     @property
-    def most_a_day(self) -> int:
+    def max_per_day(self) -> int:
         """The number of firings on a matching day."""
         return len(self._times)
 
@@ -71,11 +74,11 @@ class Cron:
         later = [*minutes[remainder:], *(minute + 24 * 60 for minute in minutes[:remainder])]
         return timedelta(days=days, minutes=min(end - start for start, end in zip(minutes, later, strict=True)))
 
-    def last(self, until: datetime) -> datetime | None:
+    def last_firing(self, until: datetime) -> datetime | None:
         """Return the last firing at or before `until`."""
         return next(self._past_firings(until), None)
 
-    def following(self, after: datetime) -> datetime | None:
+    def next_firing(self, after: datetime) -> datetime | None:
         """Return the first firing after `after`, or None."""
         for day in _days_from(after.astimezone(self._zone).date(), _HORIZON.days):
             moments = (self._to_utc(day, each) for each in self._times) if self._fires_on(day) else ()
@@ -84,11 +87,11 @@ class Cron:
                 return firing
         return None
 
-    def count(self, after: datetime, until: datetime, *, most: int) -> int:
-        """Count the firings in (after, until], up to `most`."""
+    def count(self, after: datetime, until: datetime, *, limit: int) -> int:
+        """Count the firings in (after, until], up to `limit`."""
         total = 0
         for moment in self._past_firings(until):
-            if moment <= after or total == most:
+            if moment <= after or total == limit:
                 break
             total += 1
         return total
@@ -97,7 +100,7 @@ class Cron:
         """Return the longest gap between firings in the coming year, or None if there are fewer than two."""
         return _longest_gap(self, now.astimezone(self._zone).date())
 
-    def gap_from(self, first: date) -> timedelta | None:
+    def longest_gap_from(self, first: date) -> timedelta | None:
         days = [day for day in _days_from(first, _YEAR_AHEAD.days) if self._fires_on(day)]
         times = [datetime.combine(first, each) for each in self._times]
         within = [later - earlier for earlier, later in pairwise(times)]
@@ -137,7 +140,7 @@ class Cron:
 @lru_cache(maxsize=1024)
 def _longest_gap(schedule: Cron, first: date) -> timedelta | None:
     """Cache the gap per expression and day: a thousand clusters share a handful of expressions."""
-    return schedule.gap_from(first)
+    return schedule.longest_gap_from(first)
 
 
 def parse_expression(expression: str, timezone: str) -> Cron | Rate:
@@ -163,7 +166,7 @@ def _matches_day(field: str, day: date) -> bool:
     if field.endswith("W"):
         number = int(field[:-1])
         return number <= last and day == _nearest_working_day(day.replace(day=number))
-    return day.day in SIX.day.values(field)
+    return day.day in EVENTBRIDGE_FIELDS.day.values(field)
 
 
 def _nearest_working_day(day: date) -> date:
@@ -183,7 +186,9 @@ def _matches_weekday(field: str, day: date) -> bool:
         return number == 7
     if "#" in field:
         name, _, nth = field.partition("#")
-        return number in SIX.weekday.values(name) and (day.day - 1) // 7 + 1 == int(nth)
+        return number in EVENTBRIDGE_FIELDS.weekday.values(name) and (day.day - 1) // 7 + 1 == int(nth)
     if field.endswith("L"):
-        return number in SIX.weekday.values(field[:-1]) and day.day + 7 > monthrange(day.year, day.month)[1]
-    return number in SIX.weekday.values(field)
+        return (
+            number in EVENTBRIDGE_FIELDS.weekday.values(field[:-1]) and day.day + 7 > monthrange(day.year, day.month)[1]
+        )
+    return number in EVENTBRIDGE_FIELDS.weekday.values(field)

@@ -42,7 +42,7 @@ class ObservedBackup:
         return min(self.taken_at, self.stored_at)
 
     @property
-    def from_the_future(self) -> bool:
+    def is_future_dated(self) -> bool:
         return self.taken_at > self.stored_at + CLOCK_SKEW
 
 
@@ -59,18 +59,18 @@ class Expectation(Model):
 
 def freshness(
     spec: ClusterSpec,
-    seen: Sequence[ObservedBackup],
-    found: Sequence[Finding],
+    observed: Sequence[ObservedBackup],
+    other_findings: Sequence[Finding],
     suspicious: Sequence[Finding],
     now: datetime,
 ) -> Freshness:
-    """Evaluate a cluster's freshness from the newest backup in `seen`.
+    """Evaluate a cluster's freshness from the newest backup in `observed`.
 
-    `suspicious` holds the findings about that backup's content, and `found` holds all other findings so far.
+    `suspicious` holds the findings about that backup's content, and `other_findings` holds all other findings so far.
     """
-    newest = max(seen, key=lambda each: each.at, default=None)
+    newest = max(observed, key=lambda each: each.at, default=None)
     expected = expectation(spec, newest.at if newest else None, now)
-    findings = [*found, *_clock_findings(spec, seen, newest, now)]
+    findings = [*other_findings, *_clock_findings(spec, observed, newest, now)]
     state = _state(spec, newest, expected, now)
     findings += _late_findings(spec, state, newest, expected)
     return Freshness(
@@ -86,7 +86,7 @@ def freshness(
     )
 
 
-def unknown(cluster_id: str, error: HoldfastError) -> Freshness:
+def unknown_freshness(cluster_id: str, error: HoldfastError) -> Freshness:
     """Return the result of a failed check, which must not be mistaken for "no backups"."""
     level = "warn" if isinstance(error, TransientError) else "refuse"
     return Freshness(
@@ -94,7 +94,7 @@ def unknown(cluster_id: str, error: HoldfastError) -> Freshness:
     )
 
 
-def expectation(spec: ClusterSpec, at: datetime | None, now: datetime) -> Expectation:
+def expectation(spec: ClusterSpec, last_backup_at: datetime | None, now: datetime) -> Expectation:
     request = schedule_request(spec)
     if request is None or not request.enabled:
         return Expectation(longest=None, missed=0)
@@ -105,12 +105,12 @@ def expectation(spec: ClusterSpec, at: datetime | None, now: datetime) -> Expect
     extra_intervals = 1 if request.adopt else 0
     if isinstance(firings, Cron):
         gap = firings.longest_gap(now)
-        missed = 0 if at is None else firings.count(at, cutoff, most=MAX_MISSED)
+        missed = 0 if last_backup_at is None else firings.count(last_backup_at, cutoff, limit=MAX_MISSED)
         return Expectation(
             longest=None if gap is None else gap * (1 + extra_intervals) + grace,
             missed=max(0, missed - extra_intervals),
         )
-    missed = 0 if at is None else min(MAX_MISSED, max(0, (cutoff - at) // firings.interval))
+    missed = 0 if last_backup_at is None else min(MAX_MISSED, max(0, (cutoff - last_backup_at) // firings.interval))
     return Expectation(
         longest=firings.interval * (1 + extra_intervals) + grace, missed=max(0, missed - extra_intervals)
     )
@@ -129,7 +129,7 @@ def _state(spec: ClusterSpec, newest: ObservedBackup | None, expected: Expectati
 
 
 def _clock_findings(
-    spec: ClusterSpec, seen: Sequence[ObservedBackup], newest: ObservedBackup | None, now: datetime
+    spec: ClusterSpec, observed: Sequence[ObservedBackup], newest: ObservedBackup | None, now: datetime
 ) -> list[Finding]:
     if newest is not None and newest.at > now + CLOCK_SKEW:
         text = (
@@ -137,7 +137,7 @@ def _clock_findings(
             f"{now:%Y-%m-%d %H:%M}"
         )
         return [_finding("refuse", "clock_suspect", text, "Correct the clock of the machine that runs the check.")]
-    future_dated = [each for each in seen if each.from_the_future]
+    future_dated = [each for each in observed if each.is_future_dated]
     if not future_dated:
         return []
     backup = future_dated[0]
@@ -171,15 +171,15 @@ def codes(cluster: Freshness) -> tuple[str, ...]:
     return tuple(sorted({finding.code for finding in cluster.findings}))
 
 
-def changes(report: FreshnessReport, told: Mapping[str, Sequence[str]]) -> FreshnessChange | None:
+def changes(report: FreshnessReport, reported: Mapping[str, Sequence[str]]) -> FreshnessChange | None:
     """Return what changed since the last notification, or None.
 
-    `told` maps each cluster to the finding codes that were last reported. Transient errors do not count as changes.
+    `reported` maps each cluster to the finding codes that were last reported. Transient errors do not count as changes.
     """
     checked = [each for each in report.clusters if not _is_transient(each)]
-    worse = [each for each in checked if codes(each) and codes(each) != tuple(told.get(each.cluster_id, ()))]
+    worse = [each for each in checked if codes(each) and codes(each) != tuple(reported.get(each.cluster_id, ()))]
     with_findings = {each.cluster_id for each in report.clusters if codes(each)}
-    cleared = sorted(name for name, before in told.items() if before and name not in with_findings)
+    cleared = sorted(name for name, before in reported.items() if before and name not in with_findings)
     if not worse and not cleared:
         return None
     return FreshnessChange(checked_at=report.checked_at, worse=tuple(worse), cleared=tuple(cleared))

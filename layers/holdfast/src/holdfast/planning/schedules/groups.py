@@ -9,11 +9,11 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 
 
-def leads(spec: ClusterSpec) -> bool:
+def is_group_leader(spec: ClusterSpec) -> bool:
     return spec.schedule is not None and spec.schedule.group
 
 
-def of_group(specs: Iterable[ClusterSpec], group: str) -> tuple[ClusterSpec, ...]:
+def group_members(specs: Iterable[ClusterSpec], group: str) -> tuple[ClusterSpec, ...]:
     """Return the group in backup order: the leader, then the rest by id. Raises PermanentError `group_unknown`."""
     members = [spec for spec in specs if spec.group == group]
     if not members:
@@ -22,13 +22,15 @@ def of_group(specs: Iterable[ClusterSpec], group: str) -> tuple[ClusterSpec, ...
             f"no registered cluster belongs to the group {group}",
             hint="Set `group` in a cluster's file. To list the clusters: holdfast cluster list",
         )
-    return tuple(sorted(members, key=lambda spec: (not leads(spec), spec.id)))
+    return tuple(sorted(members, key=lambda spec: (not is_group_leader(spec), spec.id)))
 
 
 def refuse_second_leader(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> None:
     """Raise RefusedError `group_scheduled` if the group has another leader, which would duplicate its backups."""
-    other = next((each for each in specs if each.id != spec.id and each.group == spec.group and leads(each)), None)
-    if leads(spec) and other is not None:
+    other = next(
+        (each for each in specs if each.id != spec.id and each.group == spec.group and is_group_leader(each)), None
+    )
+    if is_group_leader(spec) and other is not None:
         raise RefusedError(
             "group_scheduled",
             f"the schedule of {other.id} already backs up the group {spec.group}",
@@ -36,9 +38,9 @@ def refuse_second_leader(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> Non
         )
 
 
-def as_scheduled(specs: Sequence[ClusterSpec]) -> tuple[ClusterSpec, ...]:
+def with_effective_schedules(specs: Sequence[ClusterSpec]) -> tuple[ClusterSpec, ...]:
     """Return the specs with their effective schedules: their own, or else their group's."""
-    schedules = {spec.group: spec.schedule for spec in specs if leads(spec)}
+    schedules = {spec.group: spec.schedule for spec in specs if is_group_leader(spec)}
     return tuple(
         spec.model_copy(update={"schedule": schedules[spec.group]})
         if spec.schedule is None and spec.group in schedules

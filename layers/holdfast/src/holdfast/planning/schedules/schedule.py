@@ -5,8 +5,8 @@ import re
 from holdfast.errors import InvalidInputError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import ScheduleRequest
-from holdfast.planning.schedules.cron import expand_macro, five_to_six
-from holdfast.planning.schedules.eventbridge_cron import check_six
+from holdfast.planning.schedules.cron import expand_macro, to_eventbridge_cron
+from holdfast.planning.schedules.eventbridge_cron import normalize_six_fields
 
 _RATE = re.compile(r"([0-9]{1,6})\s+(minute|hour|day)s?")
 WATCH_WINDOW_MINUTES = 10
@@ -35,7 +35,7 @@ def schedule_request(spec: ClusterSpec) -> ScheduleRequest | None:
 
 def watch_request(spec: ClusterSpec) -> ScheduleRequest | None:
     """Return the schedule of the version watch, or None. Raises InvalidInputError `rate_invalid`."""
-    watch = spec.watched
+    watch = spec.effective_version_watch
     if watch is None:
         return None
     return ScheduleRequest(
@@ -61,9 +61,9 @@ def cron_expression(text: str) -> str:
     fields = expand_macro(unwrapped)
     count = len(fields.split())
     if count == 5:
-        return five_to_six(fields)
+        return to_eventbridge_cron(fields)
     if count == 6:
-        return check_six(fields)
+        return normalize_six_fields(fields)
     raise InvalidInputError(
         "cron_invalid",
         f"cron {text[:100]!r} has {count} fields",

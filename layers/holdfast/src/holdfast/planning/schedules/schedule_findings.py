@@ -15,9 +15,9 @@ from holdfast.planning.schedules.schedule_load import busiest_minute
 from holdfast.planning.text.name_lists import summarize
 
 # Warn if this many backups start at once. It is a tenth of the default concurrency quota of the whole account.
-MANY = 100
+BURST_THRESHOLD = 100
 # A concurrency quota up to this value counts as reduced. The default is 1,000, but a new account often has 10.
-REDUCED = 100
+LOW_QUOTA_THRESHOLD = 100
 _RAISE_QUOTA = (
     "aws service-quotas request-service-quota-increase --service-code lambda --quota-code L-B99A9384 "
     "--desired-value 1000"
@@ -113,13 +113,13 @@ def _concurrency_findings(
             f"only {concurrency} functions at once: the remaining backups and all other functions have to wait",
             f"{spread_hint} Or raise the quota: {_RAISE_QUOTA}",
         )
-    elif load is not None and load.at_once >= MANY:
+    elif load is not None and load.at_once >= BURST_THRESHOLD:
         yield warn(
             "schedules_at_once",
             f"{load.at_once} backups begin in the same minute ({load.moment:%a %H:%M} UTC), without a start window",
             spread_hint,
         )
-    elif concurrency is not None and concurrency <= REDUCED:
+    elif concurrency is not None and concurrency <= LOW_QUOTA_THRESHOLD:
         yield info(
             "concurrency_reduced",
             f"this account can run only {concurrency} functions at once, as is common for new accounts, which often "

@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 from holdfast.models.base import Model, Utc
 from holdfast.models.schedule import ScheduleRequest
-from holdfast.planning.schedules.cron_fields import SIX
+from holdfast.planning.schedules.cron_fields import EVENTBRIDGE_FIELDS
 from holdfast.planning.schedules.firings import Cron, parse_expression
 
 # Long enough to include weekly schedules.
@@ -66,11 +66,14 @@ def _firings(expression: str, timezone: str, origin: datetime | None, now: datet
 
 def _cron_firings(schedule: Cron, now: datetime) -> Iterator[datetime]:
     zone = ZoneInfo(schedule.timezone)
-    minutes, hours = SIX.minute.values(schedule.fields[0]), SIX.hour.values(schedule.fields[1])
+    minutes, hours = (
+        EVENTBRIDGE_FIELDS.minute.values(schedule.fields[0]),
+        EVENTBRIDGE_FIELDS.hour.values(schedule.fields[1]),
+    )
     for days_ago in range(_LOOKBACK_DAYS):
         day = now.astimezone(zone).date() - timedelta(days=days_ago)
         midnight = datetime.combine(day, time.min, zone).astimezone(UTC)
-        if schedule.count(midnight - timedelta(seconds=1), midnight + timedelta(hours=23, minutes=59), most=1):
+        if schedule.count(midnight - timedelta(seconds=1), midnight + timedelta(hours=23, minutes=59), limit=1):
             for hour in hours:
                 for minute in minutes:
                     yield datetime.combine(day, time(hour, minute), zone).astimezone(UTC)

@@ -45,9 +45,9 @@ def _frequency_warnings(spec: ClusterSpec, request: ScheduleRequest) -> tuple[st
     keep_count = max(spec.retention.keep_last, spec.retention.keep_at_least)
     covered = firings.shortest_span(keep_count)
     kept_for = max(covered, _calendar_retention(spec.retention))
-    if firings.most_a_day <= _MAX_BACKUPS_PER_DAY and kept_for >= _MIN_RETENTION:
+    if firings.max_per_day <= _MAX_BACKUPS_PER_DAY and kept_for >= _MIN_RETENTION:
         return ()
-    text = f"the schedule starts {firings.most_a_day} backups a day"
+    text = f"the schedule starts {firings.max_per_day} backups a day"
     if kept_for < _MIN_RETENTION:
         subject = f"the newest {keep_count} cover" if covered == kept_for else "the retained backups cover"
         text += f", and {subject} {_describe(kept_for)}"
@@ -56,7 +56,7 @@ def _frequency_warnings(spec: ClusterSpec, request: ScheduleRequest) -> tuple[st
 
 def _calendar_retention(rule: RetentionSpec) -> timedelta:
     """Return how far back the time-based rules keep backups."""
-    numbers = rule.numbers
+    numbers = rule.active_rules
     spans = [period * (numbers.get(name, 1) - 1) for name, period in _PERIODS.items()]
     return max(timedelta(days=rule.keep_days), *spans)
 

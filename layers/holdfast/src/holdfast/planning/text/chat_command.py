@@ -48,28 +48,28 @@ _DASH_WITHOUT_SPACE = re.compile(r"(?<=\w)[\u2013-\u2015](?=(?:allow|mode|new\Wh
 
 @dataclass(frozen=True)
 class ChatCommand:
-    """A parsed command. `words` are its arguments, with ids in canonical case."""
+    """A parsed command. `args` are its arguments, with ids in canonical case."""
 
     name: str
-    words: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
     allow: tuple[str, ...] = ()
     mode: str = "etcd"
 
     @property
     def command_line(self) -> str:
         """The equivalent command line."""
-        words = " ".join(self.words)
+        words = " ".join(self.args)
         options = "".join(f" --allow {code}" for code in self.allow)
         options += f" --mode {self.mode}" if self.mode != "etcd" else ""
         if self.name == "restore":
-            return f"holdfast restore run {words}{'' if self.words[1:] else ' latest'}{options}"
+            return f"holdfast restore run {words}{'' if self.args[1:] else ' latest'}{options}"
         return {
             "help": "holdfast --help",
             "backups": f"holdfast backup list {words}",
             "backup": f"holdfast backup run {words} --wait",
             "drills": f"holdfast drill list {words}",
             "drill": f"holdfast drill run {words} --wait",
-            "run": f"holdfast run show {' --cluster '.join(self.words)}",
+            "run": f"holdfast run show {' --cluster '.join(self.args)}",
         }.get(self.name, f"holdfast status {words}".strip())
 
 
@@ -78,12 +78,12 @@ def clean(word: str) -> str:
     return _DASHES.sub("-", word).strip(_PUNCTUATION + " ")
 
 
-def typed_id(text: str) -> str:
+def normalize_id(text: str) -> str:
     """Normalize a typed cluster id, which a phone may have capitalized."""
     return clean("".join(_visible_characters(text))).lower()
 
 
-def read(text: str) -> ChatCommand:
+def parse_command(text: str) -> ChatCommand:
     """Parse a command. Raises InvalidInputError `chat_command_invalid` with a suggestion."""
     normalized = _DASH_WITHOUT_SPACE.sub(" --", "".join(_visible_characters(text)))
     words = [word for each in normalized.split() if (word := clean(each)).strip("-")]

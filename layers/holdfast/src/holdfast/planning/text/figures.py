@@ -26,7 +26,7 @@ def human_seconds(seconds: float) -> str:
     return f"{hours} h {minutes:02} min" if hours else f"{minutes} min {rest:02} s"
 
 
-def lasted(began: datetime, ended: datetime) -> str:
+def format_elapsed(began: datetime, ended: datetime) -> str:
     return human_seconds((ended - began).total_seconds())
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.run import Outcome, RunRecord
-from holdfast.models.words import plain
+from holdfast.models.text import sanitize
 from holdfast.planning.text.figures import moment
 
 BACKUP_FAILED, CHANGE_FAILED = "backup_failed", "change_failed"
@@ -43,6 +43,6 @@ def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:
 
 def _finding(code: str, outcome: Outcome) -> Finding:
     error = outcome.error
-    detail = f": {plain(error.message, _MAX_MESSAGE_LENGTH)} [{error.shown}]" if error else ""
+    detail = f": {sanitize(error.message, _MAX_MESSAGE_LENGTH)} [{error.display_code}]" if error else ""
     hint = (error.hint if error else "") or f"holdfast run show {outcome.run_id}"
     return refuse(code, f"the last {outcome.job} failed at {moment(outcome.finished_at)}{detail}", hint)

@@ -6,10 +6,10 @@ _MAX_NAMES = 8
 
 
 def summarize(names: Iterable[str]) -> str:
-    return first_of(sorted(names), _MAX_NAMES)
+    return join_first(sorted(names), _MAX_NAMES)
 
 
-def first_of(names: Sequence[str], most: int) -> str:
-    """Join the first `most` names in their given order, and count the rest."""
-    more = len(names) - most
-    return ", ".join(names[:most]) + (f" and {more} more" if more > 0 else "")
+def join_first(names: Sequence[str], limit: int) -> str:
+    """Join the first `limit` names in their given order, and count the rest."""
+    more = len(names) - limit
+    return ", ".join(names[:limit]) + (f" and {more} more" if more > 0 else "")

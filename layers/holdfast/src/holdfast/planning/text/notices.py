@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from holdfast.chat.plain_text import inert
+from holdfast.chat.plain_text import neutralize
 from holdfast.models.notice import Alarm, Notice, SnsMessage
 from holdfast.models.run import Outcome
 
@@ -15,7 +15,7 @@ from holdfast.models.run import Outcome
 _HEADER_LIMIT = 150
 _SECTION_LIMIT = 2900
 
-SIGNATURE = "X-Holdfast-Signature"
+SIGNATURE_HEADER = "X-Holdfast-Signature"
 
 
 def notice_of(message: SnsMessage) -> Notice:
@@ -65,11 +65,11 @@ def amazon_q_body(notice: Notice) -> str:
     outcome = notice.outcome
     awaits_approval = outcome is not None and outcome.status == "running"
     # For a restore that awaits approval, the subject says "running", so use the first line of the text instead.
-    title = inert(_truncate(notice.text.partition("\n")[0] if awaits_approval else notice.subject, _HEADER_LIMIT))
+    title = neutralize(_truncate(notice.text.partition("\n")[0] if awaits_approval else notice.subject, _HEADER_LIMIT))
     content: dict[str, Any] = {
         "textType": "client-markdown",
         "title": title,
-        "description": f"```\n{inert(_truncate(notice.text.strip(), _SECTION_LIMIT))}\n```",
+        "description": f"```\n{neutralize(_truncate(notice.text.strip(), _SECTION_LIMIT))}\n```",
     }
     metadata: dict[str, Any] = {"summary": title, "eventType": notice.kind, "enableCustomActions": True}
     if outcome:

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from holdfast.models.freshness import Freshness
 from holdfast.models.report import ClusterReport, FleetReport
 from holdfast.models.status import ClusterStatus
-from holdfast.planning.drills.results import caveat
+from holdfast.planning.drills.results import decryption_caveat
 from holdfast.planning.text.figures import age, human_seconds
 from holdfast.planning.text.name_lists import summarize
 
@@ -32,7 +32,7 @@ def status_cells(cluster: ClusterStatus) -> StatusCells:
         cluster=cluster.cluster_id,
         driver=cluster.driver or "-",
         last_verified=f"{age(cluster.age_s)} ago" if cluster.age_s is not None else "-",
-        expected=expected(cluster),
+        expected=expected_age(cluster),
         state=cluster.state,
         next_backup=_next_backup(cluster),
         runs_now=", ".join(f"{run.job}: {run.phase}" for run in cluster.runs) or "-",
@@ -47,10 +47,10 @@ def last_restored(cluster: Freshness) -> str:
     restored = cluster.last_restored
     if restored is None:
         return "-"
-    return f"{age(restored.age_s)} ago, in {human_seconds(restored.restore_seconds)}{caveat(restored)}"
+    return f"{age(restored.age_s)} ago, in {human_seconds(restored.restore_seconds)}{decryption_caveat(restored)}"
 
 
-def expected(cluster: Freshness) -> str:
+def expected_age(cluster: Freshness) -> str:
     """Format the maximum expected age of the last verified backup."""
     return "-" if cluster.expected_s is None else f"within {age(cluster.expected_s)}"
 
@@ -73,7 +73,7 @@ def headline(clusters: Sequence[Freshness]) -> str:
 _REFUSAL_LABELS = {"restore_needs_nodes": "database only", "run_at_work": "restore running"}
 
 
-def tested(report: FleetReport) -> str:
+def tested_summary(report: FleetReport) -> str:
     """Return the headline of the fleet page."""
     if not report.clusters:
         return "No cluster is registered"
@@ -81,7 +81,7 @@ def tested(report: FleetReport) -> str:
     return f"{len(report.tested)} of {count} {'cluster' if count == 1 else 'clusters'} proven restorable by a drill"
 
 
-def restorable(report: FleetReport) -> str:
+def restorable_summary(report: FleetReport) -> str:
     """Report how many clusters have a recent backup that a restore would accept, whether or not a drill tested it."""
     if not report.clusters:
         return "No cluster is registered"
@@ -90,7 +90,7 @@ def restorable(report: FleetReport) -> str:
     return f"{len(report.restorable)} of {count} {noun} can be restored from a backup of the last 24 hours"
 
 
-def database_only(report: FleetReport) -> str:
+def database_only_summary(report: FleetReport) -> str:
     """Name the clusters that Holdfast cannot restore because it has no access to their nodes; "" if none."""
     names = report.database_only
     if not names:
@@ -102,7 +102,7 @@ def database_only(report: FleetReport) -> str:
 class Obstacle(NamedTuple):
     """Why a cluster is not restorable: a label, a sentence and a hint."""
 
-    short: str
+    label: str
     text: str
     hint: str
 
@@ -118,7 +118,7 @@ def obstacle(cluster: ClusterReport) -> Obstacle | None:
         return Obstacle("suspicious backup", status.findings[-1].text, status.findings[-1].hint)
     if failure := status.drill_failure:
         return Obstacle("drill failed", failure.text, failure.hint)
-    if not cluster.recent:
+    if not cluster.has_recent_backup:
         return _no_recent_backup(status)
     if refusal is None:
         return None

@@ -46,8 +46,8 @@ class Output:
 class Execution:
     """A running program. `exit_code` is set once `messages` is exhausted."""
 
-    def __init__(self, opened: websockets.WebSocket, container: Container, timeout_s: float) -> None:
-        self._connection = opened
+    def __init__(self, connection: websockets.WebSocket, container: Container, timeout_s: float) -> None:
+        self._connection = connection
         self._container = container
         self._timeout_s = timeout_s
         self._deadline = time.monotonic() + timeout_s
@@ -102,7 +102,7 @@ class Execution:
 
 
 @contextmanager
-def running(
+def start_execution(
     api: KubernetesApi, container: Container, argv: Sequence[str], *, stdin: bool, timeout_s: float
 ) -> Iterator[Execution]:
     """Start a program. Leaving the `with` block closes the connection, and the program gets a broken pipe."""
@@ -132,7 +132,7 @@ def execute(
     """
     buffers: dict[int, bytearray] = {STDOUT: bytearray(), STDERR: bytearray()}
     truncated = False
-    with running(api, container, argv, stdin=bool(stdin), timeout_s=timeout_s) as execution:
+    with start_execution(api, container, argv, stdin=bool(stdin), timeout_s=timeout_s) as execution:
         execution.send(stdin)
         for channel, data in execution.messages():
             remaining = limit - len(buffers[channel])

@@ -23,10 +23,10 @@ _UNAUTHORIZED_HINT = (
 )
 
 
-def response_error(doing: str, status: int, body: bytes) -> HoldfastError:
-    """Return the error for an unsuccessful response. `doing` completes the phrase "could not …"."""
+def response_error(action: str, status: int, body: bytes) -> HoldfastError:
+    """Return the error for an unsuccessful response. `action` completes the phrase "could not …"."""
     detail = _message_of(body) or f"HTTP status {status}"
-    message = f"could not {doing}: {detail}"
+    message = f"could not {action}: {detail}"
     if status == 401:
         return PermanentError("kubernetes_unauthorized", message, hint=_UNAUTHORIZED_HINT)
     if status == 403:
@@ -100,7 +100,7 @@ def connection_error(server: str, error: BaseException) -> HoldfastError:
             )
     return TransientError(
         "kubernetes_unreachable",
-        f"{server}: {reason(error)}",
+        f"{server}: {describe_cause(error)}",
         hint="Check the server's address, routes and security groups.",
     )
 
@@ -125,7 +125,7 @@ def cause_chain(error: BaseException | None) -> list[BaseException]:
     return chain
 
 
-def reason(error: BaseException) -> str:
+def describe_cause(error: BaseException) -> str:
     """Return the root cause in a few words, without the URL that urllib3 adds."""
     for cause in cause_chain(error):
         if isinstance(cause, OSError) and cause.strerror:

@@ -57,14 +57,14 @@ def hosted_etcd_pods(api: KubernetesApi, namespace: str) -> tuple[EtcdPod, ...]:
     )
 
 
-def etcd_pods(api: KubernetesApi, places: Sequence[tuple[str, str]] = ETCD_POD_SELECTORS) -> tuple[EtcdPod, ...]:
-    """List the etcd pods, sorted by node, using the first (namespace, label selector) in `places` that finds pods.
+def etcd_pods(api: KubernetesApi, selectors: Sequence[tuple[str, str]] = ETCD_POD_SELECTORS) -> tuple[EtcdPod, ...]:
+    """List the etcd pods, sorted by node, using the first (namespace, label selector) in `selectors` that finds pods.
 
     Denied access to one namespace is ignored if another namespace has etcd pods. Raises PermanentError
     `kubernetes_no_etcd_pods` if etcd is external or hidden by the provider.
     """
     denied: PermanentError | None = None
-    for namespace, labels in places:
+    for namespace, labels in selectors:
         try:
             resources = api.pods(namespace, labels=labels)
         except PermanentError as error:
@@ -79,7 +79,7 @@ def etcd_pods(api: KubernetesApi, places: Sequence[tuple[str, str]] = ETCD_POD_S
         raise denied
     raise PermanentError(
         "kubernetes_no_etcd_pods",
-        f"{api.server}: no etcd pods in {' or '.join(namespace for namespace, _ in places)}",
+        f"{api.server}: no etcd pods in {' or '.join(namespace for namespace, _ in selectors)}",
         hint="Use another transport: etcd is external, or hidden by the provider.",
     )
 
@@ -103,9 +103,9 @@ def control_plane_nodes(api: KubernetesApi) -> tuple[str, ...]:
     return tuple(sorted({_name(node) for label in _CONTROL_PLANE_LABELS for node in api.nodes(labels=label)}))
 
 
-def is_ready(thing: Object) -> bool:
+def is_ready(resource: Object) -> bool:
     """Return whether a pod or node has the Ready condition."""
-    conditions = (thing.get("status") or {}).get("conditions") or []
+    conditions = (resource.get("status") or {}).get("conditions") or []
     return any(each.get("type") == "Ready" and each.get("status") == "True" for each in conditions)
 
 

@@ -22,7 +22,7 @@ def chrooted(argv: tuple[str, ...]) -> tuple[str, ...]:
     return ("chroot", "/host", *argv)
 
 
-def run_text(api: KubernetesApi, pod: Container, text: str, timeout_s: float) -> str:
+def run_step_script(api: KubernetesApi, pod: Container, text: str, timeout_s: float) -> str:
     """Run a step script (transports/steps.py) and return its output.
 
     Raises TransientError `kubernetes_stream_broken` if the script is killed, for example because its pod is deleted.

@@ -16,12 +16,12 @@ from holdfast.transports.base import Capability, Running
 from holdfast.transports.failures import unknown_node, unsupported_operation
 from holdfast.transports.kubernetes import root
 from holdfast.transports.kubernetes.client import KubernetesApi, Object
-from holdfast.transports.kubernetes.exec import STDOUT, Container, execute, running
+from holdfast.transports.kubernetes.exec import STDOUT, Container, execute, start_execution
 from holdfast.transports.kubernetes.node_pod import LABEL, belongs_to_step, is_overdue, node_pod, pod_name, state_of
 from holdfast.transports.kubernetes.pods import control_plane_nodes, etcd_pod_on, is_ready
 from holdfast.transports.kubernetes.port_forward import port_forward
 from holdfast.transports.remote_files import command_failed
-from holdfast.transports.steps import STEPS, cancel_script, read_step, start_script
+from holdfast.transports.steps import STEPS_DIR, cancel_script, read_step, start_script
 
 # A pod outlives its step's timeout by this much, so that the result can still be read.
 _GRACE_S = 600
@@ -47,7 +47,7 @@ class KubernetesNodes:
         transport: KubernetesTransport,
         access: KubernetesAccess,
         *,
-        steps: str = STEPS,
+        steps: str = STEPS_DIR,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
         self._api = KubernetesApi(access)
@@ -90,7 +90,7 @@ class KubernetesNodes:
             return Running(handle=name)
         script = start_script(key, command, steps=self._steps)
         try:
-            output = root.run_text(self._api, self._container(name), script, _POLL_TIMEOUT_S)
+            output = root.run_step_script(self._api, self._container(name), script, _POLL_TIMEOUT_S)
         except HoldfastError:
             if not self._is_gone(pod):
                 raise
@@ -116,7 +116,7 @@ class KubernetesNodes:
         try:
             if state_of(pod, self._now()) == "ready":
                 script = cancel_script(key, steps=self._steps)
-                root.run_text(self._api, self._container(pod["metadata"]["name"]), script, _POLL_TIMEOUT_S)
+                root.run_step_script(self._api, self._container(pod["metadata"]["name"]), script, _POLL_TIMEOUT_S)
         finally:
             self._delete(pod)
 
@@ -132,7 +132,9 @@ class KubernetesNodes:
         # Use a dedicated pod: deleting it is the only way to stop a program that writes nothing.
         pod = self._start_pod(node)
         try:
-            with running(self._api, pod, root.chrooted(argv), stdin=False, timeout_s=_HELPER_LIFETIME_S) as execution:
+            with start_execution(
+                self._api, pod, root.chrooted(argv), stdin=False, timeout_s=_HELPER_LIFETIME_S
+            ) as execution:
 
                 def chunks() -> Iterator[bytes]:
                     stderr = b""

@@ -97,7 +97,7 @@ class _TlsSocket:
 
 
 def connect(
-    server: str, context: ssl.SSLContext, server_name: str | None, path: str, headers: list[str], doing: str
+    server: str, context: ssl.SSLContext, server_name: str | None, path: str, headers: list[str], action: str
 ) -> websockets.WebSocket:
     """Open a websocket to `path` (including the query) on `server`, with an initial timeout of CONNECT_S.
 
@@ -125,7 +125,7 @@ def connect(
             timeout=CONNECT_S,
         )
     except websockets.WebSocketBadStatusException as error:
-        failure = response_error(doing, error.status_code, _bytes(error.resp_body))
+        failure = response_error(action, error.status_code, _bytes(error.resp_body))
     except CONNECTION_ERRORS as error:
         failure = connection_error(server, error)
     else:
@@ -134,12 +134,12 @@ def connect(
     raise failure
 
 
-def hang_up(opened: websockets.WebSocket) -> None:
+def hang_up(connection: websockets.WebSocket) -> None:
     """Close without the closing handshake. Idempotent and safe from any thread."""
-    transport = opened.sock
+    transport = connection.sock
     if transport is None:
         return
-    opened.connected = False
+    connection.connected = False
     try:
         transport.shutdown(socket.SHUT_RDWR)
     except OSError:

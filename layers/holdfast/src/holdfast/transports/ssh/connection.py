@@ -137,7 +137,7 @@ def _handshake(
             raise host_key_refused(where, seen, pinned=False)
 
 
-def _was_seen(kind: str, seen: list[tuple[str, str]]) -> bool:
+def _was_seen(kind: str, offered: list[tuple[str, str]]) -> bool:
     """Return whether this key type was seen. rsa-sha2-512 and rsa-sha2-256 both use the ssh-rsa key."""
-    names = {name for name, _ in seen}
+    names = {name for name, _ in offered}
     return kind in names or ("ssh-rsa" in names and kind.startswith("rsa-sha2"))

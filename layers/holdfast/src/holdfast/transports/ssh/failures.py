@@ -1,7 +1,7 @@
 """SSH errors and their hints. No error contains a private key or a command's text."""
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.transports.ssh.negotiation import Mismatch
+from holdfast.transports.ssh.negotiation import AlgorithmMismatch
 
 _SUDO_ERRORS = (
     ("a password is required", "requires a password"),
@@ -55,23 +55,23 @@ def key_rejected(where: str, user: str) -> PermanentError:
     )
 
 
-def no_common_algorithm(where: str, found: Mismatch) -> PermanentError:
+def no_common_algorithm(where: str, mismatch: AlgorithmMismatch) -> PermanentError:
     return PermanentError(
         "ssh_algorithms_unmatched",
-        f"{where}: no {found.purpose} algorithm in common: the host offers {', '.join(found.theirs)}; Holdfast offers"
-        f" {', '.join(found.ours)}",
-        hint=f"Add one of Holdfast's algorithms to {found.option} in the host's sshd_config, for example "
-        f"{found.ours[0]}.",
+        f"{where}: no {mismatch.purpose} algorithm in common: the host offers {', '.join(mismatch.theirs)}; "
+        f"Holdfast offers {', '.join(mismatch.ours)}",
+        hint=f"Add one of Holdfast's algorithms to {mismatch.option} in the host's sshd_config, for example "
+        f"{mismatch.ours[0]}.",
     )
 
 
-def host_key_refused(where: str, seen: list[tuple[str, str]], *, pinned: bool) -> HoldfastError:
+def host_key_refused(where: str, offered: list[tuple[str, str]], *, pinned: bool) -> HoldfastError:
     """Build the error for an untrusted host key. No credentials have been sent to the host.
 
-    `seen` holds the (type, fingerprint) of each key that the host presented.
+    `offered` holds the (type, fingerprint) of each key that the host presented.
     """
-    presented = ", ".join(f"{kind} {fingerprint}" for kind, fingerprint in seen)
-    kind, fingerprint = seen[0]
+    presented = ", ".join(f"{kind} {fingerprint}" for kind, fingerprint in offered)
+    kind, fingerprint = offered[0]
     file = f"/etc/ssh/ssh_host_{kind.removeprefix('ssh-').split('-')[0]}_key.pub"
     pin = f'verify the key on the host with `ssh-keygen -lf {file}`, then pin it: host_keys: ["{fingerprint}"]'
     if pinned:

@@ -15,7 +15,7 @@ _NO_LINGER = struct.pack("ii", 1, 0)
 
 
 @contextmanager
-def forwarded(where: str, transport: paramiko.Transport, port: int, connect_s: float) -> Iterator[tuple[str, int]]:
+def forward_port(where: str, transport: paramiko.Transport, port: int, connect_s: float) -> Iterator[tuple[str, int]]:
     """Yield the listener's (host, port). If the node's port is closed, connections are reset."""
     pairs: list[tuple[socket.socket, paramiko.Channel]] = []
     threads: list[threading.Thread] = []

@@ -8,7 +8,7 @@ import paramiko
 
 
 @dataclass(frozen=True)
-class Mismatch:
+class AlgorithmMismatch:
     """An algorithm category, such as cipher, in which client and host have nothing in common.
 
     `option` is the sshd_config option that sets the host's algorithms for this category.
@@ -23,7 +23,7 @@ class Mismatch:
 class Connection(paramiko.Transport):
     _offered: dict[str, Any] | None = None
 
-    def mismatch(self) -> Mismatch | None:
+    def mismatch(self) -> AlgorithmMismatch | None:
         """Return the first category without a common algorithm.
 
         Returns None if every category has one, or if the host has not sent its algorithms yet.
@@ -39,7 +39,7 @@ class Connection(paramiko.Transport):
         ):
             for theirs in (self._offered[name] for name in names):
                 if not set(ours) & set(theirs):
-                    return Mismatch(purpose, option, tuple(ours), tuple(theirs))
+                    return AlgorithmMismatch(purpose, option, tuple(ours), tuple(theirs))
         return None
 
     def _really_parse_kex_init(self, m: Any, ignore_first_byte: bool = False) -> dict[str, Any]:

@@ -49,7 +49,7 @@ class Shell:
         begin = output.find(_RESPONSE_START)
         if begin >= 0:
             return output[begin:]
-        raise self.refused(stderr) or self._no_response(exit_code, stderr)
+        raise self.sudo_error(stderr) or self._no_response(exit_code, stderr)
 
     def output(self, argv: tuple[str, ...], data: bytes = b"", *, limit: int) -> tuple[int, bytes, bytes]:
         """Run a program as root and return (exit code, stdout, stderr), skipping any login script output."""
@@ -57,7 +57,7 @@ class Shell:
         exit_code, stdout, stderr = self.communicate(command, data, limit=limit + _MAX_LOGIN_OUTPUT_BYTES)
         _, marker, printed = stdout.partition(_MARKER)
         if not marker:
-            raise self.refused(stderr) or self._no_response(exit_code, stderr)
+            raise self.sudo_error(stderr) or self._no_response(exit_code, stderr)
         return exit_code, printed[:limit], stderr
 
     def communicate(self, command: str, data: bytes, *, limit: int) -> tuple[int, bytes, bytes]:
@@ -73,7 +73,7 @@ class Shell:
                 raise self._broken(error) from error
 
     @contextmanager
-    def streamed(self, argv: tuple[str, ...]) -> Iterator[Iterator[bytes]]:
+    def stream(self, argv: tuple[str, ...]) -> Iterator[Iterator[bytes]]:
         """Stream a program's output. `argv` is visible in the process list, so it must contain no secret."""
         with self._channel(shlex.join(["/bin/sh", "-c", _STREAM, "sh", *argv])) as channel:
             channel.settimeout(self._deadlines.exchange_s)
@@ -96,7 +96,7 @@ class Shell:
         except (paramiko.SSHException, EOFError, OSError) as error:
             raise self._broken(error) from error
         if not started:
-            raise self.refused(stderr) or self._no_response(exit_code, stderr)
+            raise self.sudo_error(stderr) or self._no_response(exit_code, stderr)
         if exit_code != 0:
             raise command_failed(self._where, name, exit_code, stderr)
 
@@ -129,7 +129,7 @@ class Shell:
         cause = self._transport.get_exception()
         return unreachable(self._where, cause if cause is not None and str(cause) else error)
 
-    def refused(self, stderr: bytes) -> HoldfastError | None:
+    def sudo_error(self, stderr: bytes) -> HoldfastError | None:
         """Return the error for a sudo failure, or None if stderr shows none."""
         return (
             None if self._user == "root" else sudo_refused(self._where, self._user, stderr.decode("utf-8", "replace"))

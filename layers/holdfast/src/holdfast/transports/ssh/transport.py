@@ -15,10 +15,10 @@ from holdfast.transports.failures import unknown_node, unsupported_operation
 from holdfast.transports.ssh import files
 from holdfast.transports.ssh.connection import SshDeadlines, connect, open_socket
 from holdfast.transports.ssh.failures import jump_channel_error, jump_unreachable, unreachable
-from holdfast.transports.ssh.forward import forwarded
+from holdfast.transports.ssh.forward import forward_port
 from holdfast.transports.ssh.keys import private_key
 from holdfast.transports.ssh.shell import Shell
-from holdfast.transports.steps import STEPS, cancel_script, read_step, start_script
+from holdfast.transports.steps import STEPS_DIR, cancel_script, read_step, start_script
 
 
 class SshNodes:
@@ -37,7 +37,7 @@ class SshNodes:
         jump_key: SshKey,
         *,
         deadlines: SshDeadlines | None = None,
-        steps: str = STEPS,
+        steps: str = STEPS_DIR,
     ) -> None:
         self._spec = transport
         self._hosts = {node.name: node for node in transport.nodes}
@@ -76,12 +76,12 @@ class SshNodes:
 
     @contextmanager
     def stream(self, node: str, argv: tuple[str, ...]) -> Iterator[Iterator[bytes]]:
-        with self._shell(node).streamed(argv) as chunks:
+        with self._shell(node).stream(argv) as chunks:
             yield chunks
 
     @contextmanager
     def port_forward(self, node: str, port: int) -> Iterator[tuple[str, int]]:
-        with forwarded(node, self._transport(node), port, self._deadlines.connect_s) as address:
+        with forward_port(node, self._transport(node), port, self._deadlines.connect_s) as address:
             yield address
 
     def exec(self, node: str, argv: tuple[str, ...], *, timeout_s: float = 30.0) -> CommandResult:  # noqa: ARG002

@@ -18,7 +18,7 @@ from holdfast.errors import HoldfastError, PermanentError
 
 DOCUMENT = "AWS-RunShellScript"
 # The time allowed for an agent to fetch a command. Systems Manager's minimum is 30 s.
-DELIVERY_S = 120
+DELIVERY_TIMEOUT_S = 120
 # The agent kills a command this many seconds after the command's own timeout.
 MARGIN_S = 60
 # A document and its parameters are limited to 64 KB, including the document's own text.
@@ -55,13 +55,13 @@ _ERRORS = AwsErrors(
 
 @dataclass(frozen=True)
 class Invocation:
-    """A command's status. `details` is the service's status text; `cut` means that `output` is truncated."""
+    """A command's status. `details` is the service's status text; `truncated` means that `output` is truncated."""
 
     state: State
     details: str = ""
     exit_code: int = -1
     output: str = ""
-    cut: bool = False
+    truncated: bool = False
 
 
 class RunCommand:
@@ -83,7 +83,7 @@ class RunCommand:
                     InstanceIds=[instance],
                     DocumentName=DOCUMENT,
                     Comment=comment[:100],
-                    TimeoutSeconds=DELIVERY_S,
+                    TimeoutSeconds=DELIVERY_TIMEOUT_S,
                     Parameters={"commands": [text], "executionTimeout": [str(timeout_s + MARGIN_S)]},
                 )
             except ClientError as error:

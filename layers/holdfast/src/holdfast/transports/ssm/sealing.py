@@ -21,13 +21,13 @@ from cryptography.hazmat.primitives.padding import PKCS7
 from pydantic import SecretStr
 
 from holdfast.errors import PermanentError
-from holdfast.transports.steps import Sealed, assignments
+from holdfast.transports.steps import SealedSecrets, assignments
 
 ITERATIONS = 10_000
 MIN_KEY_BITS = 2048
 
 
-def seal(where: str, values: Mapping[str, SecretStr], public_key: str) -> Sealed:
+def seal(where: str, values: Mapping[str, SecretStr], public_key: str) -> SealedSecrets:
     """Encrypt `values` for the node's `public_key` (SubjectPublicKeyInfo, DER, base64).
 
     Raises PermanentError `ssm_key_refused`.
@@ -36,7 +36,7 @@ def seal(where: str, values: Mapping[str, SecretStr], public_key: str) -> Sealed
     password = secrets.token_hex(32).encode()
     text = assignments({name: value.get_secret_value() for name, value in values.items()})
     oaep = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
-    return Sealed(
+    return SealedSecrets(
         password=base64.b64encode(key.encrypt(password, oaep)).decode(),
         data=base64.b64encode(_encrypt(password, text.encode())).decode(),
     )

@@ -19,12 +19,12 @@ from holdfast.transports.failures import unknown_node, unsupported_operation
 from holdfast.transports.ssm.commands import Invocation, RunCommand, State
 from holdfast.transports.ssm.handle import Handle, Phase, read_handle
 from holdfast.transports.ssm.sealing import seal
-from holdfast.transports.steps import STEPS, cancel_script, key_script, read_key, read_step, start_script
+from holdfast.transports.steps import STEPS_DIR, cancel_script, key_script, read_key, read_step, start_script
 
 # The API may report an invocation as unknown for a short time after it was sent.
-UNKNOWN_FOR_S = 60
+MAX_UNKNOWN_S = 60
 # If the agent dies, its command may stay "running". After this long, send a new command to check the step's directory.
-SILENT_FOR_S = 300
+MAX_SILENCE_S = 300
 # A healthy agent accepts a command within a few seconds.
 ACCEPTED_WITHIN_S = 20
 # Time allowed for a node to reboot; commands are resent until then.
@@ -51,7 +51,7 @@ class SsmNodes:
         transport: SsmTransport,
         client: Any,
         *,
-        steps: str = STEPS,
+        steps: str = STEPS_DIR,
         clock: Callable[[], float] = time.time,
     ) -> None:
         self._instances = {node.name: node.instance for node in transport.nodes}
@@ -86,7 +86,7 @@ class SsmNodes:
             case "ended":
                 return self._handle_ended(node, key, command, previous, invocation)
             case "unknown" | "waiting" | "running":
-                limit_s = {"unknown": UNKNOWN_FOR_S, "running": SILENT_FOR_S}.get(invocation.state, OFFLINE_LIMIT_S)
+                limit_s = {"unknown": MAX_UNKNOWN_S, "running": MAX_SILENCE_S}.get(invocation.state, OFFLINE_LIMIT_S)
                 if age <= limit_s:
                     return Running(previous.text(), silent_since=self._silent_since(previous, invocation.state))
                 return self._start_or_poll(node, key, command)
@@ -123,7 +123,7 @@ class SsmNodes:
     def _handle_ended(
         self, node: str, key: str, command: Command, previous: Handle, invocation: Invocation
     ) -> Running | CommandResult:
-        output = invocation.output if invocation.cut else invocation.output + _PADDING
+        output = invocation.output if invocation.truncated else invocation.output + _PADDING
         if not invocation.output.strip():
             return self._handle_no_output(node, key, command, previous, invocation)
         response = read_key(node, output) if previous.phase == "key" else read_step(node, output)
@@ -157,7 +157,7 @@ class SsmNodes:
         """
         now = int(self._clock())
         away_since = previous.away_since or previous.sent
-        if now - previous.sent < UNKNOWN_FOR_S or now - away_since > OFFLINE_LIMIT_S:
+        if now - previous.sent < MAX_UNKNOWN_S or now - away_since > OFFLINE_LIMIT_S:
             raise TransientError(
                 "node_unreachable",
                 f"{node}: no agent accepted the command ({invocation.details})",

@@ -11,7 +11,7 @@ from holdfast.local.machines.apiserver.store import Store
 
 # The lease age at which a node becomes Unknown. In Kubernetes, this is a flag of the node controller. There is no node
 # controller here, so the API server computes the condition itself.
-GRACE = "40s"
+DEFAULT_GRACE_PERIOD = "40s"
 
 
 class Server(ThreadingHTTPServer):
@@ -31,7 +31,7 @@ def main() -> None:
         flags["etcd-certfile"],
         flags["etcd-keyfile"],
     )
-    grace_s = float(flags.get("node-monitor-grace-period", GRACE).removesuffix("s"))
+    grace_s = float(flags.get("node-monitor-grace-period", DEFAULT_GRACE_PERIOD).removesuffix("s"))
     # Keys begin with a slash even if --etcd-prefix does not.
     prefix = "/" + flags.get("etcd-prefix", "/registry").strip("/")
     resources = Resources(store, prefix, grace_s)

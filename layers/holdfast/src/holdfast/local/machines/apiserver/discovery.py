@@ -7,7 +7,7 @@ from holdfast.local.machines.apiserver.kinds import KINDS
 _VERBS = ["create", "delete", "get", "list", "patch", "update", "watch"]
 
 
-def discovered(path: str) -> dict[str, Any] | None:
+def discovery_document(path: str) -> dict[str, Any] | None:
     """Return the discovery document, or None if `path` is not a discovery path."""
     groups = sorted({(kind.group, kind.version) for kind in KINDS if kind.group})
     match path.strip("/").split("/"):

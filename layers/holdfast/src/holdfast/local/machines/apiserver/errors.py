@@ -46,5 +46,5 @@ def invalid(kind: Kind, name: str, why: str) -> RefusedError:
     return RefusedError(HTTPStatus.UNPROCESSABLE_ENTITY, "Invalid", message, kind, name)
 
 
-def bad(message: str) -> RefusedError:
+def bad_request(message: str) -> RefusedError:
     return RefusedError(HTTPStatus.BAD_REQUEST, "BadRequest", message)

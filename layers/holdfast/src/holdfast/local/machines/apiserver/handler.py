@@ -9,8 +9,8 @@ from http.server import BaseHTTPRequestHandler
 from typing import Any, ClassVar
 from urllib.parse import parse_qs, urlsplit
 
-from holdfast.local.machines.apiserver.discovery import discovered
-from holdfast.local.machines.apiserver.errors import NoSuchPathError, RefusedError, bad, status_of
+from holdfast.local.machines.apiserver.discovery import discovery_document
+from holdfast.local.machines.apiserver.errors import NoSuchPathError, RefusedError, bad_request, status_of
 from holdfast.local.machines.apiserver.kinds import Kind, kind_at
 from holdfast.local.machines.apiserver.objects import User
 from holdfast.local.machines.apiserver.resources import Object, Resources
@@ -75,7 +75,7 @@ class Handler(BaseHTTPRequestHandler):
             if url.path in _PUBLIC_PATHS:
                 return self._send_public(url.path)
             user = self._user()
-            document = discovered(url.path)
+            document = discovery_document(url.path)
             if document is not None and user.groups:
                 return self._send(document)
             route = _route(url.path)
@@ -128,7 +128,7 @@ class Handler(BaseHTTPRequestHandler):
             case "POST" if not name:
                 self._send(self.resources.create(kind, namespace, _json(payload), user, dry_run="dryRun" in query), 201)
             case _ if "dryRun" in query:
-                raise bad("this stand-in supports dry runs of create only")
+                raise bad_request("this stand-in supports dry runs of create only")
             case "PUT" if name:
                 self._send(self.resources.replace(kind, namespace, name, _json(payload), route.subresource))
             case "PATCH" if name:
@@ -231,4 +231,4 @@ def _json(payload: bytes) -> Object:
     try:
         return dict(json.loads(payload))
     except (ValueError, TypeError) as error:
-        raise bad(f"the object provided is unrecognized: {error}") from error
+        raise bad_request(f"the object provided is unrecognized: {error}") from error

@@ -20,7 +20,7 @@ AGE = Column("Age", "@age")
 
 @dataclass(frozen=True)
 class Kind:
-    """A resource kind. `columns` follow the name column, and `below` overrides the kind's folder in etcd.
+    """A resource kind. `columns` follow the name column, and `etcd_folder` overrides the kind's folder in etcd.
 
     OpenShift's kinds are custom resources: they have a generation, and updates require a resourceVersion.
     """
@@ -32,7 +32,7 @@ class Kind:
     namespaced: bool = False
     short: tuple[str, ...] = ()
     columns: tuple[Column, ...] = (AGE,)
-    below: str = ""
+    etcd_folder: str = ""
     subresources: tuple[str, ...] = field(default=("status",))
 
     @property
@@ -49,7 +49,7 @@ class Kind:
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
-    def called(self) -> str:
+    def kubectl_prefix(self) -> str:
         """The prefix that kubectl prints before a name: etcd.operator.openshift.io, node."""
         return f"{self.name.lower()}.{self.group}" if self.group else self.name.lower()
 
@@ -63,7 +63,7 @@ class Kind:
 
     def key(self, prefix: str, namespace: str = "", name: str = "") -> str:
         """Return an object's etcd key or, without a name, the key prefix of the namespace or kind."""
-        folder = self.below or (f"{self.group}/{self.plural}" if self.custom else self.plural)
+        folder = self.etcd_folder or (f"{self.group}/{self.plural}" if self.custom else self.plural)
         return "/".join(part for part in (prefix, folder, namespace if self.namespaced else "") if part) + f"/{name}"
 
 
@@ -99,7 +99,7 @@ KINDS = (
         "Node",
         "nodes",
         short=("no",),
-        below="minions",
+        etcd_folder="minions",
         columns=(
             Column("Status", "@node-status"),
             Column("Roles", "@roles"),

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from holdfast.local.machines.apiserver.errors import RefusedError, bad, invalid
+from holdfast.local.machines.apiserver.errors import RefusedError, bad_request, invalid
 from holdfast.local.machines.apiserver.kinds import Kind
 from holdfast.local.machines.apiserver.protobuf import MAGIC, config_map_data
-from holdfast.local.machines.apiserver.store import Stored
+from holdfast.local.machines.apiserver.store import KeyValue
 
 # Only the server sets these fields.
 _SERVER_FIELDS = (
@@ -33,21 +33,21 @@ class User:
     groups: tuple[str, ...] = ()
 
 
-def new(kind: Kind, namespace: str, given: dict[str, Any], user: User) -> dict[str, Any]:
-    _check_kind(kind, given)
-    metadata = {**given.get("metadata", {}), "uid": str(uuid.uuid4()), "creationTimestamp": now()}
+def new(kind: Kind, namespace: str, submitted: dict[str, Any], user: User) -> dict[str, Any]:
+    _check_kind(kind, submitted)
+    metadata = {**submitted.get("metadata", {}), "uid": str(uuid.uuid4()), "creationTimestamp": now()}
     if not metadata.get("name") and metadata.get("generateName"):
         letters = random.choices(string.ascii_lowercase + string.digits, k=5)  # noqa: S311 - not a secret
         metadata["name"] = metadata["generateName"] + "".join(letters)
     if not metadata.get("name"):
         raise invalid(kind, "", "metadata.name: Required value: name or generateName is required")
     if metadata.get("resourceVersion"):
-        raise bad("resourceVersion should not be set on objects to be created")
+        raise bad_request("resourceVersion should not be set on objects to be created")
     if kind.namespaced and metadata.setdefault("namespace", namespace) != namespace:
-        raise bad("the namespace of the provided object does not match the namespace sent on the request")
+        raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
     if kind.custom:
         metadata["generation"] = 1
-    value = {**given, "apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
+    value = {**submitted, "apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
     if "status" in kind.subresources and kind.name not in _KEEPS_STATUS:
         value.pop("status", None)
     match kind.name:
@@ -60,10 +60,10 @@ def new(kind: Kind, namespace: str, given: dict[str, Any], user: User) -> dict[s
 
 def _check_kind(kind: Kind, submitted: dict[str, Any]) -> None:
     if kind.custom and not submitted.get("kind"):
-        raise bad(f"Object 'Kind' is missing in '{json.dumps(submitted)}'")
+        raise bad_request(f"Object 'Kind' is missing in '{json.dumps(submitted)}'")
     for field, expected, label in (("apiVersion", kind.api_version, "API version"), ("kind", kind.name, "kind")):
         if (value := submitted.get(field, expected)) != expected:
-            raise bad(f"the {label} in the data ({value}) does not match the expected {label} ({expected})")
+            raise bad_request(f"the {label} in the data ({value}) does not match the expected {label} ({expected})")
 
 
 def _csr_spec(kind: Kind, value: dict[str, Any], user: User) -> dict[str, Any]:
@@ -76,23 +76,23 @@ def _csr_spec(kind: Kind, value: dict[str, Any], user: User) -> dict[str, Any]:
     return {**spec, "username": user.name, "groups": list(user.groups)}
 
 
-def replaced(kind: Kind, before: dict[str, Any], given: dict[str, Any], subresource: str) -> dict[str, Any]:
-    """Apply a PUT of `given` to `before`, changing only what the subresource allows."""
+def apply_update(kind: Kind, before: dict[str, Any], submitted: dict[str, Any], subresource: str) -> dict[str, Any]:
+    """Apply a PUT of `submitted` to `before`, changing only what the subresource allows."""
     name = before["metadata"]["name"]
     for field, expected in (("name", name), ("namespace", before["metadata"].get("namespace"))):
-        if given.get("metadata", {}).get(field, expected) != expected:
-            raise bad(f"the {field} of the object does not match the {field} on the URL")
+        if submitted.get("metadata", {}).get(field, expected) != expected:
+            raise bad_request(f"the {field} of the object does not match the {field} on the URL")
     match subresource:
         case "status" if kind.name == "CertificateSigningRequest":
-            return {**before, "status": _csr_status(kind, before, given)}
+            return {**before, "status": _csr_status(kind, before, submitted)}
         case "status":
-            return {**before, "status": given.get("status", {})}
+            return {**before, "status": submitted.get("status", {})}
         case "approval":
-            return _apply_approval(kind, before, given)
-    metadata = {each: value for each, value in given.get("metadata", {}).items() if each not in _SERVER_FIELDS}
+            return _apply_approval(kind, before, submitted)
+    metadata = {each: value for each, value in submitted.get("metadata", {}).items() if each not in _SERVER_FIELDS}
     metadata |= {each: before["metadata"][each] for each in (*_SERVER_FIELDS, "name") if each in before["metadata"]}
     metadata["resourceVersion"] = before["metadata"]["resourceVersion"]
-    after = {**given, "apiVersion": before["apiVersion"], "kind": before["kind"], "metadata": metadata}
+    after = {**submitted, "apiVersion": before["apiVersion"], "kind": before["kind"], "metadata": metadata}
     if "status" in kind.subresources:
         after |= {"status": before["status"]} if "status" in before else {}
         if "status" not in before:
@@ -139,7 +139,7 @@ def _apply_approval(kind: Kind, before: dict[str, Any], submitted: dict[str, Any
     return {**before, "status": {**before.get("status", {}), **({"conditions": filled} if filled else {})}}
 
 
-def merged(value: Any, patch: Any) -> Any:
+def merge_patch(value: Any, patch: Any) -> Any:
     """Apply a JSON merge patch: null removes a field, maps are merged, and any other value replaces the old one."""
     if not isinstance(patch, dict):
         return patch
@@ -148,16 +148,16 @@ def merged(value: Any, patch: Any) -> Any:
         if change is None:
             result.pop(name, None)
         else:
-            result[name] = merged(result.get(name), change)
+            result[name] = merge_patch(result.get(name), change)
     return result
 
 
-def written(value: dict[str, Any]) -> bytes:
+def encode(value: dict[str, Any]) -> bytes:
     metadata = {name: each for name, each in value["metadata"].items() if name != "resourceVersion"}
     return json.dumps({**value, "metadata": metadata}, separators=(",", ":")).encode()
 
 
-def read(kind: Kind, stored: Stored) -> dict[str, Any]:
+def decode(kind: Kind, stored: KeyValue) -> dict[str, Any]:
     """Decode a stored object. For protobuf from a real API server, recover only the name and a ConfigMap's data."""
     if stored.value.startswith(b"{"):
         value = dict(json.loads(stored.value))

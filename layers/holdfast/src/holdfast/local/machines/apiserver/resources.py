@@ -14,7 +14,7 @@ from holdfast.local.machines.apiserver.errors import (
 from holdfast.local.machines.apiserver.kinds import Kind, kind_at
 from holdfast.local.machines.apiserver.objects import User
 from holdfast.local.machines.apiserver.selection import Selection
-from holdfast.local.machines.apiserver.store import Store, Stored
+from holdfast.local.machines.apiserver.store import KeyValue, Store
 
 type Object = dict[str, Any]
 
@@ -38,37 +38,37 @@ class Resources:
     def list(self, kind: Kind, namespace: str, selection: Selection) -> tuple[list[Object], int]:
         name = self._single_name(kind, namespace, selection)
         items, revision = self._store.range(self._key(kind, namespace, name), prefix=not name)
-        return [value for each in items if selection.takes(value := self._read(kind, each))], revision
+        return [value for each in items if selection.matches(value := self._read(kind, each))], revision
 
-    def create(self, kind: Kind, namespace: str, given: Object, user: User, *, dry_run: bool = False) -> Object:
-        value = objects.new(kind, namespace, given, user)
+    def create(self, kind: Kind, namespace: str, body: Object, user: User, *, dry_run: bool = False) -> Object:
+        value = objects.new(kind, namespace, body, user)
         name = str(value["metadata"]["name"])
         if dry_run:
             if self._store.get(self._key(kind, namespace, name)):
                 raise already_exists(kind, name)
             return value
-        revision = self._store.create(self._key(kind, namespace, name), objects.written(value))
+        revision = self._store.create(self._key(kind, namespace, name), objects.encode(value))
         if revision is None:
             raise already_exists(kind, name)
         value["metadata"]["resourceVersion"] = str(revision)
         return value
 
-    def replace(self, kind: Kind, namespace: str, name: str, given: Object, subresource: str) -> Object:
-        version = given.get("metadata", {}).get("resourceVersion")
+    def replace(self, kind: Kind, namespace: str, name: str, body: Object, subresource: str) -> Object:
+        version = body.get("metadata", {}).get("resourceVersion")
         if not version and kind.custom:
             raise invalid(kind, name, "metadata.resourceVersion: Invalid value: 0x0: must be specified for an update")
-        change = self._change(kind, subresource, lambda _before: given)
+        change = self._change(kind, subresource, lambda _before: body)
         return self._update(kind, namespace, name, change, version)
 
     def patch(self, kind: Kind, namespace: str, name: str, patch: Object, subresource: str) -> Object:
-        change = self._change(kind, subresource, lambda before: objects.merged(before, patch))
+        change = self._change(kind, subresource, lambda before: objects.merge_patch(before, patch))
         return self._update(kind, namespace, name, change, patch.get("metadata", {}).get("resourceVersion"))
 
     def delete(self, kind: Kind, namespace: str, name: str) -> Object:
         """Delete the object and return a Status. If it has finalizers, only mark it for deletion and return it."""
         for _ in range(_ATTEMPTS):
             stored = self._stored(kind, namespace, name)
-            value = objects.read(kind, stored)
+            value = objects.decode(kind, stored)
             if value["metadata"].get("finalizers"):
                 if value["metadata"].get("deletionTimestamp"):
                     return value
@@ -76,7 +76,7 @@ class Resources:
                 value["metadata"] |= deletion
                 if kind.custom:
                     value["metadata"]["generation"] = value["metadata"].get("generation", 1) + 1
-                revision = self._store.update(stored.key, objects.written(value), stored.revision)
+                revision = self._store.update(stored.key, objects.encode(value), stored.revision)
                 if revision is not None:
                     return _with_revision(value, revision)
             elif self._store.delete(stored.key, stored.revision):
@@ -97,16 +97,16 @@ class Resources:
         if not since:
             items, since = self._store.range(key, prefix=not name)
             for each in items:
-                if selection.takes(value := self._read(kind, each)):
+                if selection.matches(value := self._read(kind, each)):
                     yield "ADDED", value
         for change in self._store.watch(key, since + 1, prefix=not name, timeout_s=timeout_s):
-            if selection.takes(value := self._read(kind, change.stored)):
+            if selection.matches(value := self._read(kind, change.stored)):
                 yield change.kind, value
 
     def _change(self, kind: Kind, subresource: str, desired: Callable[[Object], Object]) -> Callable[[Object], Object]:
         if subresource and subresource not in kind.subresources:
             raise NoSuchPathError
-        return lambda before: objects.replaced(kind, before, desired(before), subresource)
+        return lambda before: objects.apply_update(kind, before, desired(before), subresource)
 
     def _update(
         self, kind: Kind, namespace: str, name: str, change: Callable[[Object], Object], version: str | None
@@ -115,7 +115,7 @@ class Resources:
             stored = self._stored(kind, namespace, name)
             if version and version != str(stored.revision):
                 break
-            before = objects.read(kind, stored)
+            before = objects.decode(kind, stored)
             after = change(before)
             if after == before:
                 return before
@@ -124,19 +124,19 @@ class Resources:
                 if self._store.delete(stored.key, stored.revision):
                     return after
                 continue
-            revision = self._store.update(stored.key, objects.written(after), stored.revision)
+            revision = self._store.update(stored.key, objects.encode(after), stored.revision)
             if revision is not None:
                 return _with_revision(after, revision)
         raise conflict(kind, name)
 
-    def _read(self, kind: Kind, stored: Stored) -> Object:
-        value = objects.read(kind, stored)
+    def _read(self, kind: Kind, stored: KeyValue) -> Object:
+        value = objects.decode(kind, stored)
         if kind.name != "Node" or _LEASES is None:
             return value
         lease = self._store.get(self._key(_LEASES, "kube-node-lease", value["metadata"]["name"]))
-        return objects.with_readiness(value, objects.read(_LEASES, lease) if lease else None, self._grace_s)
+        return objects.with_readiness(value, objects.decode(_LEASES, lease) if lease else None, self._grace_s)
 
-    def _stored(self, kind: Kind, namespace: str, name: str) -> Stored:
+    def _stored(self, kind: Kind, namespace: str, name: str) -> KeyValue:
         stored = self._store.get(self._key(kind, namespace, name))
         if stored is None:
             raise not_found(kind, name)

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from holdfast.local.machines.apiserver.errors import bad
+from holdfast.local.machines.apiserver.errors import bad_request
 
 _COMMA = re.compile(r",(?![^()]*\))")
 _SET = re.compile(r"(\S+)\s+(in|notin)\s+\(([^()]*)\)")
@@ -22,7 +22,7 @@ class Selection:
         match = re.fullmatch(r"metadata\.name==?([^,=!]+)", self.fields)
         return match.group(1) if match else ""
 
-    def takes(self, value: dict[str, Any]) -> bool:
+    def matches(self, value: dict[str, Any]) -> bool:
         labels = value["metadata"].get("labels") or {}
         return all(_matches_label(each.strip(), labels) for each in _COMMA.split(self.labels) if each.strip()) and all(
             _matches_field(each.strip(), value) for each in self.fields.split(",") if each.strip()
@@ -41,14 +41,14 @@ def _matches_label(requirement: str, labels: dict[str, str]) -> bool:
     if requirement.startswith("!"):
         return requirement[1:].strip() not in labels
     if re.search(r"[\s()=!]", requirement):
-        raise bad(f"unable to parse requirement: {requirement}")
+        raise bad_request(f"unable to parse requirement: {requirement}")
     return requirement in labels
 
 
 def _matches_field(requirement: str, value: dict[str, Any]) -> bool:
     match = _EQUALS.fullmatch(requirement)
     if match is None:
-        raise bad(f"invalid selector: '{requirement}'; can't understand '{requirement}'")
+        raise bad_request(f"invalid selector: '{requirement}'; can't understand '{requirement}'")
     path, operator, wanted = match.groups()
     actual: Any = value
     for part in path.split("."):

@@ -23,7 +23,7 @@ class CompactedError(Exception):
 
 
 @dataclass(frozen=True)
-class Stored:
+class KeyValue:
     """A stored value and the revision of its last change. For a deletion, `value` is the deleted value."""
 
     key: str
@@ -34,26 +34,26 @@ class Stored:
 @dataclass(frozen=True)
 class Change:
     kind: str
-    stored: Stored
+    stored: KeyValue
 
 
 class Store:
     """A thread-safe client that uses the first reachable (host, port) in `members` and reuses idle connections."""
 
-    def __init__(self, members: Sequence[_Member], authority: str, certificate: str, key: str) -> None:
+    def __init__(self, members: Sequence[_Member], ca_file: str, certificate: str, key: str) -> None:
         self._members = tuple(members)
-        self._context = ssl.create_default_context(cafile=authority)
+        self._context = ssl.create_default_context(cafile=ca_file)
         self._context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the test CAs have no key identifier
         self._context.load_cert_chain(certificate, key)
         self._idle: deque[tuple[_Member, http.client.HTTPSConnection]] = deque()
         self._last_reachable = self._members[0]
 
-    def range(self, key: str, *, prefix: bool = False) -> tuple[list[Stored], int]:
+    def range(self, key: str, *, prefix: bool = False) -> tuple[list[KeyValue], int]:
         """Return the matching values and the database's revision."""
         response = self._call("/v3/kv/range", _range(key, prefix))
         return [_stored(each) for each in response.get("kvs", [])], int(response["header"]["revision"])
 
-    def get(self, key: str) -> Stored | None:
+    def get(self, key: str) -> KeyValue | None:
         return next(iter(self.range(key)[0]), None)
 
     def create(self, key: str, value: bytes) -> int | None:
@@ -130,9 +130,9 @@ def _b64(key: str) -> str:
     return base64.b64encode(key.encode()).decode()
 
 
-def _stored(pair: dict[str, str]) -> Stored:
+def _stored(pair: dict[str, str]) -> KeyValue:
     decode = base64.b64decode
-    return Stored(decode(pair["key"]).decode(), decode(pair.get("value", "")), int(pair["mod_revision"]))
+    return KeyValue(decode(pair["key"]).decode(), decode(pair.get("value", "")), int(pair["mod_revision"]))
 
 
 def _changes(line: dict[str, Any]) -> Iterator[Change]:
@@ -143,7 +143,7 @@ def _changes(line: dict[str, Any]) -> Iterator[Change]:
         pair = event["kv"]
         if event.get("type") == "DELETE":
             before = base64.b64decode(event.get("prev_kv", {}).get("value", ""))
-            deleted = Stored(base64.b64decode(pair["key"]).decode(), before, int(pair["mod_revision"]))
+            deleted = KeyValue(base64.b64decode(pair["key"]).decode(), before, int(pair["mod_revision"]))
             yield Change("DELETED", deleted)
         else:
             yield Change("ADDED" if pair["create_revision"] == pair["mod_revision"] else "MODIFIED", _stored(pair))

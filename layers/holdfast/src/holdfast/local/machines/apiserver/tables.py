@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from holdfast.local.machines.apiserver.kinds import Column, Kind
-from holdfast.local.machines.jsonpath import printed
+from holdfast.local.machines.jsonpath import render
 
 _ROLE = "node-role.kubernetes.io/"
 _DESCRIPTION = {"format": "", "description": ""}
@@ -35,13 +35,13 @@ def _row_object(value: dict[str, Any], include: str) -> dict[str, Any] | None:
 
 def _cell(column: Column, value: dict[str, Any]) -> Any:
     if not column.path.startswith("@"):
-        return printed(column.path, value)
+        return render(column.path, value)
     status, metadata = value.get("status", {}), value["metadata"]
     match column.path.partition(":")[0]:
         case "@age":
             return _age(metadata.get("creationTimestamp", ""))
         case "@since":
-            return _age(printed(column.path.partition(":")[2], value))
+            return _age(render(column.path.partition(":")[2], value))
         case "@node-status":
             ready = {each["type"]: each["status"] for each in status.get("conditions", [])}
             return "Ready" if ready.get("Ready") == "True" else "NotReady"

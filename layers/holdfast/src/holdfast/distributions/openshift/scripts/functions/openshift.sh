@@ -32,7 +32,7 @@ without_etcdctl() { # FILE: whether a script failed to extract etcdctl; sets out
 	output="cannot extract etcdctl from etcd's image: ${cause:-$output}"
 }
 
-# Print the last lines of output as JSON strings. A step's report allows at most twelve (models/words.py).
+# Print the last lines of output as JSON strings. A step's report allows at most twelve (models/text.py).
 last_lines() { # FILE, or - for standard input
 	tail -c 4096 "$1" | tr '\15' '\12' | tr -c '\12\40-\176' ' ' | grep '[^ ]' | tail -n 12 | cut -c 1-300 |
 		sed 's/["\\]/\\&/g' | awk '{ printf "%s\"%s\"", comma, $0; comma = "," }'

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Mapping
 
 from holdfast.rancher.base import Object
-from holdfast.rancher.models import ManagedCluster, Origin, OwnSnapshots
+from holdfast.rancher.models import ManagedCluster, Origin, SnapshotSettings
 
 CLUSTERS = "management.cattle.io.clusters"
 PROVISIONED = "provisioning.cattle.io.clusters"
@@ -20,21 +20,21 @@ _DEFAULT_SCHEDULE, _DEFAULT_RETENTION = "0 */12 * * *", 5
 
 def text_at(value: object, *path: str) -> str:
     """Return the string at `path`, or "" if there is none."""
-    found = at(value, *path)
+    found = value_at(value, *path)
     return found if isinstance(found, str) else ""
 
 
 def number_at(value: object, *path: str) -> int:
-    found = at(value, *path)
+    found = value_at(value, *path)
     return found if isinstance(found, int) and not isinstance(found, bool) else 0
 
 
 def section_at(value: object, *path: str) -> Object:
-    found = at(value, *path)
+    found = value_at(value, *path)
     return found if isinstance(found, dict) else {}
 
 
-def at(value: object, *path: str) -> object:
+def value_at(value: object, *path: str) -> object:
     for name in path:
         value = value.get(name) if isinstance(value, Mapping) else None
     return value
@@ -55,10 +55,10 @@ def _cluster(managed: Object, config: Object) -> ManagedCluster:
     cluster_id = text_at(managed, "metadata", "name")
     version = text_at(managed, "status", "version", "gitVersion")
     distribution = _distribution(managed, version)
-    settings = at(config, "spec", "rkeConfig")
+    settings = value_at(config, "spec", "rkeConfig")
     is_provisioned = isinstance(settings, dict)
     # RKE1 keeps the snapshot settings in the management object.
-    rke1_settings = at(managed, "spec", "rancherKubernetesEngineConfig", "services", "etcd", "backupConfig")
+    rke1_settings = value_at(managed, "spec", "rancherKubernetesEngineConfig", "services", "etcd", "backupConfig")
     origin = _origin(managed, distribution, provisioned=is_provisioned)
     place = f"{text_at(config, 'metadata', 'namespace')}/{text_at(config, 'metadata', 'name')}"
     return ManagedCluster(
@@ -91,7 +91,7 @@ def _distribution(managed: Object, version: str) -> str:
 
 
 def _origin(managed: Object, distribution: str, *, provisioned: bool) -> Origin:
-    if at(managed, "spec", "internal") is True:
+    if value_at(managed, "spec", "internal") is True:
         return "local"
     if distribution in _HOSTED:
         return "hosted"
@@ -102,7 +102,7 @@ def _origin(managed: Object, distribution: str, *, provisioned: bool) -> Origin:
 def _unusable_reason(managed: Object, cluster_id: str, distribution: str) -> str:
     if not _ID.fullmatch(cluster_id):
         return "its Rancher id is invalid"
-    if at(managed, "metadata", "deletionTimestamp"):
+    if value_at(managed, "metadata", "deletionTimestamp"):
         return "it is being removed from Rancher"
     if distribution in _HOSTED:
         return f"{_HOSTED[distribution]} manages its etcd, which cannot be backed up"
@@ -122,25 +122,25 @@ def _unusable_reason(managed: Object, cluster_id: str, distribution: str) -> str
 
 
 def list_at(value: object, *path: str) -> list[object]:
-    found = at(value, *path)
+    found = value_at(value, *path)
     return found if isinstance(found, list) else []
 
 
-def _own_snapshots(etcd: Object) -> OwnSnapshots:
+def _own_snapshots(etcd: Object) -> SnapshotSettings:
     disabled = etcd.get("disableSnapshots") is True
-    return OwnSnapshots(
+    return SnapshotSettings(
         schedule="" if disabled else text_at(etcd, "snapshotScheduleCron") or _DEFAULT_SCHEDULE,
         keeps=number_at(etcd, "snapshotRetention") or _DEFAULT_RETENTION,
         place=_location(section_at(etcd, "s3")),
     )
 
 
-def _own_snapshots_of_rke1(settings: object) -> OwnSnapshots | None:
+def _own_snapshots_of_rke1(settings: object) -> SnapshotSettings | None:
     """Return RKE1's interval-based snapshot settings, or None if the cluster has none or is not RKE1."""
     if not isinstance(settings, dict):
         return None
     s3 = section_at(settings, "s3BackupConfig")
-    return OwnSnapshots(
+    return SnapshotSettings(
         schedule=f"every {number_at(settings, 'intervalHours') or 12} h" if settings.get("enabled") is True else "",
         keeps=number_at(settings, "retention") or 6,
         place=_location(s3 | {"bucket": text_at(s3, "bucketName")} if s3 else {}),

@@ -8,12 +8,12 @@ import typer
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup
-from holdfast.cli.output.render import console, moment, result, say, table
+from holdfast.cli.output.render import console, echo, moment, print_result, table
 from holdfast.errors import InvalidInputError
 
 if TYPE_CHECKING:
     from holdfast.cli.output.table import FittedTable
-    from holdfast.engine.catalogue.holds import HoldResult, Protected
+    from holdfast.engine.catalogue.holds import HoldResult, ObjectLockStatus
     from holdfast.models.backup import Hold
     from holdfast.storage.base import LockState
 
@@ -41,17 +41,17 @@ def hold_backup(
     from holdfast.engine.catalogue.holds import hold
 
     session = session_of(context)
-    backup = resolve_backup(session, cluster, backup, changes=True)
+    backup = resolve_backup(session, cluster, backup, mutating=True)
     outcome = hold(session.services, cluster, backup, reason=reason)
-    if outcome.already is not None:
-        say(console(stderr=True), f"note: {backup} was already held {hold_line(outcome.already)}")
-        if reason not in ("", outcome.already.reason):
+    if outcome.existing_hold is not None:
+        echo(console(stderr=True), f"note: {backup} was already held {hold_line(outcome.existing_hold)}")
+        if reason not in ("", outcome.existing_hold.reason):
             release = f"holdfast backup unhold {cluster} {backup}"
-            say(
+            echo(
                 console(stderr=True),
                 f"note: the reason was not changed; to change it: {release}, then hold the backup again",
             )
-    result(
+    print_result(
         {"held": backup, **_affected_objects(outcome)},
         lambda: [
             f"{backup} is held: retention keeps it, with legal holds on {_object_count(outcome)}",
@@ -76,9 +76,9 @@ def unhold_backup(context: typer.Context, cluster: ClusterArgument, backup: Back
             'unhold needs a backup id: "latest" may now refer to a newer backup than the one that was held',
             hint=f"to see which backups are held: holdfast backup list {cluster}",
         )
-    backup = resolve_backup(session, cluster, backup, changes=True)
+    backup = resolve_backup(session, cluster, backup, mutating=True)
     outcome = unhold(session.services, cluster, backup)
-    result(
+    print_result(
         {"released": backup, **_affected_objects(outcome)},
         lambda: [
             f"{backup} is released: retention may remove it again; legal holds were cleared on {_object_count(outcome)}"
@@ -104,7 +104,7 @@ def hold_line(hold: "Hold | None") -> str:
     return f"{who}{when}{f': {hold.reason}' if hold.reason else ''}"
 
 
-def as_values(protected: "Sequence[Protected]") -> list[dict[str, Any]]:
+def locks_as_json(protected: "Sequence[ObjectLockStatus]") -> list[dict[str, Any]]:
     """Return the locks as JSON values; `mode`, `until` and `held` are null if the caller may not read them."""
     return [
         {
@@ -118,7 +118,7 @@ def as_values(protected: "Sequence[Protected]") -> list[dict[str, Any]]:
     ]
 
 
-def protection_table(protected: "Sequence[Protected]") -> "FittedTable":
+def protection_table(protected: "Sequence[ObjectLockStatus]") -> "FittedTable":
     rows = ((each.bucket, each.key, *_cells(each.state)) for each in protected)
     return table(("BUCKET", "OBJECT", "LOCKED UNTIL", "HELD"), rows)
 

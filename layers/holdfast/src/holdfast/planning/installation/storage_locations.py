@@ -8,21 +8,21 @@ from holdfast.models.storage import Side, StorageSpec
 
 
 @dataclass(frozen=True)
-class ObjectPlace:
+class StorageLocation:
     """The store, bucket and key prefix of a cluster's snapshots or secrets."""
 
     endpoint: str
     bucket: str
     prefix: str
 
-    def meets(self, other: "ObjectPlace") -> bool:
+    def overlaps(self, other: "StorageLocation") -> bool:
         """Return whether either prefix contains the other."""
         if (self.endpoint, self.bucket) != (other.endpoint, other.bucket):
             return False
         return self.prefix.startswith(other.prefix) or other.prefix.startswith(self.prefix)
 
 
-def places_of(spec: ClusterSpec) -> tuple[ObjectPlace, ...]:
+def storage_locations(spec: ClusterSpec) -> tuple[StorageLocation, ...]:
     """Return the locations of a cluster's snapshots and secrets.
 
     The installation's default buckets are represented by the names "snapshots" and "secrets".
@@ -30,13 +30,13 @@ def places_of(spec: ClusterSpec) -> tuple[ObjectPlace, ...]:
     storage = spec.storage or StorageSpec()
     sides: tuple[Side, ...] = ("snapshots", "secrets")
     prefix = f"{storage.folder}/{spec.id}/" if storage.folder else f"{spec.id}/"
-    return tuple(ObjectPlace(storage.endpoint or "", storage.bucket_of(side) or side, prefix) for side in sides)
+    return tuple(StorageLocation(storage.endpoint or "", storage.bucket_of(side) or side, prefix) for side in sides)
 
 
 def overlapping_cluster(spec: ClusterSpec, others: Iterable[ClusterSpec]) -> ClusterSpec | None:
     """Return another cluster with overlapping storage. Either cluster could list or remove the other's objects."""
-    places = places_of(spec)
+    places = storage_locations(spec)
     for other in others:
-        if other.id != spec.id and any(mine.meets(theirs) for mine in places for theirs in places_of(other)):
+        if other.id != spec.id and any(mine.overlaps(theirs) for mine in places for theirs in storage_locations(other)):
             return other
     return None

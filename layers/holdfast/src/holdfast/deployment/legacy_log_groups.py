@@ -12,7 +12,7 @@ from holdfast.deployment.target import ERRORS, Target
 _TYPE = "AWS::Logs::LogGroup"
 
 
-def former_log_groups(target: Target, resources: Container[str]) -> dict[str, dict[str, Any]]:
+def log_groups_to_retain(target: Target, resources: Container[str]) -> dict[str, dict[str, Any]]:
     """Return the log groups to add to the template, by logical id. `resources` are the ids already in it."""
     pages = target.client("cloudformation").get_paginator("list_stack_resources")
     with ERRORS.translate(f"list the resources of the stack {target.stack}"):

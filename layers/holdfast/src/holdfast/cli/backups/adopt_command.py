@@ -7,12 +7,12 @@ import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.output.render import human_bytes, moment, result, table
+from holdfast.cli.output.render import human_bytes, moment, print_result, table
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from holdfast.engine.backups.adoption import Listed
+    from holdfast.engine.backups.adoption import ListedSnapshot
 
 
 def adopt(
@@ -46,7 +46,7 @@ def adopt(
     if wait:
         watch_backup(session, cluster, started.run_id, just_started=True)
         return
-    result(
+    print_result(
         {"started": started},
         lambda: [f"run {started.run_id} has started; to follow it: holdfast run watch {started.run_id}"],
         as_json=session.as_json,
@@ -54,19 +54,19 @@ def adopt(
 
 
 def _list(session: Session, cluster: str) -> None:
-    from holdfast.cli.clusters.check_view import waiting_line
-    from holdfast.engine.backups.adoption import list_own
+    from holdfast.cli.clusters.check_view import wait_indicator
+    from holdfast.engine.backups.adoption import list_adoption_candidates
 
-    with waiting_line() as wait:
-        snapshots = list_own(session.services, cluster, f"look-{secrets.token_hex(6)}", wait=wait)
-    result(
+    with wait_indicator() as wait:
+        snapshots = list_adoption_candidates(session.services, cluster, f"look-{secrets.token_hex(6)}", wait=wait)
+    print_result(
         {"own_snapshots": snapshots},
         lambda: [_table(snapshots) if snapshots else f"{cluster} has no snapshots of its own"],
         as_json=session.as_json,
     )
 
 
-def _table(snapshots: "list[Listed]") -> "RenderableType":
+def _table(snapshots: "list[ListedSnapshot]") -> "RenderableType":
     rows = (
         (
             each.name,

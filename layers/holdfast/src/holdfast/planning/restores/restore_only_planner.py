@@ -8,9 +8,9 @@ from typing import Unpack
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan
-from holdfast.planning.restores.planner import Planner, RunDetails, refused
-from holdfast.planning.restores.restore_findings import ordered
-from holdfast.planning.restores.restore_seen import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import Planner, RunDetails, refusal_error
+from holdfast.planning.restores.restore_findings import override_and_sort
 
 
 def describe_request(request: ChangeRequest) -> str:
@@ -18,50 +18,50 @@ def describe_request(request: ChangeRequest) -> str:
     return f"restore mode {request.mode}" if request.backup else request.job
 
 
-class RestoringPlanner(Planner):
-    def refuse_at_once(self, spec: ClusterSpec, request: ChangeRequest) -> None:
-        if not self.restores(request):
-            raise refused(self.unsupported(spec, request))
+class RestoreOnlyPlanner(Planner):
+    def precheck(self, spec: ClusterSpec, request: ChangeRequest) -> None:
+        if not self.is_supported_restore(request):
+            raise refusal_error(self.unsupported(spec, request))
 
     def findings(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
-        if backup is None or not self.restores(request):
+        if backup is None or not self.is_supported_restore(request):
             return (self.unsupported(spec, request),)
-        return ordered(request.allow, self.against(spec, seen, backup, request, now))
+        return override_and_sort(request.allow, self.check_restore(spec, observed, backup, request, now))
 
     def plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup | None,
         request: ChangeRequest,
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
-        if backup is None or not self.restores(request):
-            raise refused(self.unsupported(spec, request))
-        return self.plan_of(spec, seen, backup, request, **run)
+        if backup is None or not self.is_supported_restore(request):
+            raise refusal_error(self.unsupported(spec, request))
+        return self.build_plan(spec, observed, backup, request, **run)
 
     @abstractmethod
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
         """Return the refusal for an unsupported request, with a hint that suggests an alternative."""
 
     @abstractmethod
-    def against(
-        self, spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
+    def check_restore(
+        self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         """Check the restore, and yield findings in any order."""
 
     @abstractmethod
-    def plan_of(
+    def build_plan(
         self,
         spec: ClusterSpec,
-        seen: ObservedCluster,
+        observed: ObservedCluster,
         backup: ChosenBackup,
         request: ChangeRequest,
         **run: Unpack[RunDetails],

@@ -4,16 +4,16 @@ import json
 
 from holdfast.models.restore import Change, RestoreMode, RestorePlan
 from holdfast.models.run import CaughtError, ErrorInfo, Job
-from holdfast.planning.object_restore.summary import arguments
+from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.text.failure import AWS_ERRORS, error_of, phase_of
 
-# How an error message refers to a step. The engine writes it, and `at_step` recognizes it.
+# How an error message refers to a step. The engine writes it, and `with_step` recognizes it.
 STEP_LABEL = "the step"
 _DECLINED = "Holdfast.Declined"
 _ANOTHER_RUN_BY_JOB: dict[Change, str] = {"replace-member": "another replacement"}
 
 
-def innermost(caught: CaughtError) -> CaughtError:
+def innermost_error(caught: CaughtError) -> CaughtError:
     """Return a nested execution's own error, which startExecution.sync wraps in a description of that execution."""
     try:
         description = json.loads(caught.cause)
@@ -25,58 +25,60 @@ def innermost(caught: CaughtError) -> CaughtError:
         "Error": str(description.get("Error") or f"Execution.{description.get('Status', '')}"),
         "Cause": str(description.get("Cause") or ""),
     }
-    return innermost(CaughtError.model_validate(inner))
+    return innermost_error(CaughtError.model_validate(inner))
 
 
 def caught_error(caught: CaughtError, phase: str = "") -> ErrorInfo:
-    inner = innermost(caught)
+    inner = innermost_error(caught)
     if inner.name == _DECLINED:
         return ErrorInfo(code="approval_declined", family="refused", message=inner.cause[:500])
     if inner.name == "States.Timeout" and phase == "Approval":
         return ErrorInfo(code="approval_timeout", family="refused", message="the plan was not approved in time")
     error = error_of(inner.name, inner.cause)
-    # The hints in AWS_ERRORS are written for backups, so drop them. `advice` adds a hint for the restore.
+    # The hints in AWS_ERRORS are written for backups, so drop them. `with_advice` adds a hint for the restore.
     return error.model_copy(update={"hint": ""}) if inner.name in AWS_ERRORS else error
 
 
 def failed_phase(caught: CaughtError) -> str:
-    return phase_of(innermost(caught).cause)
+    return phase_of(innermost_error(caught).cause)
 
 
-def at_step(error: ErrorInfo, step: str) -> ErrorInfo:
+def with_step(error: ErrorInfo, step: str) -> ErrorInfo:
     """Add the current step to an error that names none, as happens when an execution is stopped."""
     if not step or STEP_LABEL in error.message:
         return error
     return error.model_copy(update={"message": f"{error.message}, at {STEP_LABEL} {step}"})
 
 
-def advice(
+def with_advice(
     error: ErrorInfo,
     job: Change,
     run_id: str,
     *,
-    begun: bool,
-    past: bool,
-    taken_back: bool,
-    half: bool,
-    again: str = "",
+    started: bool,
+    past_no_return: bool,
+    rolled_back: bool,
+    rollback_started: bool,
+    retry_command: str = "",
 ) -> ErrorInfo:
     """Add the cluster's current state and the next command to the error's hint.
 
-    `begun` means that a step has started, `past` means that the run is past its point of no return, and `taken_back`
-    means that it was rolled back. `half` means that a rollback has started, so the run cannot be resumed. `again` is
-    the command that starts an equivalent run.
+    `started` means that a step has started, `past_no_return` means that the run is past its point of no return, and
+    `rolled_back` means that it was rolled back. `rollback_started` means that a rollback has started, so the run cannot
+    be resumed. `retry_command` is the command that starts an equivalent run.
     """
-    start_again = f"start a new one: {again}" if again else f"start {_ANOTHER_RUN_BY_JOB.get(job, 'another run')}"
-    if not begun:
+    start_again = (
+        f"start a new one: {retry_command}" if retry_command else f"start {_ANOTHER_RUN_BY_JOB.get(job, 'another run')}"
+    )
+    if not started:
         next_step = "Nothing was changed."
-    elif taken_back:
+    elif rolled_back:
         next_step = f"The run was rolled back: the cluster is as it was before. Fix the cause, then {start_again}"
     elif job == "restore-objects":
-        next_step = f"Restored objects stay in place. Fix the cause, then run it again: {again}"
-    elif past:
+        next_step = f"Restored objects stay in place. Fix the cause, then run it again: {retry_command}"
+    elif past_no_return:
         next_step = f"The old data is kept on the nodes. Fix the cause, then: holdfast restore resume {run_id}"
-    elif half:
+    elif rollback_started:
         next_step = f"Some steps have not been rolled back. Fix the cause, then: holdfast restore abort {run_id}"
     else:
         next_step = f"To continue: holdfast restore resume {run_id}. To roll back: holdfast restore abort {run_id}"
@@ -87,7 +89,7 @@ def rerun_command(plan: RestorePlan) -> str:
     """Return the command that starts a new run with this plan's options."""
     command = start_command(plan.job, plan.cluster_id, plan.backup_id, mode=plan.mode, node=plan.replaced)
     if plan.objects:
-        command = f"holdfast object restore {plan.cluster_id} {plan.backup_id} {arguments(plan.objects.request)}"
+        command = f"holdfast object restore {plan.cluster_id} {plan.backup_id} {cli_arguments(plan.objects.request)}"
     return command + "".join(f" --allow {code}" for code in plan.allowed)
 
 

@@ -10,7 +10,7 @@ from typing import Literal
 
 from holdfast.rancher.base import Object
 from holdfast.rancher.models import ManagedCluster, Operation, Progress
-from holdfast.rancher.reading import list_at, number_at, section_at, text_at
+from holdfast.rancher.parsing import list_at, number_at, section_at, text_at
 
 CONTROL_PLANES = "rke.cattle.io.rkecontrolplanes"
 OPERATIONS = {
@@ -34,7 +34,7 @@ _FINAL_STATES: Mapping[str, Literal["succeeded", "failed"]] = {
 }
 
 
-def requested(cluster: Object, kind: str) -> Operation | None:
+def requested_operation(cluster: Object, kind: str) -> Operation | None:
     """Return the latest request in the cluster's configuration."""
     section = section_at(cluster, "spec", "rkeConfig", SECTIONS[kind])
     if not section:
@@ -47,7 +47,7 @@ def requested(cluster: Object, kind: str) -> Operation | None:
     )
 
 
-def with_work(cluster: Object, work: Operation) -> Object:
+def with_operation(cluster: Object, work: Operation) -> Object:
     """Return a copy of the configuration that requests `work`."""
     request: Object = {"generation": work.number}
     if work.kind == "restore":
@@ -78,7 +78,7 @@ def _status_message(resource: Object) -> str:
     return ""
 
 
-def operation(cluster: ManagedCluster, work: Operation) -> Object:
+def operation_resource(cluster: ManagedCluster, work: Operation) -> Object:
     """Build the object that requests `work`. Rancher keeps it for a day after completion, so we can read the result."""
     kind = "ETCDSnapshotRestore" if work.kind == "restore" else "ETCDSnapshotSave"
     reference = {"apiVersion": "management.cattle.io/v3", "kind": "Cluster", "name": cluster.id}
@@ -91,11 +91,11 @@ def operation(cluster: ManagedCluster, work: Operation) -> Object:
     }
 
 
-def operation_progress(made: Object) -> Progress:
-    phase, step = text_at(made, "status", "phase"), text_at(made, "status", "step")
+def operation_progress(resource: Object) -> Progress:
+    phase, step = text_at(resource, "status", "phase"), text_at(resource, "status", "step")
     state = _FINAL_STATES.get(phase, "waiting" if phase in ("", "Pending") else "running")
     shown = {"running": step, "waiting": ""}.get(state, phase)
-    return Progress(phase=shown, state=state, words=_status_message(made))
+    return Progress(phase=shown, state=state, words=_status_message(resource))
 
 
 def deadline_minutes(kind: str, phase: str) -> int:

@@ -71,14 +71,14 @@ class ObservedCluster:
         return self.members or (self.etcd.members if self.etcd else ())
 
 
-def node_names(spec: ClusterSpec, seen: ObservedCluster) -> tuple[str, ...]:
+def node_names(spec: ClusterSpec, observed: ObservedCluster) -> tuple[str, ...]:
     """Return the nodes in the cluster file, or the discovered nodes if the file lists none."""
     if isinstance(spec.transport, SshTransport | SsmTransport):
         return tuple(node.name for node in spec.transport.nodes)
-    return tuple(survey.node for survey in seen.surveys)
+    return tuple(survey.node for survey in observed.surveys)
 
 
-def expected(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBackup) -> NodeSurvey:
+def survey_after_restore(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBackup) -> NodeSurvey:
     """Return the node's survey as it will be after the restore.
 
     In modes that restore the manifests, the layout comes from the backup; tools and disks are always the current ones.
@@ -86,10 +86,10 @@ def expected(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBackup) -> Nod
     before = backup.survey_of(survey.node)
     if mode not in ("full", "new-hosts") or before is None:
         return survey
-    return restored(survey, before)
+    return with_restored_layout(survey, before)
 
 
-def restored(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
+def with_restored_layout(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
     """Return the current survey with the layout of `before`."""
     return survey.model_copy(
         update={
@@ -106,7 +106,9 @@ def restored(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
     )
 
 
-def seen_in_backup(assumed_facts: Callable[[NodeSurvey, str], RestoreFacts], backup: ChosenBackup) -> ObservedCluster:
+def cluster_from_backup(
+    assumed_facts: Callable[[NodeSurvey, str], RestoreFacts], backup: ChosenBackup
+) -> ObservedCluster:
     """Predict what a restore would observe, for the runbook stored with a backup.
 
     `assumed_facts` is the distribution's `MemberRestorer.assumed_facts`.

@@ -11,23 +11,23 @@ from pydantic.fields import FieldInfo
 from pydantic_core import ErrorDetails
 
 from holdfast.cli.files.file_kind import FileKind
-from holdfast.cli.files.yaml_document import Document, Place
+from holdfast.cli.files.yaml_document import Document, Position
 
 
-class Mistake(NamedTuple):
+class FileProblem(NamedTuple):
     """One error in a file. Errors sort by position. `code` is the specific error code, or ""."""
 
-    place: Place
-    what: str
+    position: Position
+    message: str
     hint: str = ""
     code: str = ""
 
-    def line(self, name: str) -> str:
+    def format(self, name: str) -> str:
         hint = f" ({self.hint})" if self.hint else ""
-        return f"{name}:{self.place.line}:{self.place.column}: {self.what}{hint}"
+        return f"{name}:{self.position.line}:{self.position.column}: {self.message}{hint}"
 
 
-def mistakes_of(document: Document, error: ValidationError, kind: FileKind[Any]) -> Iterator[Mistake]:
+def describe_errors(document: Document, error: ValidationError, kind: FileKind[Any]) -> Iterator[FileProblem]:
     return (_describe(document, each, kind) for each in _relevant(error.errors(include_url=False)))
 
 
@@ -42,45 +42,47 @@ def _relevant(errors: list[ErrorDetails]) -> list[ErrorDetails]:
     ]
 
 
-def _describe(document: Document, error: ErrorDetails, file_kind: FileKind[Any]) -> Mistake:
+def _describe(document: Document, error: ErrorDetails, file_kind: FileKind[Any]) -> FileProblem:
     """Describe an error without quoting the value, which may be a secret pasted into the wrong field."""
     path, model = _resolve_path(error["loc"], file_kind.model)
     error_type = error["type"]
     if error_type in ("union_tag_invalid", "union_tag_not_found"):
         return _describe_kind(document, (*path, "kind"), error, file_kind)
     field = ".".join(map(str, path)) or "the file"
-    position = document.place(path, of_key=error_type == "extra_forbidden")
+    position = document.locate(path, of_key=error_type == "extra_forbidden")
     if error_type == "extra_forbidden":
-        return Mistake(
+        return FileProblem(
             position, f"{field}: there is no such field", _unknown_field_hint(str(path[-1]), list(model.model_fields))
         )
     field_name = next((str(part) for part in reversed(path) if isinstance(part, str)), "")
     if error_type == "missing":
-        return Mistake(position, f"{field}: is missing", file_kind.hints.get(field_name, ""))
+        return FileProblem(position, f"{field}: is missing", file_kind.field_hints.get(field_name, ""))
     if error["input"] is None:
-        return Mistake(position, f"{field}: is empty", file_kind.hints.get(field_name, ""))
+        return FileProblem(position, f"{field}: is empty", file_kind.field_hints.get(field_name, ""))
     if error_type == "string_pattern_mismatch" and (
-        expected := file_kind.forms.get(field) or file_kind.forms.get(field_name)
+        expected := file_kind.field_formats.get(field) or file_kind.field_formats.get(field_name)
     ):
-        return Mistake(position, f"{field}: must be {expected}")
+        return FileProblem(position, f"{field}: must be {expected}")
     if error_type == "literal_error":
         choices = re.findall("'([^']+)'", error["ctx"]["expected"])
-        return Mistake(position, f"{field}: must be {_one_of(choices)}", _suggest(error["input"], choices))
+        return FileProblem(position, f"{field}: must be {_one_of(choices)}", _suggest(error["input"], choices))
     if error_type == "string_type":
-        return Mistake(position, f"{field}: must be a string", _string_hint(field_name, error["input"]))
-    return Mistake(position, f"{field}: {_message(error)}")
+        return FileProblem(position, f"{field}: must be a string", _string_hint(field_name, error["input"]))
+    return FileProblem(position, f"{field}: {_message(error)}")
 
 
 def _describe_kind(
     document: Document, path: tuple[int | str, ...], error: ErrorDetails, file_kind: FileKind[Any]
-) -> Mistake:
+) -> FileProblem:
     """Describe a missing or invalid transport `kind`, which prevents validation of the transport's other fields."""
     value = error["input"].get("kind", "") if isinstance(error["input"], dict) else ""
-    field, position = ".".join(map(str, path)), document.place(path)
+    field, position = ".".join(map(str, path)), document.locate(path)
     if value in ("", None):
-        return Mistake(position, f"{field}: is {'missing' if value == '' else 'empty'}", file_kind.hints["kind"])
+        return FileProblem(
+            position, f"{field}: is {'missing' if value == '' else 'empty'}", file_kind.field_hints["kind"]
+        )
     choices = [*_variants(file_kind.model.model_fields[str(path[0])])]
-    return Mistake(position, f"{field}: must be {file_kind.hints['kind']}", _suggest(value, choices))
+    return FileProblem(position, f"{field}: must be {file_kind.field_hints['kind']}", _suggest(value, choices))
 
 
 def _one_of(words: list[str]) -> str:

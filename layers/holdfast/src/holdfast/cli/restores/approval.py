@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.cli.context import Session
 from holdfast.cli.errors import show_error
-from holdfast.cli.output.render import console, say
+from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import describe_plan, plan_view
 from holdfast.cli.restores.verdict import verdict
 
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 
 def ask_and_approve(
-    session: Session, cluster: str, run: str, typed: str | None, *, verbose: bool = False
+    session: Session, cluster: str, run: str, confirmation: str | None, *, verbose: bool = False
 ) -> "tuple[RestorePlan, Approval]":
-    """Show the plan and approve it, prompting for the cluster id unless it is passed as `typed`.
+    """Show the plan and approve it, prompting for the cluster id unless it is passed as `confirmation`.
 
     Raises InvalidInputError `approval_unattended` without a terminal, and the same errors as `approve`.
     """
@@ -26,25 +26,25 @@ def ask_and_approve(
     services = session.services
 
     def report_planning(phase: str) -> None:
-        say(console(stderr=True), f"run {run} is still planning (phase {phase}); waiting for its plan")
+        echo(console(stderr=True), f"run {run} is still planning (phase {phase}); waiting for its plan")
 
-    plan = plan_to_approve(wait_for_plan(services, cluster, run, sleep=session.sleep, planning=report_planning))
+    plan = plan_to_approve(wait_for_plan(services, cluster, run, sleep=session.sleep, on_phase=report_planning))
     caller = services.identity.caller()
     if not session.as_json:
         screen = console()
         for part in (*verdict(plan), "", *plan_view(plan, brief=not verbose)):
-            say(screen, part)
-        say(screen, "")
-    if typed is None:
-        typed = _prompt(session, plan, caller)
-    return plan, approve(services, cluster, run, approved_by=caller, typed=typed, digest=plan.digest)
+            echo(screen, part)
+        echo(screen, "")
+    if confirmation is None:
+        confirmation = _prompt(session, plan, caller)
+    return plan, approve(services, cluster, run, approved_by=caller, confirmation=confirmation, digest=plan.digest)
 
 
 def may_approve(session: Session) -> bool:
     """Return whether the user at this terminal may approve their own run."""
     from holdfast.engine.restore.break_glass import needs_second_person
 
-    return session.attended() and not session.as_json and not needs_second_person(session.services, "")
+    return session.is_interactive() and not session.as_json and not needs_second_person(session.services, "")
 
 
 def offer_approval(session: Session, cluster: str, run: str) -> bool:
@@ -55,12 +55,12 @@ def offer_approval(session: Session, cluster: str, run: str) -> bool:
         ask_and_approve(session, cluster, run, None)
     except HoldfastError as error:
         show_error(error.code, error.family, error.message, error.hint, as_json=False)
-        say(console(stderr=True), f"to approve it later: holdfast restore approve {run}")
+        echo(console(stderr=True), f"to approve it later: holdfast restore approve {run}")
         return False
     return True
 
 
 def _prompt(session: Session, plan: "RestorePlan", caller: str) -> str:
-    session.refuse_unattended("approval_unattended", hint="pass --confirm with the id of the cluster to change")
-    say(console(stderr=True), f"This will {describe_plan(plan)}. The approval is recorded as {caller}.")
+    session.require_interactive("approval_unattended", hint="pass --confirm with the id of the cluster to change")
+    echo(console(stderr=True), f"This will {describe_plan(plan)}. The approval is recorded as {caller}.")
     return session.ask("Type the cluster id to approve").strip()
