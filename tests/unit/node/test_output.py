@@ -1,4 +1,4 @@
-"""Progress messages and captured output: `say`, `aloud` and `last_lines`, in a step and in an operator's shell."""
+"""Progress messages and captured output, in a step and in an operator's shell."""
 
 import json
 import shlex
@@ -29,7 +29,7 @@ def run_shell(shell: str, folder: Path, functions: str, text: str) -> subprocess
 
 @every_shell
 def test_program_output_becomes_the_step_progress_and_the_exit_code_is_kept(tmp_path: Path, shell: str) -> None:
-    text = "aloud ./words sh ./vendor & sleep 0.5; cat ./saying; wait $!; echo ended $?\n"
+    text = "run_with_progress ./words sh ./vendor & sleep 0.5; cat ./saying; wait $!; echo ended $?\n"
     completed = run_shell(shell, tmp_path, node.script("common"), text)
     assert completed.stderr.splitlines() == ["begun", 'it says "no" to C:\\n', "ended 7"], completed
     assert (tmp_path / "words").read_text().splitlines() == ["begun", 'it says "no" to C:\\n', "over"]
@@ -38,7 +38,7 @@ def test_program_output_becomes_the_step_progress_and_the_exit_code_is_kept(tmp_
 
 @every_shell
 def test_say_replaces_the_progress_without_touching_the_program_output(tmp_path: Path, shell: str) -> None:
-    text = "say first; aloud ./words sh ./vendor; say 'looking at the members'\n"
+    text = "say first; run_with_progress ./words sh ./vendor; say 'looking at the members'\n"
     run_shell(shell, tmp_path, node.script("common"), text)
     assert (tmp_path / "saying").read_text() == "looking at the members\n"
     assert (tmp_path / "words").read_text().splitlines()[-1] == "over"
@@ -53,7 +53,7 @@ def test_step_continues_if_progress_cannot_be_written(tmp_path: Path) -> None:
 
 @every_shell
 def test_operator_sees_program_output_while_it_runs(tmp_path: Path, shell: str) -> None:
-    text = "say 'now it begins'; aloud ./words sh ./vendor; echo ended $?\n"
+    text = "say 'now it begins'; run_with_progress ./words sh ./vendor; echo ended $?\n"
     completed = run_shell(shell, tmp_path, node.runbook_functions(), text)
     assert completed.stderr.splitlines() == ["now it begins", "begun", 'it says "no" to C:\\n', "over"]
     assert completed.stdout == "ended 7\n"

@@ -212,7 +212,7 @@ def test_plan_with_commands_shows_every_function_that_a_script_calls(capsys: pyt
     for part in plan_view(planned(NEWEST), commands=True):
         echo(screen, part)
     shown = capsys.readouterr().out
-    for function in ("need_one_pair()", "run_vendor()", "guard_is()", "ask_oc()", "stopped_by()", "download()"):
+    for function in ("need_one_pair()", "run_vendor()", "set_guard()", "ask_oc()", "stopped_by()", "download()"):
         assert function in shown
 
 

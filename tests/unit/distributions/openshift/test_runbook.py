@@ -83,7 +83,7 @@ def test_vendor_script_is_the_point_of_no_return_with_a_rollback_before_it(page:
 @for_every_runbook
 def test_runbook_defines_the_functions_that_its_blocks_need(page: str) -> None:
     functions = next(block for block in blocks(page) if block.startswith("# functions: begin"))
-    for name in ("run_vendor()", "need_one_pair()", "guard_is()", "ask_oc()"):
+    for name in ("run_vendor()", "need_one_pair()", "set_guard()", "ask_oc()"):
         assert name in functions
 
 

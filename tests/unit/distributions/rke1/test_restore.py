@@ -181,7 +181,7 @@ def test_operation_left_to_rke_is_refused_with_a_link_to_the_docs(change: dict[s
 def test_runbook_restores_with_docker() -> None:
     page = runbook_of_backup(SPEC, backup(), NOW)
     assert page
-    assert "hold_back() {" in page
+    assert "disable_restart() {" in page
     assert page.count("### ") > len([step for step in RESTORE.plan.steps if step.commands])
     assert "9 (start-api)" in page.partition("Start everything")[2]
 

@@ -86,11 +86,11 @@ pack() { # PATHS: archive them as work/bundle
 		# shellcheck disable=SC2086 # split into names on purpose
 		tar -cf - ${made:+-C work/made} "$@" $made 2>work/tar
 		echo $? >work/tar.status
-	} | squeeze >work/bundle 2>work/tool || failed $? work/tool node_tool_failed "$compression"
+	} | compress_stream >work/bundle 2>work/tool || failed $? work/tool node_tool_failed "$compression"
 	status=$(cat work/tar.status)
 	# GNU tar exits with 1 if a file changed while it was read; in busybox, 1 is an error.
 	if [ "$status" = 1 ] && [ $gnu = 1 ]; then
-		warn "tar: $(last_words work/tar)"
+		warn "tar: $(error_line work/tar)"
 	elif [ "$status" != 0 ]; then
 		failed "$status" work/tar node_tool_failed tar
 	fi
@@ -99,9 +99,9 @@ pack() { # PATHS: archive them as work/bundle
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed find sort du df readlink
-make_ready
-checked_url "$bundle_url"
-checked_url "$certificates_url"
+prepare_work_dir
+check_url "$bundle_url"
+check_url "$certificates_url"
 choose_paths
 if command -v make_files >/dev/null; then make_files; fi
 with_list add_links

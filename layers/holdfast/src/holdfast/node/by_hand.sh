@@ -9,7 +9,7 @@ say() {
 	printf '%s\n' "$1" >&2
 }
 
-aloud() { # FILE COMMAND...: show the command's output while it runs, and save it to FILE
+run_with_progress() { # FILE COMMAND...: show the command's output while it runs, and save it to FILE
 	words=$1
 	shift
 	: >"$words"

@@ -56,7 +56,7 @@ say() { # TEXT: report progress
 	{ printf '%s\n' "$1" >./saying.new && mv -f ./saying.new ./saying; } 2>/dev/null # progress is best effort
 }
 
-aloud() { # FILE COMMAND...: log the command's output to FILE, and report it as progress
+run_with_progress() { # FILE COMMAND...: log the command's output to FILE, and report it as progress
 	words=$1
 	shift
 	: >"$words" && ln -sf "$words" ./saying
@@ -82,16 +82,16 @@ file_system() { # DIRECTORY
 	df -Pk "$1" | awk 'NR == 2 { print $1, $6 }'
 }
 
-last_words() { # FILE: print the error line of a tool's output
+error_line() { # FILE: print the error line of a tool's output
 	output=$(grep -i '^error' "$1" 2>/dev/null | tail -n 1)
 	printf '%s' "${output:-$(tail -n 1 "$1" 2>/dev/null)}"
 }
 
 failed() { # STATUS FILE CODE WHAT: exit with CODE, or with node_disk_full if the disk is full; 153 is SIGXFSZ
 	if [ "$1" -eq 153 ] || grep -qiE 'no space left|file too large|disk quota|write error' "$2" 2>/dev/null; then
-		give_up node_disk_full "$4: $(last_words "$2"); $(free_bytes .) bytes are free in $PWD"
+		give_up node_disk_full "$4: $(error_line "$2"); $(free_bytes .) bytes are free in $PWD"
 	fi
-	give_up "$3" "$4 exited with code $1: $(last_words "$2")"
+	give_up "$3" "$4 exited with code $1: $(error_line "$2")"
 }
 
 choose_compression() { # prefer zstd, with one thread: a 4 MiB frame is too small to benefit from more
@@ -104,12 +104,12 @@ choose_compression() { # prefer zstd, with one thread: a 4 MiB frame is too smal
 	compression=gzip pack="gzip -1 -c"
 }
 
-squeeze() { # compress standard input; put this function last in a pipeline, because it replaces the shell
+compress_stream() { # compress standard input; put this function last in a pipeline, because it replaces the shell
 	# shellcheck disable=SC2086 # split into words on purpose
 	exec $pack
 }
 
-bytes_of() { # HEX: print it as raw bytes
+hex_to_bytes() { # HEX: print it as raw bytes
 	# shellcheck disable=SC2046,SC2059 # split into words on purpose; the format is octal escapes
 	printf "$(printf '\\%03o' $(printf '%s' "$1" | sed 's/../0x& /g'))"
 }
@@ -124,7 +124,7 @@ from_base64() {
 
 choose_md5() { # set has_md5; md5sum fails in FIPS mode
 	has_md5=1
-	case $(printf '' | md5sum 2>/dev/null && bytes_of 00 | to_base64 2>/dev/null) in
+	case $(printf '' | md5sum 2>/dev/null && hex_to_bytes 00 | to_base64 2>/dev/null) in
 	d41d8cd98f00b204e9800998ecf8427e*AA==) return ;;
 	esac
 	has_md5=0
@@ -149,7 +149,7 @@ from_environment_file() { # NAME NAME: print the last value that the file gives 
 		tail -n 1 | sed -e 's/[[:space:]]*$//' -e 's/^"\(.*\)"$/\1/' -e "s/^'\(.*\)'\$/\1/"
 }
 
-take_proxies() { # sudo and the SSM agent drop proxy variables, and curl only reads lowercase http_proxy
+load_proxy_settings() { # sudo and the SSM agent drop proxy variables, and curl only reads lowercase http_proxy
 	for names in http_proxy:HTTP_PROXY https_proxy:HTTPS_PROXY no_proxy:NO_PROXY; do
 		name=${names%:*} upper=${names#*:}
 		eval "value=\${$name:-\${$upper:-}}"
@@ -239,14 +239,14 @@ send() { # FILE URL WHAT [HEADERS]: upload the file
 	header=$(as_headers "${4:-}")
 	if [ "$has_md5" -eq 1 ]; then
 		header="$header
-header = \"Content-MD5: $(bytes_of "$(md5_of "$1")" | to_base64)\""
+header = \"Content-MD5: $(hex_to_bytes "$(md5_of "$1")" | to_base64)\""
 	fi
 	exchange "$2" "$1" "upload-file = \"$1\"
 $header" "$3"
 	rm -f "$1" "$1.answer" "$1.error"
 }
 
-checked_url() { # URL: reject characters that could inject curl options
+check_url() { # URL: reject characters that could inject curl options
 	case $1 in
 	*\"* | *\\* | *[[:space:]]*) ;;
 	http://?* | https://?*) return ;;
@@ -263,13 +263,13 @@ remove_work() { # retry, because a process that was just killed may still be wri
 	done
 }
 
-make_ready() { # create an empty ./work, and choose the tools
+prepare_work_dir() { # create an empty ./work, and choose the tools
 	rm -rf work
 	mkdir work || give_up node_work_dir "cannot create the directory $PWD/work"
 	choose_compression
 	choose_md5
 	choose_sha256
-	take_proxies
+	load_proxy_settings
 }
 
 encryption_keys() { # FILE: print an EncryptionConfiguration's "provider:name" pairs as JSON, without secrets

@@ -79,7 +79,7 @@ in_container() { # whether etcd runs in a container, according to $how
 	case $how in container | openshift) ;; *) return 1 ;; esac
 }
 
-etcdctl_there() { # ARGUMENTS; uses $how, $endpoint, $ca, $cert and $key_file
+run_etcdctl() { # ARGUMENTS; uses $how, $endpoint, $ca, $cert and $key_file
 	if [ "$how" = openshift ]; then
 		# The pod's environment sets the certificates and all endpoints. etcdctl rejects a flag that duplicates a
 		# variable, so select the member through the variable.

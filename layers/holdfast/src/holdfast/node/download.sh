@@ -2,9 +2,9 @@
 # Download functions for restores. Load after common.sh and restore.sh. Uses the variable compression.
 
 download() { # URL FILE WHAT: fails with download_* codes instead of upload_*
-	take_proxies
+	load_proxy_settings
 	(
-		checked_url "$1"
+		check_url "$1"
 		exchange "$1" "$2" "" "$3"
 	) 9>"$2.refused" || {
 		sed -e 's/"code":"upload_/"code":"download_/' -e 's/"code":"node_disk_full/"code":"restore_disk_full/' "$2.refused" >&9

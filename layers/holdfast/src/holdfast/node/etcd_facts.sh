@@ -8,7 +8,7 @@
 ask() { # NAME ARGUMENTS
 	question=$1
 	shift
-	answer=$(etcdctl_there --command-timeout "${query_timeout_s:-8}s" "$@" 2>said </dev/null)
+	answer=$(run_etcdctl --command-timeout "${query_timeout_s:-8}s" "$@" 2>said </dev/null)
 	code=$?
 	echo $code | section "$question code"
 	printf '%s\n' "$answer" | head -c 65536 | section "$question out"

@@ -31,7 +31,7 @@ unpack() { # The snapshot's hash verifies the result. Leave half the free space,
 	max_unpacked=$(($(free_bytes .) / 2))
 	unzip_snapshot 2>work/tool | head -c $max_unpacked >work/unpacked 2>work/written ||
 		failed $? work/written node_disk_full "unpacking $file"
-	[ -s work/unpacked ] || give_up node_snapshot_damaged "$file cannot be unpacked: $(last_words work/tool)"
+	[ -s work/unpacked ] || give_up node_snapshot_damaged "$file cannot be unpacked: $(error_line work/tool)"
 	[ "$(size_of work/unpacked)" -lt $max_unpacked ] ||
 		give_up node_disk_short "$PWD has $((max_unpacked * 2)) bytes free, and unpacking $file needs more than half of them"
 	mv work/unpacked work/snapshot.db
@@ -44,7 +44,7 @@ is_zip() {
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed od df dd tail head mkfifo mv ln cp tr
-make_ready
+prepare_work_dir
 [ -s "$file" ] || give_up own_snapshot_gone "$file is missing or empty"
 fetch_plan
 keep

@@ -37,14 +37,14 @@ keep_dir() { # put $keep inside the data directory if that is a separate file sy
 	if [ -d "$data_dir" ] && apart "$data_dir"; then keep=$data_dir/.holdfast-${keep##*.holdfast-}; fi
 }
 
-leads_to() { # print the data directory, or its target if it is a dangling link, as after a disk replacement
+data_dir_target() { # print the data directory, or its target if it is a dangling link, as after a disk replacement
 	if [ ! -L "$data_dir" ] || [ -e "$data_dir" ]; then echo "$data_dir" && return; fi
 	target=$(readlink "$data_dir")
 	case $target in /*) echo "$target" ;; *) echo "${data_dir%/*}/$target" ;; esac
 }
 
 create_link_target() { # create the target of a dangling link
-	lost=$(leads_to)
+	lost=$(data_dir_target)
 	[ "$lost" != "$data_dir" ] || return 0
 	output=$({ (umask 022 && mkdir -p "${lost%/*}") && mkdir -m 700 "$lost"; } 2>&1) ||
 		stopped_by restore_tool_failed "creating $lost" "$output"
@@ -73,7 +73,7 @@ not_in_use() { # fail if the database is locked, which means that etcd is runnin
 	give_up restore_etcd_still_runs "a process holds the lock on $db"
 }
 
-check_place() { # require the data to be one folder on one file system; a missing WAL is fine
+check_data_layout() { # require the data to be one folder on one file system; a missing WAL is fine
 	place=$data_dir/member
 	[ ! -L "$place/wal" ] || give_up restore_layout_unsupported "$place/wal is a link: the WAL is outside the data directory"
 	place=$(cd "$data_dir" 2>/dev/null && pwd -P)/member
@@ -81,7 +81,7 @@ check_place() { # require the data to be one folder on one file system; a missin
 		give_up restore_layout_unsupported "there is a mount point at or below $place"
 }
 
-look_like_before() { # DIRECTORY: copy the old data's owner, mode and SELinux label; sets owner and mode
+copy_ownership() { # DIRECTORY: copy the old data's owner, mode and SELinux label; sets owner and mode
 	# A non-root etcd must own its data, regardless of the previous owner.
 	like=$data_dir/member owner=0:0 mode=700
 	[ -e "$like" ] || like=$data_dir
@@ -117,7 +117,7 @@ place_of() { # PATH: print a bundle file's destination; pod manifests go to $asi
 	if printf '%s\n' "$pods" | grep -q " $1\$"; then echo "$aside/${1##*/}"; else echo "$1"; fi
 }
 
-note_brought() { # PATH: record an added file or folder; starts with a newline in case the last write was cut off
+record_added() { # PATH: record an added file or folder; starts with a newline in case the last write was cut off
 	printf '\n%s\n' "$1" >>"$keep/brought"
 }
 
@@ -132,7 +132,7 @@ put_file() { # FROM TO [OLD]: copy FROM to TO; keep the original as OLD, or reco
 		elif [ -e "$2" ] || [ -L "$2" ]; then
 			mkdir -p "${3%/*}" && cp -Pp "$2" "$keep/old-files.new" && mv -f "$keep/old-files.new" "$3" || exit 1
 		else
-			note_brought "$2" || exit 1
+			record_added "$2" || exit 1
 		fi
 		[ ! -L "$2" ] || rm -f "$2" || exit 1
 		cp -Pp "$1" "$next" && mv -f "$next" "$2" || exit 1
@@ -189,7 +189,7 @@ sandboxes_in() { # RUNTIME NAME: print the static pod's sandboxes, in which kube
 	esac
 }
 
-look_for() { # CONTAINER [sandbox]: set $found to the running ids; fails if no runtime responds or a query fails
+find_running() { # CONTAINER [sandbox]: set $found to the running ids; fails if no runtime responds or a query fails
 	found="" no_runtime=1
 	for client in crictl ctr docker; do
 		if ! command -v $client >/dev/null || ! answers $client; then continue; fi
@@ -203,13 +203,13 @@ look_for() { # CONTAINER [sandbox]: set $found to the running ids; fails if no r
 
 no_pod_runs() {
 	printf '%s\n' "$pods" | while read -r container path; do
-		look_for "$container" sandbox && [ -z "$found" ] || exit 1
+		find_running "$container" sandbox && [ -z "$found" ] || exit 1
 	done
 }
 
 every_pod_runs() {
 	printf '%s\n' "$pods" | while read -r container path; do
-		look_for "$container" && [ -n "$found" ] || exit 1
+		find_running "$container" && [ -n "$found" ] || exit 1
 	done
 }
 
@@ -305,10 +305,10 @@ bumps() { # whether the tool supports --bump-revision (since 3.4.27 and 3.5.10)
 
 ask_etcd() { # ARGUMENTS: run etcdctl on the member, and print its output and errors
 	if in_container; then find_container "$etcd_name" 2>/dev/null || return 1; fi
-	etcdctl_there --command-timeout 8s "$@" 2>&1 </dev/null
+	run_etcdctl --command-timeout 8s "$@" 2>&1 </dev/null
 }
 
-at_or_now() { # replace $at with the current revision if it is 0, compacted or in the future
+resolve_revision() { # replace $at with the current revision if it is 0, compacted or in the future
 	# $at can be in the future: a revision bump counts from the snapshot's last record, which after a compaction may be
 	# older than the backup's revision.
 	output="" status=$(ask_etcd endpoint status -w json) || return 1

@@ -15,7 +15,7 @@ progress() { # DONE TOTAL
 }
 
 check_listed_url() { # URL: reject it unless it stays within this cluster's objects after curl normalizes it
-	checked_url "$1"
+	check_url "$1"
 	case ${1%%\?*} in
 	*/../* | */./* | *%2[eE]*) ;;
 	"${only_below:-}"*) return ;;
@@ -24,7 +24,7 @@ check_listed_url() { # URL: reject it unless it stays within this cluster's obje
 }
 
 fetch_plan() {
-	checked_url "$plan_url"
+	check_url "$plan_url"
 	exchange "$plan_url" work/plan "" "the list of upload URLs"
 	plan_lines=$(grep -c '^http' work/plan.answer)
 	[ "$plan_lines" -ge 1 ] || give_up upload_plan_invalid "the list of upload URLs is empty"
@@ -53,14 +53,14 @@ choose_container() {
 	find_container "$etcd_name" 2>work/tool
 	case $? in
 	1) give_up node_tool_missing "none of crictl, ctr and docker is on the node's PATH" ;;
-	2) give_up node_etcd_not_running "no running container is named $etcd_name: $(last_words work/tool)" ;;
-	3) give_up node_tool_failed "etcdctl cannot be run in the container $etcd_name: $(last_words work/tool)" ;;
+	2) give_up node_etcd_not_running "no running container is named $etcd_name: $(error_line work/tool)" ;;
+	3) give_up node_tool_failed "etcdctl cannot be run in the container $etcd_name: $(error_line work/tool)" ;;
 	esac
 }
 
 check_member() {
 	[ -n "$member_id" ] || return 0
-	etcdctl_there endpoint status -w json >work/status 2>work/tool ||
+	run_etcdctl endpoint status -w json >work/status 2>work/tool ||
 		failed $? work/tool node_snapshot_failed "etcdctl endpoint status"
 	found=$(sed -n 's/.*"member_\{0,1\}[Ii][Dd]" *: *"\{0,1\}\([0-9][0-9]*\).*/\1/p' work/status | head -n 1)
 	[ -n "$found" ] || give_up node_snapshot_failed "etcdctl endpoint status returned no member id"
@@ -166,7 +166,7 @@ compress() { # compress the snapshot, uploading each part as soon as it is full
 	while [ $raw -lt "$raw_size" ]; do
 		step=$((raw_size - raw))
 		[ $step -le $FRAME ] || step=$FRAME
-		{ dd bs=$BLOCK count=$((FRAME / BLOCK)) 2>/dev/null | squeeze; } <&3 >>work/pending 2>work/tool ||
+		{ dd bs=$BLOCK count=$((FRAME / BLOCK)) 2>/dev/null | compress_stream; } <&3 >>work/pending 2>work/tool ||
 			failed $? work/tool node_tool_failed "$compression"
 		added
 		{ octal 4 "$length" && octal 4 $step && echo; } >>work/entries || give_up node_disk_full "cannot write to $PWD"

@@ -53,7 +53,7 @@ sweep() { # remove leftovers of crashed runs; no active run is this old, because
 save() { # save the snapshot as work/snapshot.db
 	if [ "$how" != file ]; then
 		saving=1
-		etcdctl_there snapshot save "${container_saved:-$saved}" >work/tool 2>&1
+		run_etcdctl snapshot save "${container_saved:-$saved}" >work/tool 2>&1
 		status=$?
 		saving=0
 		cat work/tool
@@ -68,7 +68,7 @@ trap 'exit 143' TERM INT HUP
 record_leftovers
 need curl sha256sum awk sed od df dd tail head mkfifo mv
 [ "$how" != host ] || need etcdctl
-make_ready
+prepare_work_dir
 sweep
 enough_space
 fetch_plan

@@ -2,8 +2,8 @@
 # Count etcd's keys by resource, as the backup's manifest does.
 # Variables: how (container, openshift, host), etcd_name, endpoint, ca, cert, key_file, at (a revision, or 0).
 if in_container; then find_container "$etcd_name" || give_up node_etcd_not_running "$etcd_name is not running"; fi
-at_or_now || stopped_by etcd_not_ready "revision $at cannot be read" "$status $output"
-counts=$({ etcdctl_there --command-timeout 120s get "" --prefix --keys-only --rev "$at" && echo "that is all"; } </dev/null | awk -F / '
+resolve_revision || stopped_by etcd_not_ready "revision $at cannot be read" "$status $output"
+counts=$({ run_etcdctl --command-timeout 120s get "" --prefix --keys-only --rev "$at" && echo "that is all"; } </dev/null | awk -F / '
 	$0 == "" { next }
 	$0 == "that is all" { ended = 1; next }
 	{ keys++ }

@@ -19,7 +19,7 @@ etcd_is_ready() {
 	members=$(ask_etcd member list) || { output=$members && return 1; }
 	hash=$(ask_etcd endpoint hashkv --rev "$at" -w json) || {
 		output=$hash
-		case $hash in *compacted* | *future*) at=0 ;; esac # see at_or_now in restore.sh
+		case $hash in *compacted* | *future*) at=0 ;; esac # see resolve_revision in restore.sh
 		return 1
 	}
 	learners=$(printf '%s\n' "$members" | grep -c ', true$')

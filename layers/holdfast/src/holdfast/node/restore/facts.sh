@@ -125,7 +125,7 @@ if [ "$how" = host ]; then
 fi
 data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
-existing_dir=$(leads_to)
+existing_dir=$(data_dir_target)
 while [ ! -d "$existing_dir" ]; do existing_dir=$(dirname "$existing_dir"); done
 tool_version="" tool_bumps=false
 if find_tool && bumps; then tool_bumps=true; fi

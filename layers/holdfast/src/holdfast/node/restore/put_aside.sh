@@ -3,7 +3,7 @@
 # Variables: keep, data_dir.
 make_keep
 if [ -e "$data_dir/member" ]; then
-	check_place
+	check_data_layout
 	not_in_use
 	[ ! -e "$keep/old/member" ] || give_up restore_data_in_the_way "both $keep/old and $data_dir contain data"
 	output=$(mkdir -p "$keep/old" 2>&1) || stopped_by restore_tool_failed "creating $keep/old" "$output"

@@ -6,6 +6,6 @@ move_pods back
 rmdir "$aside" 2>/dev/null
 wait_for every_pod_runs
 down=$(printf '%s\n' "$pods" | while read -r container path; do
-	if ! look_for "$container" || [ -z "$found" ]; then printf '"%s" ' "$container"; fi
+	if ! find_running "$container" || [ -z "$found" ]; then printf '"%s" ' "$container"; fi
 done | sed 's/ $//; s/ /,/g')
 result "{\"back\":[$(pod_names)],\"down\":[$down]}"

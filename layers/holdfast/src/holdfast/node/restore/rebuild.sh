@@ -5,7 +5,7 @@
 make_keep
 asked="$sha256 $name $peer_urls $initial_cluster $token $bump"
 if [ "$(cat "$keep/new/asked" 2>/dev/null)" != "$asked" ]; then
-	check_place
+	check_data_layout
 	[ -f "$keep/snapshot.db" ] || give_up restore_snapshot_missing "$keep/snapshot.db does not exist"
 	snapshot_is "$keep/snapshot.db" "$sha256" ||
 		give_up restore_snapshot_differs "$keep/snapshot.db does not have the SHA-256 $sha256"
@@ -26,7 +26,7 @@ if [ "$(cat "$keep/new/asked" 2>/dev/null)" != "$asked" ]; then
 		-e 's/.*added member \([0-9a-f]*\) .*/"\1"/p' | sort -u | tr '\n' ',')
 	[ -n "$ids" ] || give_up restore_rebuild_failed "$tool_version reported no members"
 	output=$(mv "$fresh/data/member" "$fresh/member" 2>&1 && rmdir "$fresh/data" 2>&1) || stopped_by restore_rebuild_failed "$tool_version" "$output"
-	look_like_before "$fresh/member"
+	copy_ownership "$fresh/member"
 	output=$({
 		printf '{"members":[%s],"tool":"%s","bumped":%s,"owner":"%s","mode":"%s"}\n' \
 			"${ids%,}" "$tool_version" "$bumped" "$owner" "$mode" >"$fresh/report" &&

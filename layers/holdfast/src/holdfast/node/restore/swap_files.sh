@@ -10,7 +10,7 @@ mkdir -p "$aside" "$keep/old-files"
 	folder=${folder#.}
 	[ ! -d "$folder/" ] || continue
 	output=$({
-		note_brought "$folder/" && mkdir -m "$(stat -c %a "$keep/files/tree$folder")" "$folder" &&
+		record_added "$folder/" && mkdir -m "$(stat -c %a "$keep/files/tree$folder")" "$folder" &&
 			chown "$(stat -c %u:%g "$keep/files/tree$folder")" "$folder" || exit 1
 		[ -z "$(command -v restorecon)" ] || restorecon "$folder"
 	} 2>&1) || stopped_by restore_tool_failed "creating $folder" "$output"

@@ -27,7 +27,7 @@ check_health() {
 		*) return 0 ;;
 		esac
 	else
-		output=$(ailing work/health)
+		output=$(health_problems work/health)
 	fi
 	[ "$force" = 1 ] || give_up gkectl_unhealthy "gkectl diagnose does not report a healthy cluster: $output"
 	dirty=1
@@ -82,14 +82,14 @@ add_hash() { # append the hash that ends a snapshot, if gkectl only copied the m
 	[ $(($(size_of work/snapshot.db) % 512)) -eq 0 ] || return 0
 	warn "the database in gkectl's archive has no hash from etcd, so only damage during or after the upload can be detected"
 	own=$(sha256 <work/snapshot.db)
-	bytes_of "$own" >>work/snapshot.db || give_up node_disk_full "cannot write to $PWD"
+	hex_to_bytes "$own" >>work/snapshot.db || give_up node_disk_full "cannot write to $PWD"
 }
 
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 printf '%s\n' "$kept" >leftovers || give_up node_disk_full "cannot write to $PWD"
 need gkectl timeout curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep find
-make_ready
+prepare_work_dir
 fetch_plan
 check_health
 save

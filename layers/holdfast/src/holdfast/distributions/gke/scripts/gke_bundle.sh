@@ -13,9 +13,9 @@ clean() {
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed find sort tar gzip cp
-make_ready
-checked_url "$bundle_url"
-checked_url "$certificates_url"
+prepare_work_dir
+check_url "$bundle_url"
+check_url "$certificates_url"
 [ "$(cat "$folder/database" 2>/dev/null)" = "$snapshot_sha256" ] ||
 	give_up gkectl_failed "$folder no longer has the archive of the snapshot $snapshot_sha256"
 cp -- "$folder/backup.tar.gz" work/bundle 2>work/tool || failed $? work/tool node_disk_full "copying the archive"

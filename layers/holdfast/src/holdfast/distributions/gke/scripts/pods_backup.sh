@@ -16,7 +16,7 @@ clean() {
 save() { # save to the container's /tmp, as Google documents, then copy to work/snapshot.db
 	inside sh -c 'rm -f /tmp/holdfast-*.db*' </dev/null # leftovers of crashed runs
 	saved=/tmp/holdfast-$$.db
-	etcdctl_there snapshot save "$saved" >work/tool 2>&1 </dev/null
+	run_etcdctl snapshot save "$saved" >work/tool 2>&1 </dev/null
 	status=$?
 	cat work/tool
 	[ $status -eq 0 ] || failed $status work/tool node_snapshot_failed "etcdctl snapshot save"
@@ -26,7 +26,7 @@ save() { # save to the container's /tmp, as Google documents, then copy to work/
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need kubectl curl sha256sum awk sed od df dd tail head mkfifo mv
-make_ready
+prepare_work_dir
 here=$(free_bytes .)
 [ "$here" -ge $((expected_bytes * 2)) ] ||
 	give_up node_disk_short "$PWD has $here bytes free; a snapshot of $expected_bytes bytes needs $((expected_bytes * 2))"

@@ -21,15 +21,15 @@ extract_certificates() { # extract each certificate in secrets.yaml to its own f
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need kubectl curl sha256sum awk sed find sort tar
-make_ready
-checked_url "$bundle_url"
-checked_url "$certificates_url"
+prepare_work_dir
+check_url "$bundle_url"
+check_url "$certificates_url"
 mkdir work/tree || give_up node_disk_full "cannot write to $PWD"
 for kind in $kinds; do
 	kube get "$kind" -o yaml >"work/tree/$kind.yaml" 2>work/tool || failed $? work/tool node_tool_failed "kubectl get $kind"
 done
 tar -cf work/plain -C work/tree . 2>work/tool || failed $? work/tool node_tool_failed tar
-(squeeze) <work/plain >work/bundle 2>work/tool || failed $? work/tool node_tool_failed "$compression"
+(compress_stream) <work/plain >work/bundle 2>work/tool || failed $? work/tool node_tool_failed "$compression"
 extract_certificates >work/certificates.pem || give_up node_disk_full "cannot write to $PWD"
 files=$(find work/tree -type f | wc -l)
 rm -rf work/tree work/values

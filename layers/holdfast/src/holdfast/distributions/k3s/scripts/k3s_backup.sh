@@ -45,7 +45,7 @@ enough_space() { # the server writes the snapshot, and we write compressed parts
 
 check_member() {
 	found=$(etcd_http maintenance/status 2>work/tool | sed -n 's/.*"member_id" *: *"\{0,1\}\([0-9][0-9]*\).*/\1/p')
-	[ -n "$found" ] || give_up node_etcd_not_running "cannot get etcd's status: $(last_words work/tool)"
+	[ -n "$found" ] || give_up node_etcd_not_running "cannot get etcd's status: $(error_line work/tool)"
 	[ "$found" = "$member_id" ] || give_up etcd_member_moved \
 		"this server has member $(printf %x "$found"), but the plan chose $(printf %x "$member_id")"
 }
@@ -58,7 +58,7 @@ find_snapshot() { # set $file once the snapshot is complete; releases before Apr
 }
 
 save() {
-	aloud work/native native save --name "$name" --etcd-snapshot-compress=false
+	run_with_progress work/native native save --name "$name" --etcd-snapshot-compress=false
 	status=$?
 	cat work/native
 	if find_snapshot; then
@@ -89,7 +89,7 @@ save() {
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed od df dd tail head mkfifo ln "$product"
-make_ready
+prepare_work_dir
 enough_space
 fetch_plan
 check_member

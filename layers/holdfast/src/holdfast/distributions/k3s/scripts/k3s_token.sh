@@ -10,14 +10,14 @@ in_snapshot() { # NAME: whether work/snapshot.db has the key, even if it was del
 in_etcd() { # NAME: whether the key currently exists
 	body=$(printf '{"key":"%s","count_only":true,"serializable":true}' "$(printf '%s' "$1" | to_base64)")
 	counted=$(etcd_http kv/range "$body" 2>work/tool) ||
-		give_up node_etcd_not_running "cannot check the server token against etcd: $(last_words work/tool)"
+		give_up node_etcd_not_running "cannot check the server token against etcd: $(error_line work/tool)"
 	[ "$(printf '%s' "$counted" | tr -d ' ' | sed -n 's/.*"count":"\([0-9]*\)".*/\1/p')" -ge 1 ] 2>/dev/null
 }
 
 check_token() { # in_snapshot | in_etcd
 	hash=$(token_hash "$token_file") || give_up server_token_missing "$token_file is missing or empty"
 	! "$1" "/bootstrap/$hash" || return 0
-	for old in $(former_hashes "$token_file"); do
+	for old in $(legacy_hashes "$token_file"); do
 		! "$1" "/bootstrap/$old" || {
 			warn "the cluster's keys are encrypted as in K3s and RKE2 releases before July 2021; newer ones can still restore them"
 			return 0

@@ -56,7 +56,7 @@ fetch_proxy() { # get the proxy for pulling etcd's image; it is read at run time
 	# Read .status rather than .spec: its noProxy also lists the hosts that always bypass the proxy.
 	ask_oc get proxy cluster -o jsonpath='{.status.httpProxy}{"\n"}{.status.httpsProxy}{"\n"}{.status.noProxy}{"\n"}' \
 		>work/proxy 2>work/tool </dev/null ||
-		warn "cannot get the cluster's proxy: $(last_words work/tool)"
+		warn "cannot get the cluster's proxy: $(error_line work/tool)"
 }
 
 set_proxy() { # NAME LINE: export for the vendor's script only; uploads use the node's own settings
@@ -80,7 +80,7 @@ run_vendor() { # writes the output to work/vendor
 		# Releases before 4.6 do not check the operators, and have no --force.
 		if grep -q -e --force "$cluster_backup"; then set -- --force "$@"; fi
 	fi
-	aloud work/vendor exec_vendor "$@" </dev/null &
+	run_with_progress work/vendor exec_vendor "$@" </dev/null &
 	vendor=$! waited=0
 	while kill -0 $vendor 2>/dev/null; do
 		if [ $waited -ge "$vendor_s" ]; then
@@ -161,7 +161,7 @@ trap clean EXIT
 trap 'exit 143' TERM INT HUP
 printf '%s\n' "$kept" >leftovers || give_up node_disk_full "cannot write to $PWD"
 need curl sha256sum awk sed od df dd tail head mkfifo mv tar gzip grep
-make_ready
+prepare_work_dir
 enough_space
 fetch_plan
 choose_container

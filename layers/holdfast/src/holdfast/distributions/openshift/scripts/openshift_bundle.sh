@@ -27,9 +27,9 @@ copy_matching_archive() { # copy the snapshot's archive to work/bundle
 trap clean EXIT
 trap 'exit 143' TERM INT HUP
 need curl sha256sum awk sed find sort tar gzip cp
-make_ready
-checked_url "$bundle_url"
-checked_url "$certificates_url"
+prepare_work_dir
+check_url "$bundle_url"
+check_url "$certificates_url"
 copy_matching_archive
 unpack_kept openshift_archive_damaged
 keys=""

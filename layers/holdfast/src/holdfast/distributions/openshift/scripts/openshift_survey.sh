@@ -17,7 +17,7 @@ scripts() { # list the vendor's scripts, and the marks that identify their gener
 	! grep -qs -e etcdutl -e etcd-readyz "$@" || echo mark=etcdutl
 	! grep -qs backup_remaining_etcd_data_dir_contents "$3" || echo mark=moves-strays
 	! command -v oc >/dev/null || echo mark=oc
-	! by_pacemaker || echo mark=pacemaker
+	! is_pacemaker_managed || echo mark=pacemaker
 }
 
 data_entries() { # list the data directory; append / to any directory where a file is expected

@@ -36,7 +36,7 @@ find_state() { # FILE: older rke releases use a ConfigMap instead of a Secret
 		from_cluster $kind >"$1"
 		! is_state "$1" || return 0
 	done
-	why=$(last_words work/why)
+	why=$(error_line work/why)
 	# shellcheck disable=SC2012 # rke's names have no spaces
 	newest=$(ls -t "$snapshots"/*.zip 2>/dev/null | head -n 1)
 	from_snapshot "$newest" >"$1" && is_state "$1" || return 1

@@ -24,7 +24,7 @@ state() { # FOLDER: print PROVISIONING, RUNNING, UPDATING, UPGRADING, RECONCILIN
 		column["STATE"] && (name == "" || $column["NAME"] == name) { print $column["STATE"]; exit }'
 }
 
-ailing() { # FILE: print the problems that diagnose found; its checks vary by release
+health_problems() { # FILE: print the problems that diagnose found; its checks vary by release
 	found=$(grep -iE 'fail|unhealthy|error|reason' "$1" | head -n 3 | tr '\n' ' ')
 	echo "${found:-$(tail -n 3 "$1" | tr '\n' ' ')}"
 }

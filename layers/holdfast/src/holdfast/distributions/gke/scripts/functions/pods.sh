@@ -49,7 +49,7 @@ missing_pods() { # FIELD WORD: print the workloads with too few pods that match;
 	done
 }
 
-pods_are() { # FIELD WORD: whether missing_pods prints nothing
+all_pods_match() { # FIELD WORD: whether missing_pods prints nothing
 	lacking=$(missing_pods "$1" "$2") || { output=$lacking && return 1; }
 	output="workloads with too few pods: $lacking"
 	[ -z "$lacking" ]

@@ -10,12 +10,12 @@ check_lost() {
 	if diagnose "$keep/gkectl" "$health"; then
 		give_up cluster_healthy "gkectl diagnose reports a healthy cluster"
 	elif [ -z "$user_cluster" ] && api_ready; then
-		give_up cluster_healthy "the API server of the admin cluster is ready. gkectl diagnose reports: $(ailing "$health")"
+		give_up cluster_healthy "the API server of the admin cluster is ready. gkectl diagnose reports: $(health_problems "$health")"
 	elif [ -n "$user_cluster" ] && ! has_verdict "$health"; then
 		give_up gkectl_health_unknown "gkectl diagnose did not check the cluster, which gkectl list shows as $(
 			shown=$(state "$keep/gkectl")
 			echo "${shown:-unknown}"
-		): $(ailing "$health")"
+		): $(health_problems "$health")"
 	fi
 }
 

@@ -3,7 +3,7 @@
 # Variables: kubeconfig, pod_namespace, pod_container, initial_cluster, how (container), endpoint, ca, cert, key_file, at (a
 # revision, or 0), limit_s.
 ask() { # ARGUMENTS: run etcdctl on $member
-	runtime=kubectl container=$member etcdctl_there --command-timeout 8s "$@" 2>&1 </dev/null
+	runtime=kubectl container=$member run_etcdctl --command-timeout 8s "$@" 2>&1 </dev/null
 }
 members_are_ready() {
 	states="" voters=0
@@ -12,7 +12,7 @@ members_are_ready() {
 		status=$(ask endpoint status -w json) || { output=$status && return 1; }
 		hash=$(ask endpoint hashkv --rev "$at" -w json) || {
 			output=$hash
-			case $hash in *compacted* | *future*) at=0 ;; esac # see at_or_now in restore.sh
+			case $hash in *compacted* | *future*) at=0 ;; esac # see resolve_revision in restore.sh
 			return 1
 		}
 		states="$states$(printf '%s' "$status" | number leader) $(printf '%s' "$hash" | number hash);" voters=$((voters + 1))

@@ -11,7 +11,7 @@ if [ ! -f "$keep/gkectl/restored" ]; then
 	else
 		set -- admin --config "$config"
 	fi
-	aloud "$keep/gkectl/restore.log" run_gkectl "$keep/gkectl" restore "$@" --backup-file "$keep/files/backup.tar.gz"
+	run_with_progress "$keep/gkectl/restore.log" run_gkectl "$keep/gkectl" restore "$@" --backup-file "$keep/files/backup.tar.gz"
 	ended=$?
 	[ $ended -eq 0 ] ||
 		give_up gkectl_restore_failed "gkectl restore exited with code $ended: $(tail -n 3 "$keep/gkectl/restore.log" | tr '\n' ' ')"

@@ -3,5 +3,5 @@
 # Variables: kubeconfig, pod_namespace, workloads, ready (1: until they are ready, not only running), limit_s.
 scale_back
 if [ "$ready" = 1 ]; then set -- 4 True; else set -- 3 Running; fi
-wait_for pods_are "$@" || stopped_by workload_not_started "the workloads did not start within $limit_s s" "$output"
+wait_for all_pods_match "$@" || stopped_by workload_not_started "the workloads did not start within $limit_s s" "$output"
 result "{\"started\":[$(workload_names)]}"

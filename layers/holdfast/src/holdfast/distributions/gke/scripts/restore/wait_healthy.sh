@@ -9,7 +9,7 @@ if [ -z "$user_cluster" ]; then # a restored admin cluster has a new kubeconfig
 fi
 is_healthy() {
 	diagnose "$keep/gkectl" "$keep/gkectl/health" && return
-	output=$(ailing "$keep/gkectl/health")
+	output=$(health_problems "$keep/gkectl/health")
 	return 1
 }
 wait_for is_healthy || give_up gkectl_restore_failed "gkectl does not report a healthy cluster after $limit_s s: $output"

@@ -54,13 +54,13 @@ server_token() { # print the path of the token to use; a new server's local toke
 	if [ -z "$new" ] && [ -s "$data/server/token" ]; then echo "$data/server/token"; else brought_token; fi
 }
 
-former_hashes() { # FILE: print the two hashes used before July 2021 (of the whole token and of an empty one)
+legacy_hashes() { # FILE: print the two hashes used before July 2021 (of the whole token and of an empty one)
 	for each in "$(cat "$1")" ""; do printf '%s' "$each" | sha256sum | cut -c 1-12; done
 }
 
-opens_snapshot() { # FILE SNAPSHOT: whether the snapshot's CA keys are encrypted with the token in FILE
+token_matches_snapshot() { # FILE SNAPSHOT: whether the snapshot's CA keys are encrypted with the token in FILE
 	names=$(tr -c '\40-\176' '\n' <"$2" | grep -o '/bootstrap/[0-9a-f]*' | sort -u)
-	for each in $(token_hash "$1") $(former_hashes "$1"); do
+	for each in $(token_hash "$1") $(legacy_hashes "$1"); do
 		case $names in *"/bootstrap/$each"*) return ;; esac
 	done
 	return 1
@@ -76,7 +76,7 @@ is_free() { # whether the database is unlocked; unlike not_in_use, it does not e
 
 # RKE2 runs etcd and the API server as static pods, which outlive the service. The vendor's script finds all of the
 # server's pods through the data directory, and kills them.
-end_etcd() {
+kill_etcd() {
 	if command -v "$product-killall.sh" >/dev/null && { [ "$product" = rke2 ] || ! is_free; }; then
 		RKE2_DATA_DIR=$data K3S_DATA_DIR=$data "$product-killall.sh" </dev/null >&2 2>&1
 	fi

@@ -22,7 +22,7 @@ min_minor=$(minor_of "$release")
 if [ -e "$data_dir" ] || [ -L "$data_dir" ]; then
 	! apart "$data_dir" || give_up restore_layout_unsupported "$data_dir is a mount point or a link, and $product has to rename \
 it. Stop $unit, make it a plain folder with the same content, and mount or link ${data_dir%/*} instead"
-	check_place
+	check_data_layout
 fi
 service_binary=$(sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$keep/files/tree/etc/systemd/system/$unit.service" 2>/dev/null | tail -n 1)
 [ -z "$new$service_binary" ] || [ -z "$service_binary" ] || [ -x "$service_binary" ] ||
@@ -32,8 +32,8 @@ it initialized the cluster"
 if [ -f "$keep/snapshot.db" ]; then
 	brought=$(token_hash "$(brought_token)") ||
 		give_up server_token_missing "the secrets bundle has no $data/server/token, so the snapshot cannot be decrypted"
-	if ! opens_snapshot "$(server_token)" "$keep/snapshot.db"; then
-		opens_snapshot "$(brought_token)" "$keep/snapshot.db" || give_up snapshot_token_unfit \
+	if ! token_matches_snapshot "$(server_token)" "$keep/snapshot.db"; then
+		token_matches_snapshot "$(brought_token)" "$keep/snapshot.db" || give_up snapshot_token_unfit \
 			"the snapshot is not encrypted with the server token in the secrets bundle (hash $brought)"
 		give_up server_token_unfit "$data/server/token has the hash $(token_hash "$(server_token)"), but the snapshot needs $brought, \
 the token from before the rotation: configure it on all servers, write it to this file, and start a new run"

@@ -6,14 +6,14 @@ SUCCESS_TEXT="restart without --cluster-reset flag" # the rest of the output, an
 keep_dir
 if [ ! -f "$keep/reset.done" ]; then
 	[ -f "$keep/snapshot.db" ] || give_up restore_snapshot_missing "$keep/snapshot.db does not exist"
-	end_etcd
+	kill_etcd
 	# Clear what an interrupted attempt left: a flag that blocks the next reset, and a partial member.
 	rm -f "$data/server/db/reset-flag"
 	[ ! -e "$data_dir/member" ] || move "$data_dir/member" "$keep/broken-$(date +%s)"
 	mkdir -p "$data_dir" && chmod 700 "$data_dir"
 	cd "$keep" || give_up restore_tool_failed "cannot enter $keep" # compressed snapshots are unpacked here
 	# Clear --server: a server that joins another cannot be reset, and behind a load balancer all servers join.
-	aloud "$keep/reset.log" run_server --cluster-reset "--cluster-reset-restore-path=$keep/snapshot.db" --server= \
+	run_with_progress "$keep/reset.log" run_server --cluster-reset "--cluster-reset-restore-path=$keep/snapshot.db" --server= \
 		--etcd-s3=false --etcd-disable-snapshots=false "--data-dir=$data" "--token-file=$(server_token)" </dev/null
 	ended=$?
 	if ! grep -q "$SUCCESS_TEXT" "$keep/reset.log"; then

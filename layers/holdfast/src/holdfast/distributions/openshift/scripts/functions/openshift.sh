@@ -12,7 +12,7 @@ ask_oc() { # ARGUMENTS
 
 # In two-node clusters with fencing, Pacemaker runs etcd. From 4.22 on, the vendor's scripts have the usual names but
 # call pcs. In 4.20 and 4.21, these clusters have the ordinary scripts, which are unaware of Pacemaker.
-by_pacemaker() {
+is_pacemaker_managed() {
 	[ -e "${root:-}$corosync" ] ||
 		grep -qsE '(^|[^[:alnum:]_.-])pcs[[:space:]]' "${root:-}$vendor_bin/cluster-restore.sh" "${root:-}$vendor_bin/disable-etcd.sh"
 }

@@ -104,7 +104,7 @@ need_whole_archive() { # sets files to the number of files in the archive
 # The vendor's scripts.
 
 need_kubelets_etcd() { # fail if Pacemaker runs etcd: the vendor's scripts would leave it disabled on both nodes
-	! by_pacemaker || give_up topology_unsupported "Pacemaker runs etcd on this host, as in a two-node cluster with fencing"
+	! is_pacemaker_managed || give_up topology_unsupported "Pacemaker runs etcd on this host, as in a two-node cluster with fencing"
 }
 
 take_cluster_proxy() { # export the cluster's proxy for image pulls; falls back to the node's $proxy_file
@@ -128,7 +128,7 @@ run_vendor() { # SCRIPT ARGUMENTS...: run for at most limit_s seconds, showing a
 	shift
 	[ -x "$vendor_bin/$script" ] || give_up openshift_script_missing "$vendor_bin/$script does not exist"
 	need_kubelets_etcd
-	aloud "$log" limited "$limit_s" "$vendor_bin/$script" "$@"
+	run_with_progress "$log" limited "$limit_s" "$vendor_bin/$script" "$@"
 	ended=$?
 	case $ended in
 	0) return ;;
@@ -156,7 +156,7 @@ patch_etcd() { # MERGE-PATCH
 	output=$(ask_oc patch etcd/cluster --type=merge -p "$1" 2>&1 </dev/null)
 }
 
-guard_is() { # on | off: set the guard. Keeps other overrides; if none remain, removes the field as the vendor does
+set_guard() { # on | off: set the guard. Keeps other overrides; if none remain, removes the field as the vendor does
 	guard_state || return 1
 	if [ "$guard" != "$1" ]; then
 		case $1 in

@@ -8,5 +8,5 @@ if [ ! -s "$keep/guard" ]; then
 	wait_for guard_is_known || stopped_by openshift_api_silent "oc get etcd" "$output"
 	echo "$guard" >"$keep/guard" || give_up restore_disk_full "cannot write to $keep/guard"
 fi
-wait_for guard_is off || stopped_by openshift_api_silent "oc patch etcd cluster" "$output"
+wait_for set_guard off || stopped_by openshift_api_silent "oc patch etcd cluster" "$output"
 result "{\"guard\":\"off\",\"was\":\"$(cat "$keep/guard")\"}"

@@ -3,7 +3,7 @@
 # Variables: keep, limit_s.
 was=on
 [ ! -s "$keep/guard" ] || was=$(cat "$keep/guard")
-wait_for guard_is "$was" || stopped_by openshift_api_silent "oc patch etcd cluster" "$output"
+wait_for set_guard "$was" || stopped_by openshift_api_silent "oc patch etcd cluster" "$output"
 rm -f "$keep/guard"
 rmdir "$keep" 2>/dev/null
 result "{\"guard\":\"$was\",\"was\":\"$was\"}"

@@ -14,7 +14,7 @@ need_docker() {
 	answers docker || give_up restore_runtime_silent "docker is not responding on this node"
 }
 
-hold_back() { # NAME: keep Docker from restarting the container
+disable_restart() { # NAME: keep Docker from restarting the container
 	was=$(inspect_container "$1" '{{.State.Running}} {{.HostConfig.RestartPolicy.Name}}:{{.HostConfig.RestartPolicy.MaximumRetryCount}}') ||
 		stopped_by container_missing "the container $1" "$was"
 	if [ ! -s "$aside/$1" ]; then # record it only once: a retry would see this script's changes
@@ -32,7 +32,7 @@ convert_policy() { # POLICY:RETRIES: convert it for docker update
 	esac
 }
 
-let_go() { # NAME: restore the restart policy, and set $ran to whether the container was running
+restore_policy() { # NAME: restore the restart policy, and set $ran to whether the container was running
 	ran=true
 	[ -s "$aside/$1" ] || return 0
 	read -r ran policy <"$aside/$1"
@@ -41,8 +41,8 @@ let_go() { # NAME: restore the restart policy, and set $ran to whether the conta
 		stopped_by container_not_started "docker update --restart=$policy $1" "$output"
 }
 
-start_again() { # NAME: restore the restart policy, and start the container
-	let_go "$1"
+start_container() { # NAME: restore the restart policy, and start the container
+	restore_policy "$1"
 	output=$(docker start "$1" 2>&1) || stopped_by container_not_started "docker start $1" "$output"
 	rm -f "$aside/$1"
 }

@@ -6,7 +6,7 @@ need_docker
 all=$containers containers=""
 for each in $all; do
 	[ -s "$aside/$each" ] || continue # never stopped, or already restored
-	let_go "$each"
+	restore_policy "$each"
 	if [ "$ran" = true ]; then
 		output=$(docker start "$each" 2>&1) || stopped_by container_not_started "docker start $each" "$output"
 		containers="$containers $each"

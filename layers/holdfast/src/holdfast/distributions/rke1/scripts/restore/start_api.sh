@@ -2,7 +2,7 @@
 # Start the API server, and wait until it is ready.
 # Variables: aside, containers (its name), api_url, api_ca, api_cert, api_key, limit_s.
 need_docker
-for each in $containers; do start_again "$each"; done
+for each in $containers; do start_container "$each"; done
 rmdir "$aside" 2>/dev/null
 api_is_ready() {
 	output=$(ask_api GET /readyz 2>&1) && all_run

@@ -2,7 +2,7 @@
 # Restore the containers' restart policies, start them, and wait until they are running.
 # Variables: aside, containers (their names), limit_s.
 need_docker
-for each in $containers; do start_again "$each"; done
+for each in $containers; do start_container "$each"; done
 rmdir "$aside" 2>/dev/null
 wait_for all_run || stopped_by container_not_started "the containers did not start within $limit_s s" "$output"
 # shellcheck disable=SC2086 # split into words on purpose

@@ -3,7 +3,7 @@
 # Variables: aside, containers (their names), limit_s.
 need_docker
 output=$(mkdir -p "$aside" 2>&1 && chmod 700 "$aside" 2>&1) || stopped_by restore_tool_failed "creating $aside" "$output"
-for each in $containers; do hold_back "$each"; done
+for each in $containers; do disable_restart "$each"; done
 # Stop all at once, and kill any that takes more than ten seconds.
 # shellcheck disable=SC2086 # split into words on purpose
 output=$(docker stop -t 10 $containers 2>&1) || stopped_by container_not_stopped "docker stop $containers" "$output"
