@@ -1,4 +1,4 @@
-"""Calls that are attempted on the deployed product with a role's own credentials, and the roles that make them."""
+"""IAM roles on the deployed product, and AWS calls to attempt with their credentials."""
 
 import json
 from collections.abc import Callable, Mapping
@@ -102,19 +102,19 @@ def bundle(ground: RoleScene) -> dict[str, Any]:
 
 
 def put(name: str, bucket: str = "SnapshotsBucket", **more: Any) -> Callable[[RoleScene], dict[str, Any]]:
-    return lambda ground: {
-        **ground.of(name, bucket),
+    return lambda scene: {
+        **scene.of(name, bucket),
         "Body": b"",
-        **{key: _resolve(value, ground) for key, value in more.items()},
+        **{key: _resolve(value, scene) for key, value in more.items()},
     }
 
 
-def _resolve(value: Any, ground: RoleScene) -> Any:
-    return value(ground) if callable(value) else value
+def _resolve(value: Any, scene: RoleScene) -> Any:
+    return value(scene) if callable(value) else value
 
 
 def bucket(name: str, **more: Any) -> Callable[[RoleScene], dict[str, Any]]:
-    return lambda ground: {"Bucket": ground.output(name), **more}
+    return lambda scene: {"Bucket": scene.output(name), **more}
 
 
 def version(ground: RoleScene) -> dict[str, Any]:

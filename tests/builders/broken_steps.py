@@ -66,7 +66,7 @@ class FaultInjector:
         scene.transport = MemoryTransport(self._nodes, scene.nodes.program)
         scene.services.transport = scene.transport
         for script in (*_REPORTS, *self.said):
-            scene.nodes.said[script] = lambda node, script=script: self._says(script, node)  # type: ignore[misc]
+            scene.nodes.said[script] = lambda node, script=script: self._report(script, node)  # type: ignore[misc]
         return scene
 
     def breaks(self, at: str, node: str, way: Way) -> None:
@@ -81,31 +81,31 @@ class FaultInjector:
         assert (at, node) not in self.done(scene)
         scene.nodes.on_start = lambda _script, _node: None
         if past_no_return(self.plan, scene.journal):
-            self._goes_on(scene)
+            self._assert_resumes(scene)
         else:
-            self._is_taken_back(scene)
+            self._assert_rolls_back(scene)
 
     def done(self, scene: PhaseScene) -> set[Case]:
         """Return the finished (step, node) pairs. Records of agreement between nodes have no node and are skipped."""
         records = [each for each in scene.journal.records() if each.status == "done" and not each.undo]
         return {(each.step, each.node) for each in records if each.node in self._nodes}
 
-    def _goes_on(self, scene: PhaseScene) -> None:
+    def _assert_resumes(self, scene: PhaseScene) -> None:
         with pytest.raises(RefusedError, match="past_no_return"):
             scene.go_through("Rollback")
-        before, started = self.done(scene), _starts(scene)
+        before, started = self.done(scene), _start_counts(scene)
         run_all_phases(scene)
         assert self.done(scene) == set(self.cases)
-        assert {each: _starts(scene)[each] for each in before} == {each: started[each] for each in before}
+        assert {each: _start_counts(scene)[each] for each in before} == {each: started[each] for each in before}
 
-    def _is_taken_back(self, scene: PhaseScene) -> None:
+    def _assert_rolls_back(self, scene: PhaseScene) -> None:
         ran = len(scene.nodes.ran)
         scene.go_through("Rollback")
         undone = [script for script, _ in scene.nodes.ran[ran:]]
         started_steps = {each.step for each in scene.journal.records() if each.status == "started" and not each.undo}
         assert set(undone) == {self.plan.step(name).undo for name in started_steps} - {""}
 
-    def _says(self, script: str, node: str) -> dict[str, Any]:
+    def _report(self, script: str, node: str) -> dict[str, Any]:
         """Return a script's report, with the requested revision bump and the backup's HashKV and key counts."""
         report = dict((_REPORTS | dict(self.said))[script])
         values: dict[str, str] = next((each.values for each in self._commands(script) if each.node == node), {})
@@ -130,25 +130,25 @@ def run_all_phases(scene: PhaseScene) -> None:
             scene.go_through(phase)
 
 
-def _break_once(scene: PhaseScene, step: RestoreStep, node: str, way: Way) -> None:
+def _break_once(scene: PhaseScene, step: RestoreStep, node: str, failure_mode: Way) -> None:
     """Make `step` fail on `node`, but not the earlier steps that use the same script."""
     steps = scene.plan.steps[: scene.plan.steps.index(step)]
     earlier = sum(each.script == step.script and node in {one.node for one in each.commands} for each in steps)
     original, calls, started = scene.nodes.said[step.script], count(), count()
 
-    def answer(where: str) -> dict[str, Any]:
-        return failing() if where == node and next(calls) == earlier else original(where)
+    def answer(current_node: str) -> dict[str, Any]:
+        return failing() if current_node == node and next(calls) == earlier else original(current_node)
 
-    def on_start(script: str, where: str) -> None:
-        number = next(started) if (script, where) == (step.script, node) else -1
-        if number == earlier or (way == "is gone" and number > earlier):
+    def on_start(script: str, current_node: str) -> None:
+        number = next(started) if (script, current_node) == (step.script, node) else -1
+        if number == earlier or (failure_mode == "is gone" and number > earlier):
             raise TransientError("node_unreachable", "the test says so")
 
-    if way == "gives up":
+    if failure_mode == "gives up":
         scene.nodes.said[step.script] = answer
     else:
         scene.nodes.on_start = on_start
 
 
-def _starts(scene: PhaseScene) -> Counter[Case]:
+def _start_counts(scene: PhaseScene) -> Counter[Case]:
     return Counter((each.step, each.node) for each in scene.journal.records() if each.status == "started")

@@ -27,7 +27,7 @@ def chromium() -> Iterator[Browser]:
     """Start Chromium with a temporary profile."""
     path = shutil.which("chromium")
     if path is None or not AXE.exists():
-        pytest.fail("there is no chromium or no axe-core: make page-test installs them")
+        pytest.fail("chromium or axe-core is missing: run `make page-test` to install them")
     with sync_playwright() as playwright:
         # Chromium's sandbox does not start as root.
         browser = playwright.chromium.launch(executable_path=path, args=_FLAGS, chromium_sandbox=os.geteuid() != 0)

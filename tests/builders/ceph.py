@@ -131,15 +131,15 @@ class CephGateway:
 
     def start_gateway(self) -> None:
         self._spawn("radosgw", "-n", "client.rgw")
-        self._wait()
+        self._wait_until_ready()
 
     def stop_gateway(self) -> None:
         """Kill the gateway immediately. The objects remain on the OSD."""
-        self._end("radosgw")
+        self._kill("radosgw")
 
     def stop(self) -> None:
         for program in tuple(self._daemons):
-            self._end(program)
+            self._kill(program)
 
     def new_user(self, name: str, *options: str) -> CephUser:
         access, secret = uuid.uuid4().hex[:20], uuid.uuid4().hex
@@ -149,11 +149,11 @@ class CephGateway:
 
     def admin(self, *arguments: str) -> Any:
         """Run `radosgw-admin` and return its output, parsed if it is JSON."""
-        said = self._run("radosgw-admin", *self._conf, "-n", "client.rgw", *arguments)
+        output = self._run("radosgw-admin", *self._conf, "-n", "client.rgw", *arguments)
         try:
-            return json.loads(said)
+            return json.loads(output)
         except ValueError:
-            return said
+            return output
 
     @property
     def _conf(self) -> tuple[str, str]:
@@ -193,27 +193,27 @@ class CephGateway:
                 start_new_session=True,
             )
 
-    def _end(self, program: str) -> None:
+    def _kill(self, program: str) -> None:
         daemon = self._daemons.pop(program, None)
         if daemon:
             daemon.kill()
             daemon.wait()
 
-    def _wait(self) -> None:
+    def _wait_until_ready(self) -> None:
         tls_context = ssl.create_default_context(cadata=self.ca)
-        deadline, said = time.monotonic() + START_S, OSError("nobody asked")
+        deadline, last_error = time.monotonic() + START_S, OSError("no request was sent")
         while time.monotonic() < deadline:
             for program, daemon in self._daemons.items():
                 if daemon.poll() is not None:
-                    raise CephError(f"{program} ended: {(self.folder / f'{program}.out').read_text()[-2000:]}")
+                    raise CephError(f"{program} exited: {(self.folder / f'{program}.out').read_text()[-2000:]}")
             try:
                 urllib.request.urlopen(self.url, timeout=5, context=tls_context).close()  # noqa: S310
             except OSError as error:  # includes URLError
-                said = error
+                last_error = error
                 time.sleep(0.05)
             else:
                 return
-        raise CephError(f"the gateway at {self.url} did not answer within {START_S:.0f} s: {said}")
+        raise CephError(f"the gateway at {self.url} was not ready within {START_S:.0f} s: {last_error}")
 
 
 @contextlib.contextmanager

@@ -60,16 +60,21 @@ def restore_plan(**changes: Any) -> RestorePlan:
 
 def begin(services: MemoryServices, *, plan: RestorePlan | None = None, **changes: Any) -> RestorePlan:
     """Store the run's record and plan, and start its execution."""
-    made = plan or restore_plan()
-    fields: dict[str, Any] = {"job": made.job, "execution": RUN, "backup_id": made.backup_id, "kind": "manual"}
+    stored_plan = plan or restore_plan()
+    fields: dict[str, Any] = {
+        "job": stored_plan.job,
+        "execution": RUN,
+        "backup_id": stored_plan.backup_id,
+        "kind": "manual",
+    }
     fields["spec"] = services.clusters.get("prod-1").model_dump_json()
     services.runs.open(run_record(RUN, **fields | changes))
     run = ChangeRun.model_validate(
-        {"run_id": RUN, "execution": RUN, "cluster_id": "prod-1", "job": made.job, "started_at": NOON}
+        {"run_id": RUN, "execution": RUN, "cluster_id": "prod-1", "job": stored_plan.job, "started_at": NOON}
     )
-    put_bound(services, run, PLAN, made.model_dump_json().encode())
+    put_bound(services, run, PLAN, stored_plan.model_dump_json().encode())
     services.restore_executions.start(RUN, "{}")
-    return made
+    return stored_plan
 
 
 def wait_for_approval(services: MemoryServices) -> None:

@@ -42,7 +42,7 @@ _STYLES = re.compile(r"\x1b\[[0-9;]*m")
 
 
 def _unexpected_prompt(question: str) -> str:
-    raise AssertionError(f"nobody is here to be asked: {question}")
+    raise AssertionError(f"unexpected prompt: {question}")
 
 
 def holdfast(
@@ -55,7 +55,7 @@ def holdfast(
 ) -> CliResult:
     """Run one command.
 
-    Each time it would sleep, the next function of `while_waiting` is called instead; it must not sleep more often.
+    Each sleep calls the next function in `while_waiting` instead, and fails if there is none left.
     `person` answers prompts, and `hidden` is the input for hidden prompts. Without `person` the command runs
     unattended. With `columns`, stdout is a terminal of that width, and colours are stripped from the result.
     """

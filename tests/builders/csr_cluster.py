@@ -86,7 +86,7 @@ class CsrCluster:
 
     def scene(self, steps: tuple[RestoreStep, ...], **values: str) -> PhaseScene:
         """Return a run with only these steps. `values` override those in the plan."""
-        scene = phase_scene(restore_plan(driver="openshift", steps=tuple(_with(each, values) for each in steps)))
+        scene = phase_scene(restore_plan(driver="openshift", steps=tuple(_with_values(each, values) for each in steps)))
 
         def program(_node: str, command: Command) -> CommandResult:
             result = self.run(**command.values)
@@ -106,21 +106,23 @@ class CsrCluster:
         """
         requested: set[str] = set()
 
-        def work(_cluster: "CsrCluster") -> None:
+        def play_kubelets(_cluster: "CsrCluster") -> None:
             approved = self.approved()
             for each in nodes:
-                first, second = f"csr-a-{each.name}", f"csr-b-{each.name}"
-                if first not in requested:
-                    requested.add(first)
-                    self.put(client(each.name, first, at=now()))
-                elif first in approved and second not in requested:
-                    requested.add(second)
-                    self.put(node_object(each.model_copy(update={"ready": "True"})), serving(each, second, at=now()))
+                client_csr, serving_csr = f"csr-a-{each.name}", f"csr-b-{each.name}"
+                if client_csr not in requested:
+                    requested.add(client_csr)
+                    self.put(client(each.name, client_csr, at=now()))
+                elif client_csr in approved and serving_csr not in requested:
+                    requested.add(serving_csr)
+                    self.put(
+                        node_object(each.model_copy(update={"ready": "True"})), serving(each, serving_csr, at=now())
+                    )
 
-        return work
+        return play_kubelets
 
 
-def _with(step: RestoreStep, values: dict[str, str]) -> RestoreStep:
+def _with_values(step: RestoreStep, values: dict[str, str]) -> RestoreStep:
     commands = tuple(each.model_copy(update={"values": each.values | values}) for each in step.commands)
     return step.model_copy(update={"commands": commands})
 

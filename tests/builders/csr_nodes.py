@@ -11,7 +11,7 @@ from holdfast.transports.memory import MemoryTransport
 
 
 def csr_services(*pages: dict[str, Any]) -> MemoryServices:
-    """Return services that serve `pages` in order, each after the `next` name of the previous one."""
+    """Return services that serve `pages` in order. A request's `after` value is the previous page's `next`."""
     served = pages or (
         page(client(), next="csr-client", left=2),
         page(client("worker-2", "csr-d"), serving(name="csr-e")),

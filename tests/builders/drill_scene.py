@@ -1,4 +1,4 @@
-"""A backup in memory that real programs can restore, and releases of those programs."""
+"""An in-memory backup that real etcd binaries can restore, and etcd release archives."""
 
 import hashlib
 import io
@@ -22,7 +22,7 @@ from holdfast.models.drill import DrillRecord, DrillRequest
 from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.planning.naming import VERIFIED, backup_key, bundle_key
 
-# The first bytes of Linux programs.
+# The start of an ELF header for each architecture.
 AMD64, ARM64 = (b"\x7fELF" + bytes(14) + machine for machine in (b"\x3e\0", b"\xb7\0"))
 
 
@@ -74,13 +74,13 @@ def etcd_release(version: str, program: bytes | None = None) -> bytes:
 
 
 def tar_gz(files: Mapping[str, bytes]) -> bytes:
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=0) as archive:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w:gz", compresslevel=0) as archive:
         for name, content in files.items():
             member = tarfile.TarInfo(name)
             member.size = len(content)
             archive.addfile(member, io.BytesIO(content))
-    return packed.getvalue()
+    return buffer.getvalue()
 
 
 def sha256(content: bytes) -> str:

@@ -57,10 +57,10 @@ def etcd_facts(
     alarms: tuple[Alarm, ...] = (),
 ) -> EtcdFacts:
     """Return the facts. By default there are three members and etcd-1 is the leader."""
-    answers = statuses or ((status(1), status(2), status(3)) if not failures else ())
+    member_statuses = statuses or ((status(1), status(2), status(3)) if not failures else ())
     return EtcdFacts(
         cluster_id="c1",
-        statuses=answers,
+        statuses=member_statuses,
         failures=failures,
         members=(member(1), member(2), member(3)) if members is None else members,
         alarms=alarms,

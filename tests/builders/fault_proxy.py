@@ -104,14 +104,14 @@ class _ProxyHandler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def __init__(
-        self, upstream: str, due: Callable[..., HttpFault | None], drop: tuple[str, ...], *request: Any
+        self, upstream: str, matching_fault: Callable[..., HttpFault | None], drop: tuple[str, ...], *request: Any
     ) -> None:
-        self._upstream, self._due, self._drop = upstream, due, drop
+        self._upstream, self._matching_fault, self._drop = upstream, matching_fault, drop
         super().__init__(*request)  # handles the request
 
     def _handle(self) -> None:
         headers = {name.lower(): value for name, value in self.headers.items()}
-        fault = self._due(self.command, self.path, headers)
+        fault = self._matching_fault(self.command, self.path, headers)
         length = int(self.headers.get("Content-Length", 0))
         if fault is not None and fault.act == "reset":
             self.rfile.read(length // 2)
@@ -119,7 +119,7 @@ class _ProxyHandler(BaseHTTPRequestHandler):
             return
         body = self.rfile.read(length)
         if fault is not None and fault.act == "answer":
-            self._answer(fault)
+            self._send_fault(fault)
             return
         if fault is not None and fault.act == "flip":
             body = body[:-1] + bytes([body[-1] ^ 1])
@@ -133,7 +133,7 @@ class _ProxyHandler(BaseHTTPRequestHandler):
         self.connection.close()
         self.close_connection = True
 
-    def _answer(self, fault: HttpFault) -> None:
+    def _send_fault(self, fault: HttpFault) -> None:
         body = f"<?xml version='1.0'?><Error><Code>{fault.code}</Code><Message>on demand</Message></Error>".encode()
         self.send_response(fault.status)
         for header in fault.headers:

@@ -30,24 +30,24 @@ def fleet(sound: int = 5) -> MemoryServices:
     """
     names = [f"prod-{number}" for number in range(1, sound + 1)]
     others = ["late-1", "damaged-1", "new-1"]
-    made = shelf(*(nodes_spec(name, schedule=NIGHTLY) for name in (*names, *others)))
-    for at, name in enumerate(names):
-        nights(made, name, at=at)
-        _drill(made, name, restore_seconds=9.0 + at % 7)
-    nights(made, "late-1", until=4)
+    store = shelf(*(nodes_spec(name, schedule=NIGHTLY) for name in (*names, *others)))
+    for index, name in enumerate(names):
+        nights(store, name, at=index)
+        _add_drill(store, name, restore_seconds=9.0 + index % 7)
+    nights(store, "late-1", until=4)
     for nights_ago in (3, 2, 1):
-        _failed(made, "late-1", NOW.replace(hour=3) - timedelta(days=nights_ago - 1))
-    nights(made, "damaged-1", damaged=(12,), missed=(20, 19))
-    _drill(made, "damaged-1", result="inconclusive")
-    made.services.clock.now = NOW
+        _add_failed_run(store, "late-1", NOW.replace(hour=3) - timedelta(days=nights_ago - 1))
+    nights(store, "damaged-1", damaged=(12,), missed=(20, 19))
+    _add_drill(store, "damaged-1", result="inconclusive")
+    store.services.clock.now = NOW
     if sound:
-        changes.begin(made.services, started_at=NOW - timedelta(minutes=2))
-        changes.approved(made.services)
-        changes.reach(made.services, "Restore", 1, 4)
-        changes.note(made.services, "stop-api")
-        changes.note(made.services, "fetch", nodes=("n1", "n2"))
-        changes.note(made.services, "fetch", nodes=("n3",), status="started")
-    return made.services
+        changes.begin(store.services, started_at=NOW - timedelta(minutes=2))
+        changes.approved(store.services)
+        changes.reach(store.services, "Restore", 1, 4)
+        changes.note(store.services, "stop-api")
+        changes.note(store.services, "fetch", nodes=("n1", "n2"))
+        changes.note(store.services, "fetch", nodes=("n3",), status="started")
+    return store.services
 
 
 def nights(
@@ -79,19 +79,19 @@ def nights(
         made.services.runs.close(succeeded(run, **ids, finished_at=moment + duration, figures=figures))
 
 
-def _drill(made: Shelf, cluster: str, **changes: Any) -> None:
-    newest = list_backups(made.services.bucket, cluster)[0]
-    write_record(made.services.bucket, drill_record(cluster, newest.backup_id, NOW.replace(hour=4), **changes))
+def _add_drill(store: Shelf, cluster: str, **changes: Any) -> None:
+    newest = list_backups(store.services.bucket, cluster)[0]
+    write_record(store.services.bucket, drill_record(cluster, newest.backup_id, NOW.replace(hour=4), **changes))
 
 
-def _failed(made: Shelf, cluster: str, moment: datetime) -> None:
+def _add_failed_run(store: Shelf, cluster: str, moment: datetime) -> None:
     run = f"{cluster}-{moment:%Y%m%dT%H%M%SZ}-r-1a2b3c"
     ids: dict[str, Any] = {"cluster_id": cluster, "backup_id": None, "started_at": moment}
-    made.services.runs.open(run_record(run, **ids))
-    made.services.runs.close(failed(run_id=run, **ids, finished_at=moment + timedelta(seconds=31)))
+    store.services.runs.open(run_record(run, **ids))
+    store.services.runs.close(failed(run_id=run, **ids, finished_at=moment + timedelta(seconds=31)))
 
 
-def _mark_damaged(made: Shelf, cluster: str, backup: str, raw_size: int) -> None:
+def _mark_damaged(store: Shelf, cluster: str, backup: str, raw_size: int) -> None:
     taken_at, kind = parse_backup_id(backup)
     entry = BackupEntry(
         cluster_id=cluster,
@@ -102,6 +102,6 @@ def _mark_damaged(made: Shelf, cluster: str, backup: str, raw_size: int) -> None
         state="damaged",
         raw_size=raw_size,
     )
-    bucket = made.services.bucket
+    bucket = store.services.bucket
     bucket.remove([info.key for info in bucket.list(f"{cluster}/catalog/{backup}.")])
     bucket.put(catalog_key(entry), b"")

@@ -1,18 +1,18 @@
-# shellcheck shell=sh disable=SC2154 # `how` is set before this text
-# Lay a control-plane node of kubeadm's out like that of an older admin cluster of GKE on-prem: etcd's data on a disk of
-# their own, to which /var/lib/etcd leads by a link or a mount, and an etcd that is not root. Root runs it, once.
+# shellcheck shell=sh disable=SC2154 # `how` is set by a line that the caller prepends
+# Give a kubeadm control-plane node the layout of an older GKE on-prem admin cluster: etcd runs as a non-root user, and
+# /var/lib/etcd is a symlink or a bind mount to the path of its data disk. Run this once, as root.
 # Variables: how (link, mount).
 owner=2001:2001 real=/opt/data/var/lib/etcd manifests=/etc/kubernetes/manifests aside=/root/gke-aside
 [ ! -d "$real" ] || exit 0
 
-runs() { # NAME: a process
+is_running() { # PROCESS_NAME
 	grep -qslx "$1" /proc/[0-9]*/comm
 }
 
 mkdir -p "$aside" "${real%/*}"
 mv "$manifests/etcd.yaml" "$manifests/kube-apiserver.yaml" "$aside"
 tries=0
-while runs etcd || runs kube-apiserver; do
+while is_running etcd || is_running kube-apiserver; do
 	tries=$((tries + 1))
 	[ $tries -lt 50 ] || exit 1
 	sleep 1

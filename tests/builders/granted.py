@@ -69,9 +69,9 @@ def over_http(
         connection: HTTPConnection = HTTPSConnection(parts.hostname, parts.port, timeout=20, context=tls_context)
     else:
         connection = HTTPConnection(parts.hostname, parts.port, timeout=20)
-    sent = {**(headers or {}), **({"Content-MD5": content_md5} if content_md5 else {})}
+    request_headers = {**(headers or {}), **({"Content-MD5": content_md5} if content_md5 else {})}
     try:
-        connection.request("GET" if body is None else "PUT", f"{parts.path}?{parts.query}", body, sent)
+        connection.request("GET" if body is None else "PUT", f"{parts.path}?{parts.query}", body, request_headers)
         response = connection.getresponse()
         return response.status, response.read()
     finally:

@@ -56,7 +56,7 @@ def _entry_at(drawn: tuple[int, State, Kind, bool]) -> BackupEntry:
     return entry(BEGIN + timedelta(minutes=minutes), state, kind, held=held)
 
 
-def _one_per_moment(entries: Sequence[BackupEntry]) -> list[BackupEntry]:
+def _unique_by_id(entries: Sequence[BackupEntry]) -> list[BackupEntry]:
     return list({each.backup_id: each for each in entries}.values())
 
 
@@ -64,7 +64,7 @@ def _one_per_moment(entries: Sequence[BackupEntry]) -> list[BackupEntry]:
 moments = st.one_of(st.integers(0, 300), st.integers(0, 60 * 24 * 40), st.integers(0, 60 * 24 * 800))
 histories = st.lists(
     st.tuples(moments, st.sampled_from(STATES), st.sampled_from(KINDS), st.booleans()).map(_entry_at), max_size=24
-).map(_one_per_moment)
+).map(_unique_by_id)
 _NUMBERS = {name: st.integers(0, 6) for name in RetentionRule.model_fields}
 rules = st.fixed_dictionaries(_NUMBERS).filter(lambda numbers: any(numbers.values()))
 specs = st.tuples(

@@ -19,13 +19,13 @@ class HoldingProxy:
         parts = urlsplit(target)
         self._target = (parts.hostname or "", parts.port or 0)
         self._hold_after = hold_after
-        self._let_go = threading.Event()
+        self._released = threading.Event()
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.url = f"https://127.0.0.1:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
 
     def let_go(self) -> None:
-        self._let_go.set()
+        self._released.set()
 
     def close(self) -> None:
         self.let_go()
@@ -45,7 +45,7 @@ class HoldingProxy:
             while chunk := source.recv(_CHUNK):
                 received += len(chunk)
                 if hold_after is not None and received > hold_after:
-                    self._let_go.wait()
+                    self._released.wait()
                 sink.sendall(chunk)
         for end in (source, sink):
             with contextlib.suppress(OSError):

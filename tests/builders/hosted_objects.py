@@ -47,8 +47,8 @@ def objects(node: str, etcd_image: str, api_image: str, sleep_image: str, author
         _object("v1", "Secret", "kube-etcd-certs", stringData=files),
         _etcd(etcd_image, certificates, secret, aliases),
         _workload("StatefulSet", "kube-apiserver", 1, _api(api_image, certificates), secret, aliases),
-        _workload("Deployment", "gke-master-etcd-maintenance", 1, _asleep(sleep_image), secret, aliases),
-        _workload("Deployment", "kube-scheduler", 1, _asleep(sleep_image), secret, aliases),
+        _workload("Deployment", "gke-master-etcd-maintenance", 1, _idle_container(sleep_image), secret, aliases),
+        _workload("Deployment", "kube-scheduler", 1, _idle_container(sleep_image), secret, aliases),
         _object(
             "policy/v1beta1",
             "PodDisruptionBudget",
@@ -129,7 +129,7 @@ def _api(image: str, certificates: Object) -> Object:
     }
 
 
-def _asleep(image: str) -> Object:
+def _idle_container(image: str) -> Object:
     return {"name": "asleep", "image": image, "command": _SLEEP}
 
 

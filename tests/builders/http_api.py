@@ -76,8 +76,8 @@ class HttpApi:
         return self.send(event_of(method, path, body=body, headers=headers, caller=self.caller, **more))
 
     def send(self, event: dict[str, Any]) -> Answer:
-        patience = self.patience or TimeBudget(sleep=lambda _: None)
-        response = respond(event, Context(), self.services, patience)  # type: ignore[arg-type]
+        budget = self.patience or TimeBudget(sleep=lambda _: None)
+        response = respond(event, Context(), self.services, budget)  # type: ignore[arg-type]
         headers = {name: str(value) for name, value in (response.get("headers") or {}).items()}
         headers |= {name: ", ".join(values) for name, values in (response.get("multiValueHeaders") or {}).items()}
         return Answer(response["statusCode"], headers, response["body"])

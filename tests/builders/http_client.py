@@ -26,8 +26,8 @@ class HttpClient:
     def post(self, path: str, wish: Any = None, *, key: str = "") -> Answer:
         return self._send("POST", path, wish, {"Idempotency-Key": key} if key else {})
 
-    def _send(self, method: str, path: str, wish: Any, headers: dict[str, str]) -> Answer:
-        body = b"" if wish is None else json.dumps(wish).encode()
+    def _send(self, method: str, path: str, payload: Any, headers: dict[str, str]) -> Answer:
+        body = b"" if payload is None else json.dumps(payload).encode()
         headers = {"Content-Type": "application/json", **headers}
         request = AWSRequest(method, self.address + path, headers=headers, data=body)
         if self.session:
@@ -38,7 +38,7 @@ class HttpClient:
         )
         try:
             response = urllib.request.urlopen(http_request, timeout=60)  # noqa: S310
-        except urllib.error.HTTPError as refused:
-            response = refused
+        except urllib.error.HTTPError as error:
+            response = error
         with response:
             return Answer(response.status, dict(response.headers.items()), response.read().decode())

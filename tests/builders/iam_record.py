@@ -51,9 +51,7 @@ class Records:
 
     @contextmanager
     def of(self, name: str) -> Iterator[None]:
-        """Ensure that a record exists afterwards, even if the stack did not start, since another worker may wait for
-        it.
-        """
+        """Ensure that a record exists afterwards, even if the stack did not start: another worker may wait for it."""
         try:
             yield
         finally:
@@ -64,9 +62,9 @@ class Records:
         """Save the stack's record. Call this before the stack shuts down."""
         self._write(name, replace(seen_on(info, iam_log), failed=self.session.testsfailed))
 
-    def _write(self, name: str, seen: Seen) -> None:
+    def _write(self, name: str, usage: Seen) -> None:
         temporary = self._file(name).with_suffix(".part")
-        temporary.write_text(json.dumps([[astuple(each) for each in seen.used], seen.denied, seen.failed]))
+        temporary.write_text(json.dumps([[astuple(each) for each in usage.used], usage.denied, usage.failed]))
         temporary.rename(self._file(name))
 
     def read(self, name: str) -> Seen | None:
@@ -93,7 +91,7 @@ def seen_on(info: StackInfo, iam_log: Path) -> Seen:
     lines = [json.loads(line) for line in iam_log.read_text().splitlines()]
     calls = [line for line in lines if line["session"] != TRIAL]
     allowed = {(each["role"], each["action"], each["resource"]) for each in calls if each["decision"] == "allowed"}
-    deployed = _Deployed(info)
+    deployed = _DeployedPolicies(info)
     used = {
         grant
         for role in {role for role, _, _ in allowed}
@@ -106,7 +104,7 @@ def seen_on(info: StackInfo, iam_log: Path) -> Seen:
     return Seen(frozenset(used), tuple(each for each in calls if each["decision"] != "allowed"))
 
 
-class _Deployed:
+class _DeployedPolicies:
     """Pairs the statements of a stack's roles and policies with those in the template."""
 
     def __init__(self, info: StackInfo) -> None:

@@ -53,12 +53,12 @@ def _attribute(name: str) -> str:
 def policy_of(bucket: str) -> Mapping[str, Any]:
     """Return the policy of "SnapshotsBucket" or "SecretsBucket", with one-item lists unwrapped as S3 does."""
     document = resolved(resources("AWS::S3::BucketPolicy")[f"{bucket}Policy"]["PolicyDocument"])
-    return dict(_unpacked(document))
+    return dict(_unwrap_lists(document))
 
 
-def _unpacked(value: Any) -> Any:
+def _unwrap_lists(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: each if name == "Statement" else _unpacked(each) for name, each in value.items()}
+        return {name: each if name == "Statement" else _unwrap_lists(each) for name, each in value.items()}
     return value[0] if isinstance(value, list) and len(value) == 1 else value
 
 

@@ -60,8 +60,8 @@ class ServerScene(RestoreScene):
 def server_scene(
     folder: Path, members: int = 3, *, product: Product = "k3s", form: ConfigStyle = "shared", **options: Any
 ) -> Iterator[ServerScene]:
-    with k3s_scene(folder, members, product=product, form=form, **options) as made:
-        scene = ServerScene(made.cluster, RestoreServices().at(made.url), made=made)
+    with k3s_scene(folder, members, product=product, form=form, **options) as backup_scene:
+        scene = ServerScene(backup_scene.cluster, RestoreServices().at(backup_scene.url), made=backup_scene)
         try:
             scene.reach()
             scene.take_backup()

@@ -52,13 +52,13 @@ class Control:
 
 def control(etcd: LocalEtcd, url: str) -> Control:
     """Create the resources in the LocalStack at `url`. moto will not do, because its KMS signs the wrong digest."""
-    made = Control(url, Settings(), etcd)
-    create_table(made.client("dynamodb"))
-    key = made.client("kms").create_key(KeySpec="ECC_NIST_P256", KeyUsage="SIGN_VERIFY")["KeyMetadata"]["Arn"]
-    topic = made.client("sns").create_topic(Name="holdfast")["TopicArn"]
+    resources = Control(url, Settings(), etcd)
+    create_table(resources.client("dynamodb"))
+    key = resources.client("kms").create_key(KeySpec="ECC_NIST_P256", KeyUsage="SIGN_VERIFY")["KeyMetadata"]["Arn"]
+    topic = resources.client("sns").create_topic(Name="holdfast")["TopicArn"]
     stack = {"snapshots_bucket": "of-the-stack", "secrets_bucket": "of-the-stack-too"}
     settings = Settings(table=TABLE, topic_arn=topic, signing_key_arn=key, **stack)
-    return replace(made, settings=settings).of(etcd, SECRET)
+    return replace(resources, settings=settings).of(etcd, SECRET)
 
 
 @dataclass(frozen=True)
@@ -162,6 +162,6 @@ def kept(control: Control, site: Site, *, storage: dict[str, Any] | None = None,
         "transport": {"kind": "etcd", "endpoints": list(control.etcd.endpoints), "credentials": control.secret},
         "storage": site.storage(bucket=snapshots, secrets_bucket=secrets, **credentials, **(storage or {})),
     }
-    made = StoredCluster(control, site, ClusterSpec.model_validate(fields | changes), client)
-    made.services.clusters.put(made.spec, replace=True)
-    return made
+    stored_cluster = StoredCluster(control, site, ClusterSpec.model_validate(fields | changes), client)
+    stored_cluster.services.clusters.put(stored_cluster.spec, replace=True)
+    return stored_cluster

@@ -46,7 +46,7 @@ class _Handler(BaseHTTPRequestHandler):
         try:
             if self.headers.get("Authorization") != f"Bearer {TOKEN}":
                 raise Refusal(401, "Unauthorized", "Unauthorized")
-            response = self._answer(verb, json.loads(body or b"{}"))
+            response = self._route(verb, json.loads(body or b"{}"))
         except Refusal as refusal:
             status = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure"}
             self._send(
@@ -56,7 +56,7 @@ class _Handler(BaseHTTPRequestHandler):
             if response is not None:
                 self._send(201 if verb == "create" else 200, response)
 
-    def _answer(self, verb: str, body: Object) -> Object | None:
+    def _route(self, verb: str, body: Object) -> Object | None:
         url = urlsplit(self.path)
         query = parse_qs(url.query)
         segments = url.path.split("/")[3:]
@@ -64,8 +64,8 @@ class _Handler(BaseHTTPRequestHandler):
             name = segments[1] if len(segments) > 1 else ""
             self.api.allow(verb if name else "list", "nodes", name)
             label = (query.get("labelSelector") or [""])[0]
-            found = [] if name else [each for each in map(self.api.node, self.api.enter) if label in _labels(each)]
-            return self.api.node(name) if name else _list("NodeList", found)
+            nodes = [] if name else [each for each in map(self.api.node, self.api.enter) if label in _labels(each)]
+            return self.api.node(name) if name else _list("NodeList", nodes)
         name, subresource = (*segments[3:], "", "")[:2]
         if subresource:
             self.api.allow(verb, f"pods/{subresource}", name)
@@ -127,5 +127,5 @@ def _list(kind: str, items: list[Object]) -> Object:
     return {"kind": kind, "apiVersion": "v1", "metadata": {"resourceVersion": "1"}, "items": items}
 
 
-def _labels(thing: Object) -> list[str]:
-    return ["", *thing["metadata"]["labels"]]
+def _labels(resource: Object) -> list[str]:
+    return ["", *resource["metadata"]["labels"]]

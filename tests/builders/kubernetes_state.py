@@ -67,7 +67,7 @@ class KubernetesApiServer:
             "metadata": {"name": name, "labels": {"component": "etcd", "tier": "control-plane"}},
             "spec": {"nodeName": node, "hostNetwork": True, "containers": [{"name": "etcd", "command": flags}]},
         }
-        self._add(pod, looks=2)
+        self._add(pod, running=True)
         return name
 
     def add_hosted_etcd(self, number: int, url: str) -> str:
@@ -76,7 +76,7 @@ class KubernetesApiServer:
         flags = ["etcd", f"--advertise-client-urls={url}", "--data-dir=/var/lib/etcd"]
         metadata = {"name": name, "labels": {"app": "kube-etcd"}}
         containers = [{"name": "defrag", "command": ["sleep"]}, {"name": "kube-etcd", "command": flags}]
-        self._add({"metadata": metadata, "spec": {"nodeName": "n1", "containers": containers}}, looks=2)
+        self._add({"metadata": metadata, "spec": {"nodeName": "n1", "containers": containers}}, running=True)
         return name
 
     def remove_pod(self, name: str) -> None:
@@ -99,11 +99,11 @@ class KubernetesApiServer:
     def listed(self, labels: str) -> list[Object]:
         selector = dict(each.split("=") for each in labels.split(",") if each)
         with self._lock:
-            found = [pod for pod in self._pods.values() if selector.items() <= pod["metadata"]["labels"].items()]
-            for pod in found:
+            pods = [pod for pod in self._pods.values() if selector.items() <= pod["metadata"]["labels"].items()]
+            for pod in pods:
                 if "deletionTimestamp" in pod["metadata"]:
                     del self._pods[pod["metadata"]["name"]]
-            return [json.loads(json.dumps(pod)) for pod in found]
+            return [json.loads(json.dumps(pod)) for pod in pods]
 
     def look(self, name: str) -> Object:
         """Return a pod's current state, then advance it to the next state."""
@@ -128,7 +128,7 @@ class KubernetesApiServer:
                 raise Refusal(403, "Forbidden", f'pods "{name}" is forbidden: {self.refuse_pods}')
             if name in self._pods:
                 raise Refusal(409, "AlreadyExists", f'pods "{name}" already exists')
-            return self._add(pod, looks=0)
+            return self._add(pod, running=False)
 
     def delete(self, name: str, uid: str) -> Object:
         with self._lock:
@@ -180,9 +180,9 @@ class KubernetesApiServer:
             raise Refusal(404, "NotFound", f'pods "{name}" not found')
         return self._pods[name]
 
-    def _add(self, pod: Object, *, looks: int) -> Object:
+    def _add(self, pod: Object, *, running: bool) -> Object:
         pod["metadata"] |= {"namespace": "kube-system", "uid": str(uuid.uuid4()), "creationTimestamp": _now()}
-        pod["status"] = _running() if looks else {"phase": "Pending"}
+        pod["status"] = _running() if running else {"phase": "Pending"}
         with self._lock:
             self._pods[pod["metadata"]["name"]] = pod
         return pod

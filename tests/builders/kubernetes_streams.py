@@ -32,7 +32,7 @@ def accept(key: str) -> bytes:
 
 class Stream:
     def __init__(self, opened: ssl.SSLSocket) -> None:
-        self._opened = opened
+        self._socket = opened
         self._protocol = Protocol(SERVER, state=OPEN, max_size=None)
 
     def send(self, channel: int, data: bytes) -> None:
@@ -45,7 +45,7 @@ class Stream:
 
     def receive(self) -> list[bytes] | None:
         """Read once and return the messages received, or None if the client has disconnected."""
-        data = self._opened.recv(_CHUNK)
+        data = self._socket.recv(_CHUNK)
         if not data:
             return None
         self._protocol.receive_data(data)
@@ -56,16 +56,16 @@ class Stream:
 
     def ready(self, *others: int) -> list[int]:
         """Return the readable descriptors, with -1 standing for the client's socket."""
-        if self._opened.pending():
+        if self._socket.pending():
             return [-1]
-        client_fd = self._opened.fileno()
+        client_fd = self._socket.fileno()
         readable, _, _ = select.select([client_fd, *others], [], [], 60)
         return [-1 if each == client_fd else each for each in readable]
 
     def _flush(self) -> None:
         for data in self._protocol.data_to_send():
             if data:
-                self._opened.sendall(data)
+                self._socket.sendall(data)
 
 
 def forward(stream: Stream, port: int, address: tuple[str, int]) -> None:

@@ -102,8 +102,8 @@ class MemoryApiServer:
         return ApiResponse(200 if old else 201, deepcopy(new))
 
 
-def _key(found: Object) -> tuple[str, str, str]:
-    return found["kind"], found["metadata"].get("namespace", ""), found["metadata"]["name"]
+def _key(obj: Object) -> tuple[str, str, str]:
+    return obj["kind"], obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 def live_cluster(services: MemoryServices, objects: Iterable[Object]) -> MemoryApiServer:

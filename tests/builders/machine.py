@@ -63,10 +63,10 @@ class BackupMachine:
         request = BackupRequest.model_validate({"cluster": cluster, "kind": "recurring"} | self.input)
         try:
             for phase in ("Started", "Verify", "Lock", "Finished") if request.verify else PHASES:
-                result = self._attempts(phase, request, name, scheduled_time)
+                result = self._run_with_retries(phase, request, name, scheduled_time)
                 while isinstance(result, BackupState) and result.pending:
                     self._wait(result.pending.wait_s)
-                    result = self._attempts(phase, request, name, scheduled_time)
+                    result = self._run_with_retries(phase, request, name, scheduled_time)
         except HoldfastError as error:
             return self._fail(request, name, scheduled_time, error)
         assert isinstance(result, Outcome)
@@ -77,7 +77,7 @@ class BackupMachine:
         assert self.waits < LOOKS, "the machine never stops waiting"
         self.on_wait(seconds)
 
-    def _attempts(self, phase: str, request: BackupRequest, name: str, started_at: datetime) -> Any:
+    def _run_with_retries(self, phase: str, request: BackupRequest, name: str, started_at: datetime) -> Any:
         input_state = self.state
         for attempt in range(1, ATTEMPTS + 1):
             try:
@@ -96,15 +96,15 @@ class BackupMachine:
         if phase == "Started":
             pending = self.state.pending if self.state else None
             start = start_verification if request.verify else start_adoption if request.adopt else backup.start
-            self.state = self._carried(start(self.services, request, name, started_at, pending))
+            self.state = self._round_trip(start(self.services, request, name, started_at, pending))
             return self.state
         assert self.state
         if phase == "Snapshot":
-            self.state = self._carried(backup.take_snapshot(self.services, self.state))
+            self.state = self._round_trip(backup.take_snapshot(self.services, self.state))
             return self.state
         if phase == "Secrets":
             if self.state.bundled:
-                self.state = self._carried(backup.take_secrets(self.services, self.state))
+                self.state = self._round_trip(backup.take_secrets(self.services, self.state))
             return self.state
         if phase == "Seal":
             backup.seal(self.services, self.state)
@@ -116,7 +116,7 @@ class BackupMachine:
             return None
         elif phase == "Lock":
             if self.state.lock:
-                self.state = self._carried(locks.lock(self.services, self.state))
+                self.state = self._round_trip(locks.lock(self.services, self.state))
         elif phase == "Retain":
             retain(self.services, self.state.run)
         else:
@@ -127,7 +127,7 @@ class BackupMachine:
         return bool(self.state and self.state.verification and self.state.verification.verified)
 
     @staticmethod
-    def _carried(state: BackupState) -> BackupState:
+    def _round_trip(state: BackupState) -> BackupState:
         """Pass the state through size-limited JSON, as Step Functions does between functions."""
         text = state.model_dump_json()
         assert len(text) < 262_144

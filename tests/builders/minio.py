@@ -32,7 +32,7 @@ class MinioError(RuntimeError):
 
 def why_no_minio() -> str:
     """Return why MinIO cannot be started, or "" if it can."""
-    return "" if PROGRAM.exists() else "no real MinIO here: .ci/minio.sh .tools/minio fetches one"
+    return "" if PROGRAM.exists() else "MinIO is not installed: run `.ci/minio.sh .tools/minio`"
 
 
 @contextlib.contextmanager
@@ -62,7 +62,7 @@ def minio_site(folder: Path) -> Iterator[Site]:
         )
     try:
         url = f"https://{address}"
-        _wait(server, url, authority.certificate, output)
+        _wait_until_ready(server, url, authority.certificate, output)
         session = boto3.Session(aws_access_key_id=user, aws_secret_access_key=password, region_name=REGION)
         yield Site("minio", url, session, "sha256", ca_file)
     finally:
@@ -70,12 +70,12 @@ def minio_site(folder: Path) -> Iterator[Site]:
         server.wait()
 
 
-def _wait(server: "subprocess.Popen[bytes]", url: str, ca: str, output: Path) -> None:
+def _wait_until_ready(server: "subprocess.Popen[bytes]", url: str, ca: str, output: Path) -> None:
     tls_context = ssl.create_default_context(cadata=ca)
-    deadline, last_error = time.monotonic() + START_S, OSError("nothing was asked")
+    deadline, last_error = time.monotonic() + START_S, OSError("no request was sent")
     while time.monotonic() < deadline:
         if server.poll() is not None:
-            raise MinioError(f"it ended: {output.read_text()[-2000:]}")
+            raise MinioError(f"MinIO exited: {output.read_text()[-2000:]}")
         try:
             urllib.request.urlopen(f"{url}/minio/health/ready", timeout=5, context=tls_context).close()  # noqa: S310
         except OSError as error:  # includes URLError

@@ -55,11 +55,11 @@ class NodeServices(MemoryServices):
 
     @cached_property
     def grants(self) -> S3Grants:  # type: ignore[override]
-        return _SignedElsewhere(self._client, self._signer, self._buckets[0])
+        return _NodeHostGrants(self._client, self._signer, self._buckets[0])
 
     @cached_property
     def secrets_grants(self) -> S3Grants:  # type: ignore[override]
-        return _SignedElsewhere(self._client, self._signer, self._buckets[1])
+        return _NodeHostGrants(self._client, self._signer, self._buckets[1])
 
     @property
     def secrets_reader(self) -> S3Bucket:  # type: ignore[override]
@@ -88,7 +88,7 @@ class NodeServices(MemoryServices):
         return unfinished_uploads(self._client, self._buckets[0])
 
 
-class _SignedElsewhere(S3Grants):
+class _NodeHostGrants(S3Grants):
     """Signs the nodes' URLs for a different host than the one that the functions use."""
 
     def __init__(self, client: Any, signer: Any, bucket: str) -> None:

@@ -140,4 +140,4 @@ def list_requests(proxy: FaultProxy) -> int:
 def wait_for_list_refresh(proxy: FaultProxy) -> None:
     """Wait until the node has fetched the current list. This takes two requests, as one may already be in flight."""
     before = list_requests(proxy)
-    wait_for(lambda: list_requests(proxy) >= before + 2, "two more looks at the list")
+    wait_for(lambda: list_requests(proxy) >= before + 2, "two more requests for the URL list")

@@ -39,8 +39,8 @@ def back_up(services: MemoryServices, snapshot: bytes) -> str:
 
 def config_map(revision: int, name: str, namespace: str = "shop", **fields: Any) -> tuple[bytes, bytes]:
     """Return a record for `snapshot_of`."""
-    found = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": namespace}} | fields
-    return put(revision, f"/registry/configmaps/{namespace}/{name}".encode(), json.dumps(found).encode())
+    obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": namespace}} | fields
+    return put(revision, f"/registry/configmaps/{namespace}/{name}".encode(), json.dumps(obj).encode())
 
 
 def snapshot_of(*records: tuple[bytes, bytes]) -> bytes:
@@ -51,13 +51,13 @@ def add_bundles(services: MemoryServices, backup: str, **nodes: Mapping[str, byt
     """Give a backup one secrets bundle per node, with these files."""
     bundles = []
     for node, files in nodes.items():
-        packed = io.BytesIO()
-        with tarfile.open(fileobj=packed, mode="w:gz") as archive:
+        buffer = io.BytesIO()
+        with tarfile.open(fileobj=buffer, mode="w:gz") as archive:
             for path, content in files.items():
                 member = tarfile.TarInfo(path)
                 member.size = len(content)
                 archive.addfile(member, io.BytesIO(content))
-        key, body = bundle_key(CLUSTER, backup, node), packed.getvalue()
+        key, body = bundle_key(CLUSTER, backup, node), buffer.getvalue()
         services.secrets_writer.put(key, body)
         stored = {"key": key, "size": len(body), "object_sha256": hashlib.sha256(body).hexdigest()}
         bundles.append({"node": node, "compression": "gzip", "files": len(files), **stored})

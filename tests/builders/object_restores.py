@@ -96,10 +96,10 @@ def stored(api_version: str, kind: str, name: str, *, namespace: str = "shop", *
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
 
 
-def _etcd_key(found: Object) -> str:
-    group, metadata = found["apiVersion"].rpartition("/")[0], found["metadata"]
+def _etcd_key(obj: Object) -> str:
+    group, metadata = obj["apiVersion"].rpartition("/")[0], obj["metadata"]
     custom = group if group.endswith((".example", "apiextensions.k8s.io")) else ""
-    resource = "services/specs" if found["kind"] == "Service" and not custom else plural(found["kind"])
+    resource = "services/specs" if obj["kind"] == "Service" and not custom else plural(obj["kind"])
     return "/".join(filter(None, ("/registry", custom, resource, metadata.get("namespace"), metadata["name"])))
 
 

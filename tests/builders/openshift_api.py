@@ -75,11 +75,11 @@ def openshift_api(folder: Path, members: int = 1) -> Iterator[OpenShiftApi]:
         command += ["--advertise-address=127.0.0.1", f"--secure-port={port}"]
         admin = _kubeconfig(folder / "admin.conf", port, authority, "system:admin", "system:masters")
         nobody = _kubeconfig(folder / "nobody.conf", port, authority, "nobody", "")
-        made = OpenShiftApi(admin, nobody, etcd)
+        server = OpenShiftApi(admin, nobody, etcd)
         with (folder / "api.log").open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
             try:
-                wait_for(lambda: _is_ready(made), "the API server")
-                yield made
+                wait_for(lambda: _is_ready(server), "the API server")
+                yield server
             finally:
                 process.kill()
     finally:
@@ -98,9 +98,9 @@ def _files(folder: Path, authority: CertificateAuthority, etcd: LocalEtcd) -> li
     return [f"--{name}={folder / name}" for name in texts]
 
 
-def _is_ready(made: OpenShiftApi) -> bool:
+def _is_ready(server: OpenShiftApi) -> bool:
     try:
-        return made.api.raw("/readyz") == "ok"
+        return server.api.raw("/readyz") == "ok"
     except OcError:
         return False
 
@@ -109,9 +109,9 @@ def _kubeconfig(path: Path, port: int, authority: CertificateAuthority, user: st
     pair = authority.issue_client(user, group=group)
     cluster = {"certificate-authority-data": _base64(authority.certificate), "server": f"https://127.0.0.1:{port}"}
     credentials = {"client-certificate-data": _base64(pair.certificate), "client-key-data": _base64(pair.key)}
-    named = {"clusters": [{"cluster": cluster, "name": "c"}], "users": [{"name": "u", "user": credentials}]}
+    entries = {"clusters": [{"cluster": cluster, "name": "c"}], "users": [{"name": "u", "user": credentials}]}
     context = {"contexts": [{"context": {"cluster": "c", "user": "u"}, "name": "c"}], "current-context": "c"}
-    path.write_text(yaml.safe_dump({"apiVersion": "v1", "kind": "Config", **named, **context}))
+    path.write_text(yaml.safe_dump({"apiVersion": "v1", "kind": "Config", **entries, **context}))
     return path
 
 
