@@ -25,8 +25,8 @@ settings.load_profile("no-deadline")
 # Tests allocate many long-lived objects; at the default threshold of 2,000, the GC takes a tenth of the run time.
 gc.set_threshold(50_000)
 
-# These tests mostly wait. On a small machine, each folder keeps one process alongside the busy groups. A larger machine
-# has enough processes to run their files in parallel.
+# These tests mostly wait. On a small machine, each folder runs in one process, alongside the CPU-heavy groups. A larger
+# machine has enough processes to run the folders' files in parallel.
 _BACKGROUND_GROUPS = (("unit/node/",), ("contract/",)) if (os.process_cpu_count() or 1) <= 4 else ()
 # Prefixes of the slow tests, in the order in which they start. Each group runs in one process, and shares its stack.
 # All other files follow and fill the gaps.
@@ -51,7 +51,7 @@ GROUPS = (
     ),
 )
 # These folders come next: their tests often wait, so they would leave cores idle at the end of a run.
-_WAITING = ("tests/scenario/", "tests/contract/", "tests/unit/node/", "tests/unit/transports/", "tests/unit/local/")
+_MOSTLY_IDLE = ("tests/scenario/", "tests/contract/", "tests/unit/node/", "tests/unit/transports/", "tests/unit/local/")
 _GROUP_OF = {f"tests/{prefix}": group[0] for group in GROUPS for prefix in group}
 _MEMORY_PER_PROCESS = 2 << 30
 # More processes would not help, because the longest group then determines the duration.
@@ -88,7 +88,7 @@ def pytest_collection_finish() -> None:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     order = [*_GROUP_OF, ""]
-    items.sort(key=lambda item: (order.index(_prefix_of(item.nodeid)), not item.nodeid.startswith(_WAITING)))
+    items.sort(key=lambda item: (order.index(_prefix_of(item.nodeid)), not item.nodeid.startswith(_MOSTLY_IDLE)))
     if os.environ.get("HOLDFAST_TEST_SHELLS") != "all":
         _keep_one_shell_per_test(config, items)
 

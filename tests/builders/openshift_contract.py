@@ -44,8 +44,8 @@ def etcd(name: str, **fields: Any) -> Object:
 
 
 def machine(name: str, **metadata: Any) -> Object:
-    named = {"name": name, "namespace": NAMESPACE, **metadata}
-    return {"apiVersion": MACHINE.api_version, "kind": "Machine", "metadata": named, "spec": {"providerSpec": {}}}
+    object_meta = {"name": name, "namespace": NAMESPACE, **metadata}
+    return {"apiVersion": MACHINE.api_version, "kind": "Machine", "metadata": object_meta, "spec": {"providerSpec": {}}}
 
 
 def request(name: str) -> Object:
@@ -77,9 +77,9 @@ class ApiContract:
     def test_creating_an_existing_object_fails(self, server: OpenShiftApi) -> None:
         name = fresh()
         server.api.create(ETCD, "", etcd(name))
-        found = refused(server, lambda api: api.create(ETCD, "", etcd(name)))
-        assert (found.status, found.reason) == (409, "AlreadyExists")
-        assert found.message == f'etcds.operator.openshift.io "{name}" already exists'
+        error = refused(server, lambda api: api.create(ETCD, "", etcd(name)))
+        assert (error.status, error.reason) == (409, "AlreadyExists")
+        assert error.message == f'etcds.operator.openshift.io "{name}" already exists'
 
     def test_missing_object_is_not_found_by_any_verb(self, server: OpenShiftApi) -> None:
         for call in (
@@ -90,15 +90,15 @@ class ApiContract:
                 ETCD, "", etcd("nobody") | {"metadata": {"name": "nobody", "resourceVersion": "1"}}
             ),
         ):
-            found = refused(server, call)
-            assert (found.status, found.reason) == (404, "NotFound")
-            assert found.message == 'etcds.operator.openshift.io "nobody" not found'
+            error = refused(server, call)
+            assert (error.status, error.reason) == (404, "NotFound")
+            assert error.message == 'etcds.operator.openshift.io "nobody" not found'
         assert refused(server, lambda api: api.get(SECRET, NAMESPACE, "nobody")).message == 'secrets "nobody" not found'
 
     def test_unknown_kind_is_not_found(self, server: OpenShiftApi) -> None:
-        found = refused(server, lambda api: api.items(Kind("Wrong", "wrongs", "operator.openshift.io")))
-        assert (found.status, found.reason) == (404, "NotFound")
-        assert found.message == "the server could not find the requested resource"
+        error = refused(server, lambda api: api.items(Kind("Wrong", "wrongs", "operator.openshift.io")))
+        assert (error.status, error.reason) == (404, "NotFound")
+        assert error.message == "the server could not find the requested resource"
 
     def test_merge_patch_removes_null_fields_and_replaces_lists(self, server: OpenShiftApi) -> None:
         name = fresh()
@@ -146,18 +146,18 @@ class ApiContract:
             lambda api: api.replace(ETCD, "", old | {"spec": {"a": 3}}),
             lambda api: api.patch(ETCD, "", name, versioned),
         ):
-            found = refused(server, call)
-            assert (found.status, found.reason) == (409, "Conflict")
-            assert f'Operation cannot be fulfilled on etcds.operator.openshift.io "{name}"' in found.message
-            assert "the object has been modified; please apply your changes to the latest version" in found.message
+            error = refused(server, call)
+            assert (error.status, error.reason) == (409, "Conflict")
+            assert f'Operation cannot be fulfilled on etcds.operator.openshift.io "{name}"' in error.message
+            assert "the object has been modified; please apply your changes to the latest version" in error.message
         assert server.api.get(ETCD, "", name)["spec"] == {"a": 2}
 
     def test_replace_requires_a_resource_version(self, server: OpenShiftApi) -> None:
         name = fresh()
         server.api.create(ETCD, "", etcd(name))
-        found = refused(server, lambda api: api.replace(ETCD, "", etcd(name, spec={"a": 1})))
-        assert (found.status, found.reason) == (422, "Invalid")
-        assert "metadata.resourceVersion: Invalid value: 0x0: must be specified for an update" in found.message
+        error = refused(server, lambda api: api.replace(ETCD, "", etcd(name, spec={"a": 1})))
+        assert (error.status, error.reason) == (422, "Invalid")
+        assert "metadata.resourceVersion: Invalid value: 0x0: must be specified for an update" in error.message
 
     def test_lists_are_filtered_by_label_and_name(self, server: OpenShiftApi) -> None:
         mark = fresh()
@@ -172,10 +172,11 @@ class ApiContract:
             "a in (1,2),b": [1],
             "a notin (1)": [1, 2],
         }.items():
-            found = server.api.items(MACHINE, NAMESPACE, labels=f"mark={mark},{selector}")
-            assert [each["metadata"]["name"] for each in found] == [f"{mark}-{number}" for number in expected], selector
-        found = server.api.items(MACHINE, "", fields=f"metadata.name={mark}-1")
-        assert [each["metadata"]["name"] for each in found] == [f"{mark}-1"]
+            machines = server.api.items(MACHINE, NAMESPACE, labels=f"mark={mark},{selector}")
+            names = [each["metadata"]["name"] for each in machines]
+            assert names == [f"{mark}-{number}" for number in expected], selector
+        machines = server.api.items(MACHINE, "", fields=f"metadata.name={mark}-1")
+        assert [each["metadata"]["name"] for each in machines] == [f"{mark}-1"]
         assert refused(server, lambda api: api.items(MACHINE, NAMESPACE, labels="a b")).status == 400
 
     def test_deleted_object_stays_until_its_finalizer_is_removed(self, server: OpenShiftApi) -> None:
@@ -196,12 +197,12 @@ class ApiContract:
         server.api.patch(MACHINE, NAMESPACE, name, {"metadata": {"labels": {"x": "2"}}})
         server.api.delete(MACHINE, NAMESPACE, name)
         since = before["metadata"]["resourceVersion"]
-        seen = [
+        events = [
             (event["type"], event["object"]["metadata"]["labels"]["x"])
             for event in server.api.watch(MACHINE, NAMESPACE, since=since, timeout_s=1)
             if event["object"]["metadata"]["name"] == name
         ]
-        assert seen == [("MODIFIED", "2"), ("DELETED", "2")]
+        assert events == [("MODIFIED", "2"), ("DELETED", "2")]
 
     def test_generate_name_appends_a_suffix(self, server: OpenShiftApi) -> None:
         value = {"metadata": {"generateName": "contract-"}, "stringData": {}, "type": "Opaque"}
@@ -209,11 +210,11 @@ class ApiContract:
         assert len(created["metadata"]["name"]) == len("contract-") + 5
 
     def test_forbidden_error_names_the_denied_action(self, server: OpenShiftApi) -> None:
-        found = refused(OpenShiftApi(server.nobody, server.nobody), lambda api: api.get(ETCD, "", "cluster"))
-        assert (found.status, found.reason) == (403, "Forbidden")
-        assert 'cannot get resource "etcds" in API group "operator.openshift.io" at the cluster scope' in found.message
-        found = refused(OpenShiftApi(server.nobody, server.nobody), lambda api: api.items(SECRET, NAMESPACE))
-        assert 'cannot list resource "secrets" in API group "" in the namespace "default"' in found.message
+        error = refused(OpenShiftApi(server.nobody, server.nobody), lambda api: api.get(ETCD, "", "cluster"))
+        assert (error.status, error.reason) == (403, "Forbidden")
+        assert 'cannot get resource "etcds" in API group "operator.openshift.io" at the cluster scope' in error.message
+        error = refused(OpenShiftApi(server.nobody, server.nobody), lambda api: api.items(SECRET, NAMESPACE))
+        assert 'cannot list resource "secrets" in API group "" in the namespace "default"' in error.message
 
     def test_an_object_of_another_kind_is_refused(self, server: OpenShiftApi) -> None:
         for wrong in ({"apiVersion": "wrong/v1"}, {"kind": "Machine"}, {"kind": ""}):
@@ -243,17 +244,17 @@ class ApiContract:
         name = fresh()
         created = server.api.create(CSR, "", request(name))
         approved = {"conditions": [{"type": "Approved", "status": "True", "reason": "R", "message": "m"}]}
-        found = refused(server, lambda api: api.replace(CSR, "", created | {"status": approved}, "status"))
-        assert (found.status, found.reason) == (422, "Invalid")
-        assert 'Forbidden: updates may not add a condition of type "Approved"' in found.message
+        error = refused(server, lambda api: api.replace(CSR, "", created | {"status": approved}, "status"))
+        assert (error.status, error.reason) == (422, "Invalid")
+        assert 'Forbidden: updates may not add a condition of type "Approved"' in error.message
         created = server.api.replace(CSR, "", created | {"status": approved}, "approval")
         (condition,) = created["status"]["conditions"]
         assert (condition["type"], condition["reason"]) == ("Approved", "R")
         assert condition["lastUpdateTime"]
         for conditions in ([], [condition, {"type": "Denied", "status": "True"}]):
             value = created | {"status": {"conditions": conditions}}
-            found = refused(server, lambda api, value=value: api.replace(CSR, "", value, "approval"))
-            assert (found.status, found.reason) == (422, "Invalid")
+            error = refused(server, lambda api, value=value: api.replace(CSR, "", value, "approval"))
+            assert (error.status, error.reason) == (422, "Invalid")
 
 
 class ClientContract:
@@ -333,8 +334,8 @@ class ClientContract:
         for value, expected in ((first, "created"), (first, "unchanged"), (second, "configured")):
             result = server.oc("apply", "-f", "-", text=json.dumps(value))
             assert (result.stdout, result.code) == (f"{resource} {expected}\n", 0), result.stderr
-        found = server.api.get(MACHINE, NAMESPACE, name)
-        assert (found["spec"], found["metadata"]["labels"]) == ({"providerSpec": {}}, {"a": "b"})
+        applied = server.api.get(MACHINE, NAMESPACE, name)
+        assert (applied["spec"], applied["metadata"]["labels"]) == ({"providerSpec": {}}, {"a": "b"})
 
     def test_oc_delete_waits_for_finalizers_by_default(self, server: OpenShiftApi) -> None:
         names = [fresh() for _ in range(2)]

@@ -21,7 +21,7 @@ from holdfast.models.csr import CsrNode
 _LOG = "/var/log/approvals"
 _OC = f"""#!/bin/sh
 case " $* " in *" certificate approve "*) echo "$*" | sed 's/.* approve //' >>{_LOG} ;; esac
-exec /usr/local/bin/oc.itself "$@"
+exec /usr/local/bin/oc.real "$@"
 """
 
 
@@ -33,7 +33,7 @@ class Joining:
         scene.operators.knobs.approves = False
         self.scene = scene
         (self.host,) = scene.cluster.nodes
-        self.host.path("/usr/local/bin/oc").rename(self.host.path("/usr/local/bin/oc.itself"))
+        self.host.path("/usr/local/bin/oc").rename(self.host.path("/usr/local/bin/oc.real"))
         self.host.write("/usr/local/bin/oc", _OC, mode=0o755)
 
     @property
@@ -55,10 +55,10 @@ class Joining:
         self.host.write(_LOG, "")
 
     def ask(self, *requests: dict[str, Any]) -> None:
-        for each in requests:
-            spec = each["spec"]
+        for request in requests:
+            spec = request["spec"]
             groups = [group for group in spec["groups"] if group != "system:authenticated"]
-            self.api.acting_as(spec["username"], *groups).create(named("csr"), "", each)
+            self.api.acting_as(spec["username"], *groups).create(named("csr"), "", request)
 
     @property
     def approvals(self) -> list[list[str]]:
@@ -71,12 +71,12 @@ class Joining:
 
     def certificate(self, name: str) -> bytes:
         """Return the signed certificate, or b"" if there is none yet."""
-        found = self.api.get(named("csr"), "", name).get("status", {})
-        return base64.b64decode(found.get("certificate", ""))
+        status = self.api.get(named("csr"), "", name).get("status", {})
+        return base64.b64decode(status.get("certificate", ""))
 
     @contextmanager
     def kubelet(self, node: CsrNode, first: str, second: str) -> Iterator[None]:
-        """Play a kubelet while the block runs.
+        """Simulate a kubelet while the block runs.
 
         Once the request `first` is signed, it requests a serving certificate as `second` and marks its node Ready.
         """

@@ -68,8 +68,8 @@ def openshift_host(folder: Path, generation: str = "4.18", *, encrypted: bool = 
         texts["var/lib/etcd/revision.json"] = '{"clusterId":5,"raftIndex":{},"maxRaftIndex":81234}'
     for name in ("etcd-serving-ca/ca-bundle.crt",):
         texts[f"{RESOURCES}/etcd-certs/configmaps/{name}"] = "a certificate"
-    for end in ("crt", "key"):
-        texts[f"{RESOURCES}/etcd-certs/secrets/etcd-all-certs/etcd-peer-master-0.example.{end}"] = "a file"
+    for extension in ("crt", "key"):
+        texts[f"{RESOURCES}/etcd-certs/secrets/etcd-all-certs/etcd-peer-master-0.example.{extension}"] = "a file"
     for number, component in enumerate(COMPONENTS, start=4):
         texts[f"etc/kubernetes/manifests/{component}-pod.yaml"] = manifest(component, number)
         texts[f"{RESOURCES}/{component}-pod-{number}/{component}-pod.yaml"] = "{}"
@@ -138,12 +138,12 @@ def survey_of(
     `answers` overrides the output of queries, and None makes one fail as if the API server were down. `absent` lists
     queries for kinds that the release does not have.
     """
-    asker = NodeShell(folder, shell, without=("etcdctl",))
+    node_shell = NodeShell(folder, shell, without=("etcdctl",))
     if oc:
         values = {**ANSWERS, **(answers or {})}
         (folder / "bin/oc").write_text(_oc({each: answer for each, answer in values.items() if each not in absent}))
         (folder / "bin/oc").chmod(0o755)
-    return asker.ask(DRIVER.survey(), root=str(root), limit_s=limit_s)
+    return node_shell.ask(DRIVER.survey(), root=str(root), limit_s=limit_s)
 
 
 def _oc(answers: Mapping[str, str | None]) -> str:

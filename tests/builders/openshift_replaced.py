@@ -1,6 +1,6 @@
 """An OpenShift cluster whose members are lost and replaced by the in-process machine (builders/restore_machine.py).
 
-It has three hosts with running operators, reached over SSH. This module also plays the cloud provider and the node
+It has three hosts with running operators, reached over SSH. This module also simulates the cloud provider and the node
 controller, which update the objects of a host that is powered off.
 """
 
@@ -36,13 +36,13 @@ from holdfast.models.run import Outcome
 LONG = timedelta(hours=1)
 _FAILURE_REPORT = '{"code":"restore_tool_failed","message":"the test says so"}'
 # Corrupt the database as a failing disk would, and kill the etcd process.
-_DAMAGE = """
-spoil() { dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=8 conv=notrunc; }
-spoil
+_CORRUPT_DATABASE = """
+corrupt() { dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=8 conv=notrunc; }
+corrupt
 for each in /proc/[0-9]*; do
     read -r name <"$each/comm" && [ "$name" = etcd ] && kill -9 "${each#/proc/}"
 done
-spoil
+corrupt
 """
 
 
@@ -119,7 +119,7 @@ class ReplaceScene(RestoreScene):
     def break_etcd(self, name: str) -> None:
         """Corrupt the member's database, so that its pod crashes until the data is replaced."""
         self.lost = name
-        self.hosts.node(name).run("sh", "-c", _DAMAGE)
+        self.hosts.node(name).run("sh", "-c", _CORRUPT_DATABASE)
         wait_for(lambda: self.restarts(name) >= CRASH_LOOP_RESTARTS, f"etcd on {name} to crash", 90)
 
     def is_ready(self, name: str) -> bool:
@@ -159,9 +159,9 @@ class ReplaceScene(RestoreScene):
             return
 
     def planned(self, name: str) -> RestorePlan:
-        """Return the plan that Started makes long after the member was lost, asserting that nothing is refused."""
+        """Return the plan that Started would make long after the member was lost. Assert that no check refuses it."""
         self.services.ahead += LONG
-        plan = preview(self.services, self.spec, self.request(), name, wait=lambda _look: time.sleep(0.2))
+        plan = preview(self.services, self.spec, self.request(), name, wait=lambda _poll: time.sleep(0.2))
         self.services.ahead -= LONG
         refused = [each for each in plan.findings if each.level == "refuse"]
         assert refused == [], refused

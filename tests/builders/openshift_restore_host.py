@@ -27,15 +27,15 @@ REFUSED = "The connection to the server localhost:6443 was refused - did you spe
 # Files in "stuck" name containers that do not stop. If "silent" exists, the runtime times out.
 _CRICTL = """
 [ ! -e {folder}/silent ] || {{ echo "crictl: deadline exceeded" >&2; exit 1; }}
-shows() {{ [ ! -f {folder}/manifests/$1-pod.yaml ] && [ ! -f {folder}/stuck/$2 ] || echo "0123456789ab$2"; }}
+list_id() {{ [ ! -f {folder}/manifests/$1-pod.yaml ] && [ ! -f {folder}/stuck/$2 ] || echo "0123456789ab$2"; }}
 case "$*" in
 "ps -q") echo 0123456789ab ;;
 "ps --label io.kubernetes.container.name=etcd"*" -q")
 	name=${{3#*=}}
-	shows etcd "$name"
+	list_id etcd "$name"
 	;;
-"ps --label io.kubernetes.container.name="*" -q") name=${{3#*=}} && shows "$name" "$name" ;;
-"ps --name ^etcd\\$ "*) shows etcd etcd ;;
+"ps --label io.kubernetes.container.name="*" -q") name=${{3#*=}} && list_id "$name" "$name" ;;
+"ps --name ^etcd\\$ "*) list_id etcd etcd ;;
 "pods -q --state ready --namespace openshift-etcd --name ^etcd-{name}\\$") cat {folder}/sandboxes 2>/dev/null ;;
 "exec 0123456789abetcd etcdctl version") echo "etcdctl version: 3.5.18" ;;
 "exec 0123456789abetcd env ETCDCTL_ENDPOINTS="*" etcdctl "*) shift 5; exec sh {folder}/etcdctl "$@" ;;
@@ -188,8 +188,8 @@ class OpenShiftNode:
             "kind": "etcd",
             "reason": f"recovery-{RUN}",
         }
-        others = {name: value for name, value in changes.items() if name not in defaults}
-        return {name: (defaults | changes)[name] for name in variables(script)[0]} | others
+        extras = {name: value for name, value in changes.items() if name not in defaults}
+        return {name: (defaults | changes)[name] for name in variables(script)[0]} | extras
 
     def program(self, name: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> RestoreProgram:
         script = f"openshift/{name}"

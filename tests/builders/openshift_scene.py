@@ -1,8 +1,8 @@
 """An OpenShift cluster with a verified backup, restored by the in-process machine (builders/restore_machine.py).
 
-It has hosts behind a real sshd, and their operators. The plan's waits for slow real clusters are shortened
-(`with_short_waits`) but never removed: operators must be stable for a second instead of minutes. Hosts have their
-own names, which differ from the node names in the spec.
+Its hosts run a real sshd, and its operators are running. The plan's waits, which are meant for slow real clusters, are
+shortened (`with_short_waits`) but never removed: operators must be stable for a second instead of minutes. The host
+names differ from the node names in the spec.
 """
 
 import json
@@ -92,8 +92,8 @@ class OpenShiftScene(RestoreScene):
     def forget(self) -> None:
         """Delete the data that restores keep on the hosts, so that it does not pile up between cases."""
         for node in self.cluster.nodes:
-            for inside in (OLD, "/var/lib/etcd-backup"):
-                shutil.rmtree(node.path(inside), ignore_errors=True)
+            for folder in (OLD, "/var/lib/etcd-backup"):
+                shutil.rmtree(node.path(folder), ignore_errors=True)
         self.clear_archives()
 
     def clear_archives(self) -> None:
@@ -118,18 +118,19 @@ class OpenShiftScene(RestoreScene):
     def settle(self, within_s: float = 90) -> None:
         """Wait until every member and every operator is healthy."""
         self.cluster.wait_until_healthy(within_s=within_s)
-        wait_for(self.is_settled, "operators that are well", within_s)
+        wait_for(self.is_settled, "healthy operators", within_s)
 
     def is_settled(self) -> bool:
         assert self.operators
         try:
             api = self.operators.api.answering()
-            found = {each["metadata"]["name"]: each for each in api.items(named("clusteroperator"))}
+            operators = {each["metadata"]["name"]: each for each in api.items(named("clusteroperator"))}
         except OcError:
             return False
         expected = {"Available": "True", "Progressing": "False", "Degraded": "False"}
         return all(
-            expected.items() <= {each["type"]: each["status"] for each in found[name]["status"]["conditions"]}.items()
+            expected.items()
+            <= {each["type"]: each["status"] for each in operators[name]["status"]["conditions"]}.items()
             for name in OPERATORS
         )
 
@@ -159,9 +160,9 @@ def _config_map(number: int) -> bytes:
 def kept_members(node: Machine) -> set[int]:
     """Return the inodes of all data directories on the host, live or moved aside. Renaming keeps the inode."""
     root = node.path("/var/lib")
-    found = [*root.glob("etcd/member*"), *root.glob("etcd-backup/member*"), *root.glob("holdfast-old/**/member*")]
-    found += node.path("/root").glob("member*")
-    return {path.stat().st_ino for path in found if path.is_dir()}
+    paths = [*root.glob("etcd/member*"), *root.glob("etcd-backup/member*"), *root.glob("holdfast-old/**/member*")]
+    paths += node.path("/root").glob("member*")
+    return {path.stat().st_ino for path in paths if path.is_dir()}
 
 
 @contextmanager
@@ -171,7 +172,7 @@ def openshift_scene(
     with (
         s3_server() as url,
         openshift_cluster(folder, version, members, **options) as cluster,
-        operated(cluster) as running,
+        operated(cluster) as operators,
     ):
         shorten_sleeps(cluster.nodes)
         services = RestoreServices().at(url)
@@ -179,11 +180,11 @@ def openshift_scene(
         assert isinstance(spec.transport, SshTransport)
         services.reach(spec.transport)
         services.clusters.put(spec, replace=True)
-        scene = OpenShiftScene(cluster, services, operators=running)
+        scene = OpenShiftScene(cluster, services, operators=operators)
         try:
             scene.settle()
             scene.take_backup()
             yield scene
-            assert running.failures == []
+            assert operators.failures == []
         finally:
             services.reached.disconnect()

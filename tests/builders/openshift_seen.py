@@ -1,6 +1,6 @@
 """Observations of a three-host OpenShift control plane before a member is replaced.
 
-Nodes m1 to m3 of the cluster file are master-1.prod.example and so on in Kubernetes. By default, m3 is the lost one.
+Nodes m1 to m3 of the cluster file are master-1.prod.example and so on in Kubernetes. By default, m3 is the lost node.
 """
 
 from dataclasses import replace
@@ -133,7 +133,7 @@ def seen(
 ) -> ObservedCluster:
     """Return the observation.
 
-    `alive` lists the members that respond, led by the first, and `away` the unreachable hosts.
+    `alive` lists the members that respond; the first is the leader. `away` lists the unreachable hosts.
     """
     members = tuple(member(number) for number in (1, 2, 3))
     etcd = etcd_facts(*(status(number, leader=alive[0]) for number in alive), members=members) if alive else None

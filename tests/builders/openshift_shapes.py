@@ -20,7 +20,8 @@ from holdfast.models.restore import ChangeRequest, RestoreFacts
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 CERTS = "/etc/kubernetes/static-pod-resources/etcd-certs"
-_OLD, _NEW = ("cluster-backup.sh", "cluster-restore.sh"), ("disable-etcd.sh", "quorum-restore.sh")
+_BASE_SCRIPTS = ("cluster-backup.sh", "cluster-restore.sh")
+_SCRIPTS_SINCE_4_18 = ("disable-etcd.sh", "quorum-restore.sh")
 ETCD_IMAGE = f"quay.example/ocp@sha256:{'a' * 64}"
 API_IMAGE = f"quay.example/ocp@sha256:{'b' * 64}"
 
@@ -41,7 +42,7 @@ class Era:
 
     @property
     def scripts(self) -> tuple[str, ...]:
-        return (*_OLD, *_NEW) if self.generation == "4.18" else _OLD
+        return (*_BASE_SCRIPTS, *_SCRIPTS_SINCE_4_18) if self.generation == "4.18" else _BASE_SCRIPTS
 
 
 FIRST = Era("4.4.10", "4.4", "3.3.18")

@@ -48,11 +48,11 @@ def put(server: OpenShiftApi, word: str, name: str, *, namespace: str = "", **pa
 
 def asked(folder: Path, server: OpenShiftApi, client: tuple[str, ...]) -> OpenShiftView:
     """Run the survey with `client` in place of `oc`, using the server's kubeconfig instead of the host's."""
-    asker = NodeShell(folder / "host", "dash", without=("etcdctl",))
+    node_shell = NodeShell(folder / "host", "dash", without=("etcdctl",))
     oc = folder / "host/bin/oc"
     oc.write_text(f'#!/bin/sh\nexec {shlex.join(client)} "$@" {shlex.quote(f"--kubeconfig={server.kubeconfig}")}\n')
     oc.chmod(0o755)
-    result = asker.ask(DRIVER.survey(), root=str(openshift_host(folder / "root")))
+    result = node_shell.ask(DRIVER.survey(), root=str(openshift_host(folder / "root")))
     assert result.exit_code == 0, result.stderr
     now = datetime.now(UTC)
     view = DRIVER.read_survey("m0", result, asked_at=now - timedelta(seconds=90), read_at=now).openshift
@@ -87,11 +87,11 @@ def fill(server: OpenShiftApi) -> None:
     guard = {"unsupportedConfigOverrides": {"useUnsupportedUnsafeNonHANonProductionUnstableEtcd": True}}
     available = condition("EtcdMembersAvailable", "False", message="2 of 3 members are available, m-1 is unhealthy")
     put(server, "etcd", "cluster", spec=guard, status={"conditions": [available]})
-    _nodes(server)
-    _machines(server)
+    _put_nodes(server)
+    _put_machines(server)
 
 
-def _nodes(server: OpenShiftApi) -> None:
+def _put_nodes(server: OpenShiftApi) -> None:
     ready = condition("Ready", "True", lastTransitionTime=READY_SINCE)
     addresses = [{"type": "InternalIP", "address": "10.0.0.10"}, {"type": "Hostname", "address": "m-0"}]
     put(server, "node", "m-0", metadata={"labels": _MASTER}, status={"conditions": [ready], "addresses": addresses})
@@ -118,7 +118,7 @@ def _nodes(server: OpenShiftApi) -> None:
 def _put_pod(server: OpenShiftApi, name: str, **parts: Any) -> None:
     """Create a pod, retrying because a real server admits none until the namespace has its ServiceAccount."""
 
-    def is_put() -> bool:
+    def try_put() -> bool:
         try:
             put(server, "pod", name, namespace=ETCD, **parts)
         except RefusedError as error:
@@ -127,7 +127,7 @@ def _put_pod(server: OpenShiftApi, name: str, **parts: Any) -> None:
             return False
         return True
 
-    wait_for(is_put, f"the pod {name}")
+    wait_for(try_put, f"the pod {name}")
 
 
 def emptied(server: OpenShiftApi) -> None:
@@ -139,7 +139,7 @@ def emptied(server: OpenShiftApi) -> None:
             server.api.delete(kind, "", name)
 
 
-def _machines(server: OpenShiftApi) -> None:
+def _put_machines(server: OpenShiftApi) -> None:
     running = {"phase": "Running", "nodeRef": {"name": "m-0"}, "providerStatus": {"instanceState": "running"}}
     for name, status in (("prod-master-0", running), ("prod-master-1", {"phase": "Provisioned"})):
         put(server, "machine", name, namespace=MACHINES, metadata={"labels": _MACHINE_LABELS}, spec={}, status=status)

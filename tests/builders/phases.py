@@ -45,7 +45,11 @@ def ready(leader: str = "a1") -> dict[str, Any]:
 
 @dataclass
 class ScriptedNodes:
-    """`said` maps each script to its report on a node. `ran` records every start, and `on_start` is called at each."""
+    """Nodes whose scripts return canned reports.
+
+    `said` maps a script's name to a function that returns its report for a node. Whenever a script starts,
+    (script, node) is appended to `ran` and passed to `on_start`.
+    """
 
     said: dict[str, Answer] = field(default_factory=dict)
     ran: list[tuple[str, str]] = field(default_factory=list)
@@ -87,14 +91,14 @@ class PhaseScene:
 
     def look(self, phase: ChangePhase, before: PhaseState | None = None) -> PhaseState:
         """Poll a phase once, passing the previous poll's state through JSON."""
-        work = before or PhaseState(run=self.run, phase=phase, approval=approval_of(self.plan))
-        self.services.clock.advance(timedelta(seconds=work.pending.wait_s if work.pending else 1))
-        return advance(self.services, PhaseState.model_validate_json(work.model_dump_json()))
+        state = before or PhaseState(run=self.run, phase=phase, approval=approval_of(self.plan))
+        self.services.clock.advance(timedelta(seconds=state.pending.wait_s if state.pending else 1))
+        return advance(self.services, PhaseState.model_validate_json(state.model_dump_json()))
 
     def go_through(self, phase: ChangePhase, before: PhaseState | None = None) -> None:
-        work = self.look(phase, before)
-        while work.pending:
-            work = self.look(phase, work)
+        state = self.look(phase, before)
+        while state.pending:
+            state = self.look(phase, state)
 
     def taken_over(self, execution: str) -> None:
         """Take over the run as another execution's Started state does, after this execution's end was reported."""

@@ -26,8 +26,8 @@ def seen_in_processes[T](look: Callable[[Path], T | None]) -> list[T]:
 
 def command_lines() -> set[str]:
     """Return the command lines of all processes. Avoids pathlib, because tests call this ten times a second."""
-    found = set()
+    lines = set()
     for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208
         with contextlib.suppress(OSError), open(f"/proc/{pid}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123
-            found.add(file.read().replace(b"\0", b" ").decode("utf-8", "replace"))
-    return found
+            lines.add(file.read().replace(b"\0", b" ").decode("utf-8", "replace"))
+    return lines

@@ -81,7 +81,7 @@ def etcd_of_the_environment(folder: Path) -> Iterator[tuple[subprocess.Popen[byt
             health += [f"--cacert={pki / 'ca.crt'}", f"--cert={pki / 'server.crt'}", f"--key={pki / 'server.key'}"]
             wait_for(
                 lambda: subprocess.run([*health, "endpoint", "health"], capture_output=True).returncode == 0,
-                "an answer of the member",
+                "a healthy member",
             )
             yield process, environment
         finally:

@@ -34,7 +34,10 @@ _NUMBERS = itertools.count()
 
 @dataclass
 class Reached:
-    """`transport` opens a new transport to node n1, as the next function would. `node` is None for the double."""
+    """Node n1 and a means of reaching it.
+
+    `transport` opens a new transport, as each function invocation would. `node` is None for the in-memory transport.
+    """
 
     transport: Callable[[], Transport]
     node: Node | None
@@ -72,14 +75,14 @@ class Reached:
         """Start a step, wait until its script is running, and return its handle."""
         connection, handle = self.open(), ""
 
-        def begun() -> bool:
+        def has_started() -> bool:
             nonlocal handle
             result = connection.run("n1", key, command, handle)
             assert isinstance(result, Running), result
             handle = result.handle
             return self.node is None or self.step(key).joinpath("out").exists()
 
-        wait_for(begun, f"the start of {key}")
+        wait_for(has_started, f"the start of {key}")
         return handle
 
     def step(self, key: str) -> Path:
@@ -109,10 +112,12 @@ def over_ssh(spec: SshTransport, deadlines: SshDeadlines = QUICK) -> SshNodes:
     return SshNodes(spec, client_key(), client_key(), deadlines=deadlines)
 
 
-def _on(node: Node, transport: Callable[[], Transport], *, rebooted: Callable[[], None] = lambda: None) -> Reached:
+def _target_for(
+    node: Node, transport: Callable[[], Transport], *, on_reboot: Callable[[], None] = lambda: None
+) -> Reached:
     def reboot() -> None:
         node.reboot()
-        rebooted()
+        on_reboot()
 
     def starts(key: str) -> int:
         path = node.path("/starts")
@@ -146,8 +151,8 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
             )
         except subprocess.TimeoutExpired:
             return CommandResult(124, "")
-        saying = work_dir / "saying"
-        double.last_lines["n1"] = saying.read_text().splitlines()[-1] if saying.exists() else ""
+        progress_file = work_dir / "saying"
+        double.last_lines["n1"] = progress_file.read_text().splitlines()[-1] if progress_file.exists() else ""
         return CommandResult(result.returncode, result.stdout, result.stderr.rstrip("\n"))
 
     port = etcd.members[0].client_port
@@ -163,22 +168,22 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
 
 @contextmanager
 def by_ssh(node: Node) -> Iterator[Reached]:
-    yield _on(node, lambda: over_ssh(ssh_spec(node)))
+    yield _target_for(node, lambda: over_ssh(ssh_spec(node)))
 
 
 @contextmanager
 def by_jump_host(node: Node, jump: Node) -> Iterator[Reached]:
-    yield _on(node, lambda: over_ssh(ssh_spec(node, jump)))
+    yield _target_for(node, lambda: over_ssh(ssh_spec(node, jump)))
 
 
 @contextmanager
 def by_ssm(folder: Path, node: Node) -> Iterator[Reached]:
     with over_ssm(folder, node, speed=10) as ssm:  # any faster, and a cancellation may run out of time
 
-        def rebooted() -> None:
+        def on_reboot() -> None:
             ssm.clock.now += MAX_SILENCE_S + 1
 
-        yield _on(node, ssm.transport, rebooted=rebooted)
+        yield _target_for(node, ssm.transport, on_reboot=on_reboot)
 
 
 @contextmanager
@@ -186,4 +191,4 @@ def by_kubernetes(node: Node, etcd: LocalEtcd) -> Iterator[Reached]:
     spec = KubernetesTransport(kind="kubernetes", credentials="holdfast/test/kubernetes", via="exec", image="busybox:1")
     with kubernetes_api(KubernetesApiServer(enter={"n1": node.enter()})) as server:
         server.add_etcd_pod("n1", etcd.endpoints[0])
-        yield _on(node, lambda: KubernetesNodes(spec, server.access))
+        yield _target_for(node, lambda: KubernetesNodes(spec, server.access))

@@ -97,10 +97,10 @@ class RealCluster:
         """Return a host entry for a cluster file, with its keys pinned from the configuration's known_hosts file."""
         name, port = self.setting(host, "hostname"), int(self.setting(host, "port"))
         known_hosts = Path(self.setting(host, "userknownhostsfile").split()[0]).expanduser()
-        looked_up = name if port == 22 else f"[{name}]:{port}"
-        command = ["ssh-keygen", "-l", "-F", looked_up, "-f", str(known_hosts)]
-        printed = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-        keys = sorted(set(re.findall(r"SHA256:[A-Za-z0-9+/]{43}", printed)))
+        known_host = name if port == 22 else f"[{name}]:{port}"
+        command = ["ssh-keygen", "-l", "-F", known_host, "-f", str(known_hosts)]
+        output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        keys = sorted(set(re.findall(r"SHA256:[A-Za-z0-9+/]{43}", output)))
         return {"host": name, "port": port, "host_keys": keys}
 
     def ssh_transport(self, credentials: str) -> dict[str, Any]:
@@ -148,7 +148,7 @@ class RealCluster:
         tunnels = [subprocess.Popen([*command, node], stdin=subprocess.DEVNULL) for node in self.nodes]
         try:
             for node in self.nodes:
-                wait_for(partial(self._reaches, node, port), f"the tunnel from {node}")
+                wait_for(partial(self._can_reach, node, port), f"the tunnel from {node}")
             yield
         finally:
             for tunnel in tunnels:
@@ -156,7 +156,7 @@ class RealCluster:
             for tunnel in tunnels:
                 tunnel.wait(timeout=10)
 
-    def _reaches(self, node: str, port: int) -> bool | None:
+    def _can_reach(self, node: str, port: int) -> bool | None:
         probe = f"curl -s -o /dev/null --max-time 3 http://127.0.0.1:{port}/ && echo yes || echo no"
         return self.ssh(node, probe).strip() == "yes" or None
 

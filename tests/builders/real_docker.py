@@ -10,8 +10,8 @@ PROGRAMS = Path(__file__).resolve().parents[2] / ".tools" / "docker"
 def why_no_docker() -> str:
     """Return why test nodes cannot run a real Docker, or "" if they can."""
     if not (PROGRAMS / "dockerd").exists():
-        return "no real Docker here: .ci/docker.sh .tools/docker fetches one"
+        return "Docker is not installed; download it with: .ci/docker.sh .tools/docker"
     if not os.access("/sys/fs/cgroup", os.W_OK):
-        return "a real Docker needs control groups that can be written"
+        return "Docker needs writable cgroups"
     result = subprocess.run([PROGRAMS / "dockerd", "--version"], capture_output=True, text=True, check=False)
-    return "" if result.returncode == 0 else f"no real Docker here: {result.stderr.strip()}"
+    return "" if result.returncode == 0 else f"dockerd does not run: {result.stderr.strip()}"

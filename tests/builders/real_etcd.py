@@ -58,15 +58,15 @@ class RealEtcd:
 
     def hash_kv(self) -> HashKV:
         (response,) = self.etcdctl("endpoint", "hashkv")
-        found = response["HashKV"]
-        revision = found["header"]["revision"]
-        return HashKV(hash=found["hash"], revision=revision, compact_revision=found["compact_revision"])
+        result = response["HashKV"]
+        revision = result["header"]["revision"]
+        return HashKV(hash=result["hash"], revision=revision, compact_revision=result["compact_revision"])
 
     def live_keys(self) -> dict[bytes, int]:
         """Return every key with the length of its value."""
         response = self.etcdctl("get", "", "--prefix")
         decode = base64.b64decode
-        return {decode(found["key"]): len(decode(found.get("value", ""))) for found in response.get("kvs", [])}
+        return {decode(pair["key"]): len(decode(pair.get("value", ""))) for pair in response.get("kvs", [])}
 
     def snapshot(self, path: Path) -> Path:
         self.etcdctl("snapshot", "save", str(path))

@@ -29,7 +29,7 @@ _KUBECTL = "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20
 
 def skip_unless_allowed() -> None:
     if os.environ.get(VARIABLES[0]) and os.environ.get(ALLOWED) != "yes":
-        pytest.skip(f"it takes the cluster down and back in time: set {ALLOWED}=yes for one that may be")
+        pytest.skip(f"this test stops the cluster and restores older data; set {ALLOWED}=yes to allow that")
 
 
 @dataclass(frozen=True)
@@ -87,7 +87,7 @@ class Restoring:
             assert record is None or record.outcome is None, record and record.outcome
             return record if record and record.question else None
 
-        record = wait_for(awaiting_approval, f"the question of {run}", _DEADLINE_S)
+        record = wait_for(awaiting_approval, f"the approval request of {run}", _DEADLINE_S)
         digest = load_plan(self.services, run_of(record)).digest
         approve(self.services, self.spec_id, run, approved_by="e2e", confirmation=self.spec_id, digest=digest)
 
@@ -105,7 +105,7 @@ class Restoring:
 
     def stop(self, execution: Execution, run: str) -> None:
         self._states.stop_execution(executionArn=execution.arn, error="e2e", cause="killed by a test")
-        wait_for(lambda: (found := self.record(run)) and found.outcome, f"the end of {run} being told", 120)
+        wait_for(lambda: (found := self.record(run)) and found.outcome, f"the outcome of {run}", 120)
 
     def status(self, run: str) -> ChangeStatus:
         return change_status(self.services, self.spec_id, run)
@@ -125,8 +125,8 @@ class Restoring:
 
     def kept_data(self, node: str) -> list[str]:
         """Return the old data directories that are kept next to the live one."""
-        found = self.cluster.ssh(node, "ls -d /var/lib/etcd.holdfast-*/old/member 2>/dev/null || true\n")
-        return found.split()
+        listing = self.cluster.ssh(node, "ls -d /var/lib/etcd.holdfast-*/old/member 2>/dev/null || true\n")
+        return listing.split()
 
     def plaintext(self, node: str) -> str:
         """List copies of a database or of secrets, which a restore must not leave behind."""

@@ -33,8 +33,8 @@ class Baseline:
     def of(cls, scene: RestoreScene) -> Self:
         facts = scene.cluster.client().facts()
         revision = min(status.revision for status in facts.statuses)
-        (found,) = hashes(scene, revision)
-        return cls(facts, _inodes(scene), manifests(scene), revision, found)
+        (common_hash,) = hashes(scene, revision)
+        return cls(facts, _inodes(scene), manifests(scene), revision, common_hash)
 
 
 def hashes(scene: RestoreScene, revision: int) -> set[int]:
@@ -74,8 +74,8 @@ def secrets_on(node: Machine) -> list[str]:
     """Return the secret files on a node, and the files and command lines that contain a presigned URL."""
     folders = [path for each in _WORK_FOLDERS for path in node.root.glob(each)]
     small = [path for each in folders for path in each.rglob("*") if path.is_file() and path.stat().st_size < 1 << 20]
-    found = [str(path) for path in small if path.name in _SECRET_FILES or b"X-Amz-Signature" in path.read_bytes()]
-    return found + [line for line in node.command_lines() if "X-Amz-Signature" in line]
+    files = [str(path) for path in small if path.name in _SECRET_FILES or b"X-Amz-Signature" in path.read_bytes()]
+    return files + [line for line in node.command_lines() if "X-Amz-Signature" in line]
 
 
 def _inodes(scene: RestoreScene) -> tuple[int, ...]:

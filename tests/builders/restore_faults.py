@@ -19,8 +19,8 @@ FaultKind = Literal["fails", "hangs", "unreachable", "stopped"]
 HANGS_S = 4  # not 1 or 3, which `shorten_sleeps` shortens
 STARTS = "/var/log/starts"
 _FAILURE_REPORT = '{"code":"restore_tool_failed","message":"the test says so"}'
-_EARLY = {"fails": f"echo '{_FAILURE_REPORT}'\nexit 1\n", "hangs": "exec tail -f /dev/null\n"}
-_LATE = {
+_BEFORE_WORK = {"fails": f"echo '{_FAILURE_REPORT}'\nexit 1\n", "hangs": "exec tail -f /dev/null\n"}
+_AFTER_WORK = {
     "fails": f"(\n%s\n) >/dev/null\necho '{_FAILURE_REPORT}'\nexit 1\n",
     "hangs": "(\n%s\n) >/dev/null\nexec tail -f /dev/null\n",
 }
@@ -36,11 +36,12 @@ type Run = Callable[[Command], Running | CommandResult]
 
 @dataclass
 class Fault:
-    """A fault at one step. `way` selects the kind.
+    """A fault at one step. `way` is one of:
 
-    "fails": the script fails on the node `late` after doing its work, and on the node `early` before doing any.
-    "hangs": the same, but the script hangs until its timeout. "unreachable": `cut` disconnects the node `of` once the
-    step has started there. "stopped": the execution is stopped once the command has started on the first node.
+    - "fails": the script fails on the node `late` after doing its work, and on the node `early` before doing any.
+    - "hangs": the same, but the script hangs until its timeout.
+    - "unreachable": `cut` disconnects the node `of` once the step has started there.
+    - "stopped": the execution is stopped once the command has started on the first node.
     """
 
     way: FaultKind
@@ -75,9 +76,9 @@ class Fault:
     def _spoiled(self, node: str, command: Command) -> Command:
         timeout_s = HANGS_S if self.way == "hangs" else command.timeout_s
         if node == self.late:
-            return replace(command, script=_LATE[self.way].replace("%s", command.script), timeout_s=timeout_s)
+            return replace(command, script=_AFTER_WORK[self.way].replace("%s", command.script), timeout_s=timeout_s)
         if node == self.early:
-            return replace(command, script=_EARLY[self.way], timeout_s=timeout_s)
+            return replace(command, script=_BEFORE_WORK[self.way], timeout_s=timeout_s)
         return command
 
 

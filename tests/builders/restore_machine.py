@@ -51,13 +51,13 @@ class Stopped(BaseException):
 class _CaughtError(Exception):
     """The error that a Catch receives."""
 
-    def __init__(self, told: CaughtError) -> None:
-        super().__init__(told.cause)
-        self.told = told
+    def __init__(self, error: CaughtError) -> None:
+        super().__init__(error.cause)
+        self.error = error
 
 
 class ChangeMachine:
-    """Runs restores in process. `approve` is called with the services and the run to decide on the approval."""
+    """Runs restores in process. `approve` is called with the services and the run to approve or decline it."""
 
     def __init__(
         self,
@@ -84,42 +84,42 @@ class ChangeMachine:
     def go_on(self, execution: ExecutionContext, state: ChangeState) -> Outcome:
         """Continue an execution from the state that Started returned."""
         try:
-            return self._go_on(execution, state)
+            return self._resume(execution, state)
         except Stopped:
             return self._stopped(execution)
 
-    def _go_on(self, execution: ExecutionContext, state: ChangeState) -> Outcome:
+    def _resume(self, execution: ExecutionContext, state: ChangeState) -> Outcome:
         if state.abort:
             failure = Failure(error=_ABORTED, phase="Rollback", goes_back=True)
             return self._ended(execution, state.run, failure)
         try:
-            approval = None if state.approved else self._ask(state.run)
+            approval = None if state.approved else self._await_approval(state.run)
             for each in CHANGE_PHASES:
                 self._phase(state.run, each, approval)
-            return self._attempts("Report", lambda: outcome.finish(self.services, state.run))
+            return self._call_with_retries("Report", lambda: outcome.finish(self.services, state.run))
         except _CaughtError as caught:
             return self._failed(execution, state.run, caught)
 
     def _run(self, execution: ExecutionContext, request: ChangeRequest) -> Outcome:
-        look = None
+        poll = None
         try:
             while True:
-                state = self._attempts("Started", partial(self._started, execution, request, look))
+                state = self._call_with_retries("Started", partial(self._started, execution, request, poll))
                 if state.look is None:
                     break
-                look = state.look
-                self._wait(look.wait_s)
+                poll = state.look
+                self._wait(poll.wait_s)
         except _CaughtError as caught:
             return self._failed(execution, None, caught)
-        return self._go_on(execution, state)
+        return self._resume(execution, state)
 
-    def _started(self, execution: ExecutionContext, request: ChangeRequest, look: Any) -> ChangeState:
-        return started.start(self.services, request, execution.name, execution.started_at, look)
+    def _started(self, execution: ExecutionContext, request: ChangeRequest, poll: Any) -> ChangeState:
+        return started.start(self.services, request, execution.name, execution.started_at, poll)
 
-    def _ask(self, run: ChangeRun) -> Approval:
+    def _await_approval(self, run: ChangeRun) -> Approval:
         token = f"token-of-{run.run_id}"
         self.services.restore_executions.wait_for(token)  # type: ignore[attr-defined]
-        self._attempts("Approval", lambda: approval.request_approval(self.services, run, token))
+        self._call_with_retries("Approval", lambda: approval.request_approval(self.services, run, token))
         self._approve(self.services, run)
         result = self.services.restore_executions.answers[token]  # type: ignore[attr-defined]
         error, _, cause = result.partition(": ")
@@ -128,16 +128,16 @@ class ChangeMachine:
         return Approval.model_validate_json(result)
 
     def _phase(self, run: ChangeRun, name: ChangePhase, approval: Approval | None) -> None:
-        work = PhaseState(run=run, phase=name, approval=approval)
+        state = PhaseState(run=run, phase=name, approval=approval)
         while True:
-            work = self._attempts("Phase", partial(phase.advance, self.services, work))
-            if work.pending is None:
+            state = self._call_with_retries("Phase", partial(phase.advance, self.services, state))
+            if state.pending is None:
                 return
-            self._wait(work.pending.wait_s, work.pending.step)
+            self._wait(state.pending.wait_s, state.pending.step)
 
     def _failed(self, execution: ExecutionContext, run: ChangeRun | None, caught: _CaughtError) -> Outcome:
-        event = ChangeFailedEvent(execution=execution, run=run, error=caught.told)
-        failure = self._attempts("Failed", lambda: outcome.decide(self.services, event))
+        event = ChangeFailedEvent(execution=execution, run=run, error=caught.error)
+        failure = self._call_with_retries("Failed", lambda: outcome.decide(self.services, event))
         return self._ended(execution, run, failure)
 
     def _ended(self, execution: ExecutionContext, run: ChangeRun | None, failure: Failure) -> Outcome:
@@ -147,10 +147,10 @@ class ChangeMachine:
             try:
                 self._phase(run, "Rollback", None)
             except _CaughtError as caught:
-                rollback = caught.told
+                rollback = caught.error
         state = EndedState(run=run, decided=FailureDecision(told=failure), rollback=rollback)
         event = ChangeEndedEvent(execution=execution, state=state)
-        ended = self._attempts("Ended", lambda: outcome.end(self.services, event))
+        ended = self._call_with_retries("Ended", lambda: outcome.end(self.services, event))
         assert isinstance(ended, Outcome)
         return ended
 
@@ -168,7 +168,7 @@ class ChangeMachine:
         assert reported is not None
         return reported
 
-    def _attempts[M: Model](self, name: str, work: Callable[[], M]) -> M:
+    def _call_with_retries[M: Model](self, name: str, work: Callable[[], M]) -> M:
         """Call a function with retries, and pass its result through JSON."""
         for attempt in range(1, ATTEMPTS + 1):
             try:

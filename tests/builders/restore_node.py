@@ -28,14 +28,14 @@ SHOWS_ETCD = """case "$*" in "ps --help") echo "   --label value" ;;
 "ps --name ^etcd\\$ --label io.kubernetes.pod.namespace=kube-system -q") echo 0123 ;; esac
 """
 _RUNTIME = """
-crictl_runs() {{
+running_id() {{
 	[ -f {folder}/manifests/$1.yaml ] || [ -f {folder}/stuck/$1 ] || return
 	echo 0123456789abc
 }}
 case "$*" in
 "ps -q") ;;
 "ps --help") echo "   --label value  Filter by key=value label" ;;
-"ps --name ^"*"\\$ --label io.kubernetes.pod.namespace=kube-system -q") name=${{3#^}} && crictl_runs "${{name%\\$}}" ;;
+"ps --name ^"*"\\$ --label io.kubernetes.pod.namespace=kube-system -q") name=${{3#^}} && running_id "${{name%\\$}}" ;;
 "pods "*) cat {folder}/sandboxes 2>/dev/null ;;
 "exec 0123456789abc etcdctl "*) shift 3 && exec {etcdctl} "$@" ;;
 *) echo "crictl: $*" >&2 && exit 2 ;;
@@ -145,8 +145,8 @@ class RestoreNode:
             "certificates": "",
             "encryption_config": "",
         }
-        others = {name: value for name, value in changes.items() if name not in defaults}
-        return {name: (defaults | changes)[name] for name in variables(script)[0]} | others
+        extras = {name: value for name, value in changes.items() if name not in defaults}
+        return {name: (defaults | changes)[name] for name in variables(script)[0]} | extras
 
     def program(self, script: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> RestoreProgram:
         bin_dir = self.folder / f"bin.{len(list(self.folder.glob('bin.*')))}"

@@ -100,8 +100,8 @@ def api_server(number: int) -> ApiServerLayout:
 def facts(of: NodeSurvey, **changes: Any) -> RestoreFacts:
     assumed = KUBEADM.assumed_facts(of, VERSION if of.etcd else "")
     expires_at = int((NOW + timedelta(days=200)).timestamp())
-    known = tuple((path, expires_at) for path in KUBEADM.certificates(of))
-    healthy = {"certificates": known, "unit": "etcd.service" if assumed.unit else ""}
+    certificates = tuple((path, expires_at) for path in KUBEADM.certificates(of))
+    healthy = {"certificates": certificates, "unit": "etcd.service" if assumed.unit else ""}
     return assumed.model_copy(update=healthy | changes)
 
 
@@ -116,14 +116,14 @@ def seen(
 ) -> ObservedCluster:
     """Return the observation. By default no etcd member responds, and the nodes in `without` are unreachable."""
     surveys = tuple(survey(shape, node) for node in shape.nodes if node not in without)
-    known: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "surveys": surveys,
         "facts": {each.node: facts(each) for each in surveys},
         "etcd": etcd,
         "members": etcd.members if etcd else (),
         "nodes": {f"a{node[1:]}": node for node in shape.member_nodes} if etcd else {},
     }
-    return ObservedCluster(**(known | changes))
+    return ObservedCluster(**(fields | changes))
 
 
 def one_down(shape: Shape, down: int = 3) -> ObservedCluster:

@@ -1,7 +1,7 @@
 """Three kubeadm nodes with a verified backup, restored by the in-process machine (builders/restore_machine.py).
 
-Each node runs an API server and is reached over SSH. Its `sleep 1` is shortened so that scripts poll more often, but
-their timeouts are unchanged.
+Each node runs an API server and is reached over SSH. On the nodes, `sleep 1` is shortened so that scripts poll more
+often; their timeouts are unchanged.
 """
 
 import shutil
@@ -73,10 +73,10 @@ class RestoreServices(NodeServices):
 
     def keep_records_in_memory(self) -> None:
         """Move records to memory, since a run writes hundreds of small objects. Files that nodes fetch stay on S3."""
-        kept, self.on_server = MemoryBucket(), self.store
+        bucket, self.on_server = MemoryBucket(), self.store
         for each in self.store.list(""):  # type: ignore[union-attr]
-            kept.put(each.key, self.store.read(each.key))  # type: ignore[union-attr]
-        self.store = kept
+            bucket.put(each.key, self.store.read(each.key))  # type: ignore[union-attr]
+        self.store = bucket
 
     def reach(self, spec: SshTransport) -> RestoreNodes:
         self.reached = RestoreNodes(spec, client_key(), client_key(), deadlines=_DEADLINES)

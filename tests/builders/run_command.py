@@ -84,14 +84,14 @@ class RunCommandServer:
 
 @contextmanager
 def run_command_server(at: Home, *, speed: float = 1.0, hidden_s: float = 0.05) -> Iterator[RunCommandServer]:
-    made = RunCommandServer(RunCommands(at.nodes, speed=speed, hidden_s=hidden_s))
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_Handler, made))
+    service = RunCommandServer(RunCommands(at.nodes, speed=speed, hidden_s=hidden_s))
+    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_Handler, service))
     server.daemon_threads = True
-    made.url = f"http://127.0.0.1:{server.server_address[1]}"
+    service.url = f"http://127.0.0.1:{server.server_address[1]}"
     thread = threading.Thread(target=server.serve_forever, args=(POLL_S,), daemon=True)
     thread.start()
     try:
-        yield made
+        yield service
     finally:
         server.shutdown()
         server.server_close()
@@ -101,14 +101,14 @@ def run_command_server(at: Home, *, speed: float = 1.0, hidden_s: float = 0.05) 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def __init__(self, made: RunCommandServer, *request: Any) -> None:
-        self._made = made
+    def __init__(self, service: RunCommandServer, *request: Any) -> None:
+        self._service = service
         super().__init__(*request)  # handles the request
 
     def do_POST(self) -> None:
         operation = self.headers["X-Amz-Target"].rpartition(".")[2]
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        status, answer = self._made.answer(operation, request)
+        status, answer = self._service.answer(operation, request)
         body = json.dumps(answer, default=_seconds).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/x-amz-json-1.1")
@@ -171,8 +171,8 @@ class OverSsm:
 
 @contextmanager
 def over_ssm(folder: Path, node: Node, *, speed: float = 1.0) -> Iterator[OverSsm]:
-    at = home(folder / "stack")
-    with run_command_server(at, speed=speed) as server:
-        made = OverSsm(at, node, server)
-        made.register()
-        yield made
+    stack_home = home(folder / "stack")
+    with run_command_server(stack_home, speed=speed) as server:
+        ssm = OverSsm(stack_home, node, server)
+        ssm.register()
+        yield ssm

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 _BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
-_WHERE = re.compile(r"# on (?:each of )?(?P<nodes>.+), as root\n")
+_NODES_HEADER = re.compile(r"# on (?:each of )?(?P<nodes>.+), as root\n")
 _LIMIT_S = 900
 # The runbook's `root@NODE` becomes a user with sudo. The runbook allows any way of copying files, not only scp.
 _SSH = """#!/bin/sh
@@ -71,7 +71,7 @@ class RunbookReader:
             assert commands, name
             workers = 1 if "one after the other" in section else len(commands)
             with ThreadPoolExecutor(workers) as terminals:
-                reports[name] = dict(terminals.map(lambda order: self._paste(*order), commands))
+                reports[name] = dict(terminals.map(lambda command: self._paste(*command), commands))
         return reports
 
     def _paste(self, node: str, block: str) -> tuple[str, Any]:
@@ -86,6 +86,6 @@ class RunbookReader:
 
 
 def _nodes(block: str) -> list[str]:
-    header = _WHERE.match(block)
+    header = _NODES_HEADER.match(block)
     assert header, block
     return header["nodes"].split(", ")

@@ -68,7 +68,10 @@ def put_beside(bucket: str, keys: Iterable[str]) -> None:
 
 
 def unfinished_uploads(client: Any, bucket: str) -> list[str]:
-    """Return the keys of unfinished uploads. Each is confirmed by prefix, or MinIO would list those of all buckets."""
+    """Return the keys of unfinished uploads.
+
+    Without a prefix, MinIO lists the uploads of all buckets, so each key is confirmed by a second listing.
+    """
 
     def keys(**prefix: str) -> list[str]:
         return [each["Key"] for each in client.list_multipart_uploads(Bucket=bucket, **prefix).get("Uploads", ())]

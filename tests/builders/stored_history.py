@@ -31,7 +31,10 @@ _FILES = {
 
 
 def keeping(*entries: BackupEntry, cluster: str = CLUSTER, **retention: object) -> MemoryServices:
-    """Return a cluster with this rule and these backups. Its buckets and their locks use the services' clock."""
+    """Return services with one cluster that has these backups and this retention rule.
+
+    The buckets and their locks use the services' clock.
+    """
     services = services_with(cluster_spec(cluster, retention=retention))
     services.bucket = MemoryBucket(clock=services.clock)
     services.secrets = MemoryBucket("secrets", clock=services.clock)
@@ -86,15 +89,15 @@ class CountdownBucket(MemoryBucket):
         self._countdown = countdown
 
     def remove(self, keys: Iterable[str]) -> int:
-        return sum(self._mortally(key) for key in keys)
+        return sum(self._remove_one(key) for key in keys)
 
-    def _mortally(self, key: str) -> int:
+    def _remove_one(self, key: str) -> int:
         self._countdown.tick(key)
         return super().remove([key])
 
 
 def with_kill_countdown(services: MemoryServices) -> Countdown:
-    """Replace both buckets with MortalBuckets, and return their shared countdown."""
+    """Replace both buckets with CountdownBuckets, and return their shared countdown."""
     countdown = Countdown()
     for name in ("bucket", "secrets"):
         bucket = CountdownBucket(countdown, services.clock)

@@ -30,10 +30,11 @@ def api_objects() -> dict[str, Any]:
     """Return the API server's objects by resourceVersion, which is the key's revision."""
     with gzip.open(DATA / "kubeadm-134-a.objects.jsonl.gz", "rt") as lines:
         objects = [json.loads(line) for line in lines]
-    return {found["metadata"]["resourceVersion"]: found for found in objects}
+    return {each["metadata"]["resourceVersion"]: each for each in objects}
 
 
 def cbor_object() -> tuple[LiveKey, Any]:
     """Return a custom resource stored as CBOR, and the object that the API server returned for it."""
-    found = json.loads((DATA / "kubeadm-134-cbor.json").read_text())
-    return LiveKey(found["key"].encode(), found["revision"], base64.b64decode(found["value"]), None), found["object"]
+    sample = json.loads((DATA / "kubeadm-134-cbor.json").read_text())
+    key = LiveKey(sample["key"].encode(), sample["revision"], base64.b64decode(sample["value"]), None)
+    return key, sample["object"]

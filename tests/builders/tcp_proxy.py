@@ -24,7 +24,7 @@ class TcpProxy:
 
     def cut(self) -> None:
         opened, self._open = self._open, []
-        _end(*opened)
+        _close_all(*opened)
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
@@ -51,10 +51,10 @@ class TcpProxy:
                 target.sendall(data)
                 if limit is not None and limit <= 0:
                     break
-        _end(source, target)
+        _close_all(source, target)
 
 
-def _end(*connections: socket.socket) -> None:
+def _close_all(*connections: socket.socket) -> None:
     for each in connections:
         with contextlib.suppress(OSError):
             each.shutdown(socket.SHUT_RDWR)

@@ -25,10 +25,10 @@ def transfer(writer: ObjectWriter, source: Iterable[bytes] | None = None) -> Sna
 
 def when_part(number: int, writer: ObjectWriter, do: Callable[[], object]) -> ObjectWriter:
     """Wrap a writer so that `do` is called just before part `number` of an upload is sent."""
-    return _Hooked(writer, number, do)
+    return _HookedWriter(writer, number, do)
 
 
-class _Hooked:
+class _HookedWriter:
     """Wraps both the writer and the upload that it starts, and delegates everything except `part`."""
 
     def __init__(self, inner: Any, number: int, do: Callable[[], object]) -> None:
@@ -37,8 +37,8 @@ class _Hooked:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
 
-    def start_upload(self, key: str) -> "_Hooked":
-        return _Hooked(self._inner.start_upload(key), self._number, self._do)
+    def start_upload(self, key: str) -> "_HookedWriter":
+        return _HookedWriter(self._inner.start_upload(key), self._number, self._do)
 
     def part(self, number: int, data: bytes | bytearray) -> None:
         if number == self._number:

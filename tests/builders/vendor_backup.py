@@ -58,7 +58,7 @@ OC = "printf '%s\\n' '{http}' '{https}' '{no}'"
 
 def static_resources(components: Iterable[str] = COMPONENTS, *, encryption: str = "") -> bytes:
     """Return an archive of these components at revision 6, each with a pod manifest, a certificate and a key."""
-    served = issue_ca("kube-apiserver-service-network-signer").issue_member("kubernetes.default.svc")
+    serving = issue_ca("kube-apiserver-service-network-signer").issue_member("kubernetes.default.svc")
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w:gz") as archive:
 
@@ -70,8 +70,8 @@ def static_resources(components: Iterable[str] = COMPONENTS, *, encryption: str 
 
         for component in components:
             add(f"{component}-pod-6/{component}-pod.yaml", "kind: Pod\n")
-            add(f"{component}-pod-6/secrets/serving/tls.crt", served.certificate)
-            add(f"{component}-pod-6/secrets/serving/tls.key", served.key)
+            add(f"{component}-pod-6/secrets/serving/tls.crt", serving.certificate)
+            add(f"{component}-pod-6/secrets/serving/tls.key", serving.key)
         if encryption:
             add("kube-apiserver-pod-6/secrets/encryption-config/encryption-config", encryption)
     return buffer.getvalue()

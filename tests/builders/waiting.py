@@ -1,4 +1,4 @@
-"""Polls for something that another process does, and names it in the error if it never happens."""
+"""Waits for another process by polling. The timeout error says what was being waited for."""
 
 import time
 from collections.abc import Callable
@@ -14,4 +14,4 @@ def wait_for[T](look: Callable[[], T | None], what: str, within_s: float = 120) 
         if result:
             return result
         time.sleep(min(max(POLL_S, waited / 10), LONGEST_POLL_S))
-    raise AssertionError(f"{what} did not come within {within_s:g} s")
+    raise AssertionError(f"timed out after {within_s:g} s waiting for {what}")

@@ -50,19 +50,19 @@ class _Handler(BaseHTTPRequestHandler):
         super().__init__(*arguments)  # type: ignore[arg-type]
 
     def do_POST(self) -> None:
-        made = self._receiver
+        state = self._receiver
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        made.heard.append((self.path, dict(self.headers), body))
-        if made.silent:
-            made.silent.wait(30)
+        state.heard.append((self.path, dict(self.headers), body))
+        if state.silent:
+            state.silent.wait(30)
             return
-        if made.echoes:
+        if state.echoes:
             self.wfile.write(f"{self.requestline}\r\n".encode())
             self.close_connection = True
             return
-        self.send_response(made.answers.pop(0) if made.answers else 200)
-        if made.location:
-            self.send_header("Location", made.location)
+        self.send_response(state.answers.pop(0) if state.answers else 200)
+        if state.location:
+            self.send_header("Location", state.location)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -73,10 +73,10 @@ class _Handler(BaseHTTPRequestHandler):
 @contextmanager
 def receiver(address: str = "127.0.0.1", own: KeyPair | None = None) -> Iterator[Receiver]:
     """Run a receiver. Its certificate is `own`, or else one from the test CA for 127.0.0.1, whatever `address` is."""
-    made = Receiver()
-    with https_server(partial(_Handler, made), own or authority().issue_member("receiver"), address) as made.port:
+    state = Receiver()
+    with https_server(partial(_Handler, state), own or authority().issue_member("receiver"), address) as state.port:
         try:
-            yield made
+            yield state
         finally:
-            if made.silent:
-                made.silent.set()
+            if state.silent:
+                state.silent.set()
