@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import socket
 
 _IDLE_S = 30
-_KILLED = 128
+_SIGNAL_EXIT_BASE = 128
 
 
 def call() -> None:
@@ -45,8 +45,8 @@ def _run(module: str, arguments: list[str]) -> int:
     sys.argv = [module, *arguments]
     try:
         code = import_module(f"doubles.{module}").main()
-    except SystemExit as end:
-        code = end.code
+    except SystemExit as stop:
+        code = stop.code
     except Exception:  # noqa: BLE001 - a crash must end only this program
         import traceback
 
@@ -100,7 +100,7 @@ def _serve(socket_path: str, module: str) -> None:
             for key, _ in ready:
                 if key.fileobj is listener:
                     connection = listener.accept()[0]
-                    pid = _start(connection, listener)
+                    pid = _fork_child(connection, listener)
                     callers[pid] = connection
                     selector.register(connection, selectors.EVENT_READ, pid)
                 elif key.fileobj == exits:
@@ -108,12 +108,12 @@ def _serve(socket_path: str, module: str) -> None:
                 else:  # the caller is gone
                     selector.unregister(key.fileobj)
                     os.kill(key.data, 9)
-            while callers and (ended := os.waitpid(-1, os.WNOHANG))[0]:
-                code = os.waitstatus_to_exitcode(ended[1])
-                with callers.pop(ended[0]) as connection:
+            while callers and (exited := os.waitpid(-1, os.WNOHANG))[0]:
+                code = os.waitstatus_to_exitcode(exited[1])
+                with callers.pop(exited[0]) as connection:
                     if connection in selector.get_map():
                         selector.unregister(connection)
-                    _send_exit_code(connection, code if code >= 0 else _KILLED - code)
+                    _send_exit_code(connection, code if code >= 0 else _SIGNAL_EXIT_BASE - code)
         os.unlink(socket_path)  # noqa: PTH108
 
 
@@ -135,7 +135,7 @@ def _send_exit_code(connection: _socket.socket, code: int) -> None:
         return
 
 
-def _start(connection: "socket.socket", listener: "socket.socket") -> int:
+def _fork_child(connection: "socket.socket", listener: "socket.socket") -> int:
     """Fork a child that runs the connection's request, and return its PID."""
     import ast
     import os
@@ -156,9 +156,9 @@ def _start(connection: "socket.socket", listener: "socket.socket") -> int:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         listener.close()
         connection.close()
-        for stream, given in enumerate(streams):
-            os.dup2(given, stream)
-            os.close(given)
+        for stream, descriptor in enumerate(streams):
+            os.dup2(descriptor, stream)
+            os.close(descriptor)
         module, arguments, folder, environment = ast.literal_eval(request.decode())
         os.chdir(folder)
         os.environ.clear()

@@ -35,8 +35,8 @@ _TIMEOUT_S = 300
 
 def why_no_kubernetes() -> str:
     """Return why a real Kubernetes cannot run here, or "" if it can."""
-    if why := why_no_nodes():
-        return why
+    if reason := why_no_nodes():
+        return reason
     if not os.access(CGROUPS / "cpu", os.W_OK):
         return f"a real Kubernetes needs cgroup v1 in {CGROUPS}"
     programs = [folder / name for folder, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for name in names]
@@ -73,8 +73,8 @@ class KubernetesCluster:
 
     def shows_etcd(self) -> bool:
         """Return whether the API lists every member's pod. The kubelet creates mirror pods with a delay."""
-        shown = self.kubectl("get", "pods", "-n", "kube-system", "-l", "component=etcd", "--no-headers")
-        return shown.count(" Running ") == len(self.nodes)
+        output = self.kubectl("get", "pods", "-n", "kube-system", "-l", "component=etcd", "--no-headers")
+        return output.count(" Running ") == len(self.nodes)
 
     def wait_until_ready(self) -> None:
         wait_for(self.ready, "every node to be ready", _TIMEOUT_S)
@@ -84,24 +84,24 @@ class KubernetesCluster:
 def kubernetes_cluster(folder: Path, count: int = 1, *, ports: tuple[int, ...] = ()) -> Iterator[KubernetesCluster]:
     """Start the nodes n1, ... and wait until they are ready. The host's loopback `ports` are reachable on each node."""
     archives = _images()
-    programs = tuple(place / name for place, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for name in names)
-    with ExitStack() as up:
-        switch, here = Switch(), Namespace()
-        up.callback(here.close)
-        up.callback(switch.close)
+    programs = tuple(directory / name for directory, names in (_NODE_PROGRAMS, _RUNTIME_PROGRAMS) for name in names)
+    with ExitStack() as stack:
+        switch, host = Switch(), Namespace()
+        stack.callback(host.close)
+        stack.callback(switch.close)
         nodes = []
         for number in range(1, count + 1):
             network = switch.port(number)
-            up.callback(network.close)
+            stack.callback(network.close)
             node = KubernetesNode(folder, f"n{number}", network, programs)
             nodes.append(node)
-            up.callback(node.stop)
+            stack.callback(node.stop)
             node.launch()
             for port in ports:
-                up.enter_context(Relay(network, ("127.0.0.1", port), here, [("127.0.0.1", port)]))
+                stack.enter_context(Relay(network, ("127.0.0.1", port), host, [("127.0.0.1", port)]))
         servers = [(node.ip, API_PORT) for node in nodes]
-        up.enter_context(Relay(switch, (switch.address, API_PORT), switch, servers))
-        outside = up.enter_context(Relay(here, ("127.0.0.1", 0), switch, servers))
+        stack.enter_context(Relay(switch, (switch.address, API_PORT), switch, servers))
+        outside = stack.enter_context(Relay(host, ("127.0.0.1", 0), switch, servers))
         for node in nodes:
             node.wait_until_up()
             wait_for(partial(_containerd_is_up, node), f"containerd on {node.name}", _TIMEOUT_S)
@@ -124,10 +124,10 @@ def _containerd_is_up(node: KubernetesNode) -> bool:
 
 
 def _version(program: Path) -> str:
-    printed = subprocess.run([program, "--version"], capture_output=True, text=True, check=True, timeout=30).stdout
-    found = re.search(r"\d+\.\d+\.\d+", printed)
-    assert found, printed
-    return found[0]
+    output = subprocess.run([program, "--version"], capture_output=True, text=True, check=True, timeout=30).stdout
+    match = re.search(r"\d+\.\d+\.\d+", output)
+    assert match, output
+    return match[0]
 
 
 def _images() -> tuple[Path, ...]:
@@ -137,20 +137,20 @@ def _images() -> tuple[Path, ...]:
     release, etcd = _version(KUBERNETES / "bin/kubelet"), _version(ETCD / "etcd")
     components = {f"{name}:v{release}": {name: KUBERNETES / "bin" / name} for name in _COMPONENTS}
     members = {f"etcd:{etcd}-0": {name: ETCD / name for name in ("etcd", "etcdctl", "etcdutl")}}
-    usual = {"sh": "/usr/bin/dash", "sleep": "/usr/bin/sleep", "chroot": "/usr/sbin/chroot"}
-    tools = {name: Path(path) for name, path in usual.items()}
-    found = []
+    tool_paths = {"sh": "/usr/bin/dash", "sleep": "/usr/bin/sleep", "chroot": "/usr/sbin/chroot"}
+    tools = {name: Path(path) for name, path in tool_paths.items()}
+    archives = []
     for name, programs in {**components, **members, PAUSE: tools, SHELL: tools}.items():
-        found.append(folder / f"{name.replace(':', '-')}.tar")
-        if not found[-1].exists():
-            unfinished = found[-1].with_suffix(".new")
-            inside = {
+        archives.append(folder / f"{name.replace(':', '-')}.tar")
+        if not archives[-1].exists():
+            unfinished = archives[-1].with_suffix(".new")
+            files = {
                 f"/{'bin' if programs is tools else 'usr/local/bin'}/{each}": file for each, file in programs.items()
             }
             command = ("/bin/sleep", "infinity") if name == PAUSE else ()
-            write_image(unfinished, f"{REGISTRY}/{name}", inside, command)
-            unfinished.rename(found[-1])
-    return tuple(found)
+            write_image(unfinished, f"{REGISTRY}/{name}", files, command)
+            unfinished.rename(archives[-1])
+    return tuple(archives)
 
 
 def _init(node: KubernetesNode, endpoint: str) -> None:
@@ -192,5 +192,5 @@ def _init(node: KubernetesNode, endpoint: str) -> None:
 
 def _join(node: KubernetesNode, endpoint: str) -> None:
     discovery = ("--token", _TOKEN, "--discovery-token-unsafe-skip-ca-verification", "--certificate-key", _KEY)
-    own = ("--control-plane", "--apiserver-advertise-address", node.ip, "--node-name", node.name)
-    node.run("kubeadm", "join", endpoint, *discovery, *own, "--skip-phases=preflight", timeout_s=_TIMEOUT_S)
+    node_flags = ("--control-plane", "--apiserver-advertise-address", node.ip, "--node-name", node.name)
+    node.run("kubeadm", "join", endpoint, *discovery, *node_flags, "--skip-phases=preflight", timeout_s=_TIMEOUT_S)

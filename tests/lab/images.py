@@ -19,8 +19,8 @@ def write_image(archive: Path, name: str, programs: Mapping[str, Path], command:
     """Write an image in `docker save` format. `programs` maps image paths to files; their libraries are included."""
     layer = archive.with_suffix(".layer")
     with tarfile.open(layer, "w") as files:
-        inside = {path: file for program in programs.values() for path, file in _libraries(program)}
-        for path, file in sorted({**inside, **programs}.items()):
+        libraries = {path: file for program in programs.values() for path, file in _libraries(program)}
+        for path, file in sorted({**libraries, **programs}.items()):
             files.add(file.resolve(), path.lstrip("/"))
         for folder in _FOLDERS:
             entry = tarfile.TarInfo(folder)
@@ -53,8 +53,8 @@ def _add(archive: tarfile.TarFile, name: str, text: bytes) -> None:
 
 def _libraries(program: Path) -> set[tuple[str, Path]]:
     """Return the program's libraries and the loader, which a Go program may need even if ldd reports it as static."""
-    printed = "".join(
+    output = "".join(
         subprocess.run(["ldd", str(each)], capture_output=True, text=True, check=False, timeout=20).stdout
         for each in (program, Path("/bin/sh"))
     )
-    return {(path, Path(path)) for path in re.findall(r"(/[^ ]+\.so[^ ]*) \(", printed)}
+    return {(path, Path(path)) for path in re.findall(r"(/[^ ]+\.so[^ ]*) \(", output)}

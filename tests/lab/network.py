@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from typing import Self
 
 SUBNET = "10.78.0"
-_BYTES = 1 << 16
+_CHUNK_BYTES = 1 << 16
 
 
 class Namespace:
@@ -25,10 +25,10 @@ class Namespace:
         if address:
             with self.entered():
                 os.unshare(os.CLONE_NEWNET)
-                own = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+                created = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
                 self.ip("link", "set", "lo", "up")
             os.close(self._descriptor)
-            self._descriptor = own
+            self._descriptor = created
 
     @property
     def path(self) -> str:
@@ -83,7 +83,7 @@ class Relay:
     def __init__(
         self, here: Namespace, address: tuple[str, int], there: Namespace, targets: Sequence[tuple[str, int]]
     ) -> None:
-        self._there, self._targets = there, targets
+        self._target_namespace, self._targets = there, targets
         with here.entered():
             self._server = socket.create_server(address)
         self.port: int = self._server.getsockname()[1]
@@ -100,11 +100,11 @@ class Relay:
 
     def _forward(self, client: socket.socket) -> None:
         """Forward data until one side closes or the namespace disappears."""
-        with client, contextlib.suppress(OSError), contextlib.ExitStack() as opened:
-            with self._there.entered():
+        with client, contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            with self._target_namespace.entered():
                 for target in self._targets:
                     with contextlib.suppress(OSError):
-                        server = opened.enter_context(socket.create_connection(target, timeout=2))
+                        server = stack.enter_context(socket.create_connection(target, timeout=2))
                         break
                 else:
                     return
@@ -126,7 +126,7 @@ class Relay:
 
 def _copy(source: socket.socket, target: socket.socket) -> None:
     with contextlib.suppress(OSError):
-        while data := source.recv(_BYTES):
+        while data := source.recv(_CHUNK_BYTES):
             target.sendall(data)
     with contextlib.suppress(OSError):
         target.shutdown(socket.SHUT_WR)

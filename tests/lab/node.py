@@ -32,8 +32,9 @@ _NETWORK = '{"cniVersion": "0.4.0", "name": "none", "plugins": [{"type": "loopba
 _KUBELET = """#!/bin/sh
 # Like the packaged unit: the kubelet exits immediately if kubeadm has not written its configuration yet.
 for each in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1; do
-	seen=/run/$(basename "${{each%=*}}")
-	[ -e "$seen" ] || {{ echo "${{each#*=}}" >"$seen" && mount --bind "$seen" "/proc/sys/${{each%=*}}"; }}
+	sysctl_file=/run/$(basename "${{each%=*}}")
+	[ -e "$sysctl_file" ] ||
+		{{ echo "${{each#*=}}" >"$sysctl_file" && mount --bind "$sysctl_file" "/proc/sys/${{each%=*}}"; }}
 done
 [ ! -f /var/lib/kubelet/kubeadm-flags.env ] || . /var/lib/kubelet/kubeadm-flags.env
 # shellcheck disable=SC2086 # flags
@@ -43,7 +44,7 @@ exec kubelet --kubeconfig=/etc/kubernetes/kubelet.conf --bootstrap-kubeconfig=/e
 
 
 class KubernetesNode(Machine):
-    """`ip` is its address among the nodes. Its sshd is reached at `address` and `ssh_port`, through a relay."""
+    """A node. `ip` is its address on the nodes' network. A relay exposes its sshd at `address` and `ssh_port`."""
 
     namespaces = f"{Machine.namespaces} --net"
 
@@ -51,7 +52,7 @@ class KubernetesNode(Machine):
         super().__init__(folder, name, CLIENT.public, forwarding=True)
         self.network, self.ip = network, network.address
         self._group = f"holdfast-{os.getpid()}-{name}"
-        self._here = Namespace()
+        self._host_namespace = Namespace()
         self._ssh: Relay | None = None
         for each in programs:
             _link(each, self.path(f"/usr/local/bin/{each.name}"))
@@ -67,7 +68,7 @@ class KubernetesNode(Machine):
         with self.network.entered():
             super().launch()
         port = self.ssh_port
-        self._ssh = self._ssh or Relay(self._here, (self.address, port), self.network, [(self.address, port)])
+        self._ssh = self._ssh or Relay(self._host_namespace, (self.address, port), self.network, [(self.address, port)])
 
     def wait_until_up(self) -> None:
         """Wait for the boot. Raises AssertionError if the node is not in its own network namespace."""
@@ -102,9 +103,9 @@ def _hierarchies() -> Iterator[Path]:
 
 def _make_groups(name: str) -> None:
     for hierarchy in _hierarchies():
-        for left in hierarchy.glob("holdfast-*"):
-            if not Path("/proc", left.name.split("-")[1]).exists():  # its tests were killed
-                _remove_groups(left.name)
+        for leftover in hierarchy.glob("holdfast-*"):
+            if not Path("/proc", leftover.name.split("-")[1]).exists():  # its tests were killed
+                _remove_groups(leftover.name)
         group = hierarchy / name
         group.mkdir(exist_ok=True)
         for setting in ("cpuset.cpus", "cpuset.mems"):

@@ -55,13 +55,13 @@ class Cluster:
     """All objects, and the processes of the pods among them."""
 
     def __init__(self) -> None:
-        found: list[Object] = json.loads(OBJECTS.read_text()) if OBJECTS.exists() else []
-        self.objects = {(each["kind"], each["metadata"]["name"]): each for each in found}
+        stored: list[Object] = json.loads(OBJECTS.read_text()) if OBJECTS.exists() else []
+        self.objects = {(each["kind"], each["metadata"]["name"]): each for each in stored}
 
     def save(self) -> None:
-        fresh = OBJECTS.with_suffix(".new")
-        fresh.write_text(json.dumps(list(self.objects.values())))
-        fresh.rename(OBJECTS)
+        temporary = OBJECTS.with_suffix(".new")
+        temporary.write_text(json.dumps(list(self.objects.values())))
+        temporary.rename(OBJECTS)
 
     def of(self, kind: str) -> list[Object]:
         return [each for (each_kind, _), each in sorted(self.objects.items()) if each_kind == kind]
@@ -116,8 +116,8 @@ class Cluster:
         volume.mkdir(exist_ok=True)
         if (user := spec.get("securityContext", {}).get("runAsUser")) and not any(volume.iterdir()):
             os.chown(volume, user, user)
-        own = f"$(getent hosts {name}.kube-etcd | cut -d ' ' -f 1)"
-        command = [each.replace("0.0.0.0", own) for each in _command(spec)]  # noqa: S104 - replaced by the pod's address
+        pod_address = f"$(getent hosts {name}.kube-etcd | cut -d ' ' -f 1)"
+        command = [each.replace("0.0.0.0", pod_address) for each in _command(spec)]  # noqa: S104 - replaced by the pod's address
         enter = ["unshare", "--mount", "--uts", "sh", "-c", _IN_POD, "sh", name, str(volume), *_user(spec), *command]
         with (HOME / f"{name}.log").open("ab") as log:
             process = subprocess.Popen(
@@ -149,20 +149,20 @@ def _user(spec: Object) -> list[str]:
 def get(cluster: Cluster, options: argparse.Namespace) -> None:
     kinds, _, name = options.words[1].partition("/")
     name = name or "".join(options.words[2:3])
-    found = [each for kind in kinds.split(",") for each in cluster.of(_KINDS[kind])]
+    objects = [each for kind in kinds.split(",") for each in cluster.of(_KINDS[kind])]
     if name:
-        found = [each for each in found if each["metadata"]["name"] == name]
-        if not found and options.ignore_not_found:
+        objects = [each for each in objects if each["metadata"]["name"] == name]
+        if not objects and options.ignore_not_found:
             return
-        if not found:
+        if not objects:
             raise KubectlError(f'Error from server (NotFound): {kinds} "{name}" not found')
     for field in filter(None, options.field_selector.split(",")):
         path, _, value = field.partition("=")
-        found = [each for each in found if render(f"{{.{path}}}", each) == value]
-    result = found[0] if name else {"kind": "List", "items": found}
-    form, _, template = options.output.partition("=")
+        objects = [each for each in objects if render(f"{{.{path}}}", each) == value]
+    result = objects[0] if name else {"kind": "List", "items": objects}
+    output_format, _, template = options.output.partition("=")
     try:
-        sys.stdout.write(render(template, result) if form == "jsonpath" else json.dumps(result, indent=1))
+        sys.stdout.write(render(template, result) if output_format == "jsonpath" else json.dumps(result, indent=1))
     except TemplateError as error:
         raise KubectlError(f"error: {error}") from error
 
@@ -175,11 +175,11 @@ def scale(cluster: Cluster, options: argparse.Namespace) -> None:
 
 def create(cluster: Cluster, _options: argparse.Namespace) -> None:
     value = json.loads(sys.stdin.read())
-    for each in value["items"] if value["kind"] == "List" else [value]:
-        if each["kind"] == "Pod" and ("Pod", each["metadata"]["name"]) in cluster.objects:
-            raise KubectlError(f'Error from server (AlreadyExists): pods "{each["metadata"]["name"]}" already exists')
-        cluster.put(each)
-        _print(f"{each['kind'].lower()}/{each['metadata']['name']} created")
+    for item in value["items"] if value["kind"] == "List" else [value]:
+        if item["kind"] == "Pod" and ("Pod", item["metadata"]["name"]) in cluster.objects:
+            raise KubectlError(f'Error from server (AlreadyExists): pods "{item["metadata"]["name"]}" already exists')
+        cluster.put(item)
+        _print(f"{item['kind'].lower()}/{item['metadata']['name']} created")
 
 
 def delete(cluster: Cluster, options: argparse.Namespace) -> None:
@@ -197,13 +197,13 @@ def execute(cluster: Cluster, options: argparse.Namespace, program: list[str]) -
     if pod is None:
         raise KubectlError(f'Error from server (NotFound): pods "{name}" not found')
     pid, user = pod["status"]["pid"], pod["spec"].get("securityContext", {}).get("runAsUser", 0)
-    own = [each.replace("https://127.0.0.1:", f"https://{name}.kube-etcd:") for each in program]
+    command = [each.replace("https://127.0.0.1:", f"https://{name}.kube-etcd:") for each in program]
     enter = ["nsenter", f"--target={pid}", "--mount", "--uts", f"--setuid={user}", f"--setgid={user}"]
     stdin = None if options.stdin else subprocess.DEVNULL
-    done = subprocess.run([*enter, "env", "-i", f"PATH={_PATH}", *own], stdin=stdin, check=False)
-    if done.returncode:
-        sys.stderr.write(f"command terminated with exit code {done.returncode}\n")
-    return done.returncode
+    result = subprocess.run([*enter, "env", "-i", f"PATH={_PATH}", *command], stdin=stdin, check=False)
+    if result.returncode:
+        sys.stderr.write(f"command terminated with exit code {result.returncode}\n")
+    return result.returncode
 
 
 _VERBS = {"get": get, "scale": scale, "apply": create, "create": create, "delete": delete}

@@ -13,7 +13,7 @@ from doubles.oc.failures import OcError, RefusedError
 # The real oc polls every ten seconds, which would slow down the tests.
 _POLL_S = 0.5
 _VERDICTS = {"approve": ("Approved", "approved", "approve"), "deny": ("Denied", "denied", "deny")}
-_ATTEMPTS = 10
+_MAX_ATTEMPTS = 10
 
 
 def adm(api: Api, options: argparse.Namespace) -> None:
@@ -39,23 +39,23 @@ def help_of(words: list[str]) -> str:
 
 def _decide(api: Api, name: str, verdict: str) -> None:
     kind = kind_of("csr")
-    condition, done, verb = _VERDICTS[verdict]
-    for _ in range(_ATTEMPTS):
-        value = api.get(kind, "", name)
-        conditions = value.setdefault("status", {}).setdefault("conditions", [])
+    condition, past_tense, verb = _VERDICTS[verdict]
+    for _ in range(_MAX_ATTEMPTS):
+        csr = api.get(kind, "", name)
+        conditions = csr.setdefault("status", {}).setdefault("conditions", [])
         if any(each["type"] == condition for each in conditions):
             break
         decision = {"reason": f"Kubectl{verb.capitalize()}", "status": "True", "type": condition}
-        conditions.append({**decision, "message": f"This CSR was {done} by kubectl certificate {verb}."})
+        conditions.append({**decision, "message": f"This CSR was {past_tense} by kubectl certificate {verb}."})
         try:
-            api.replace(kind, "", value, "approval")
+            api.replace(kind, "", csr, "approval")
             break
         except RefusedError as error:
             if error.reason != "Conflict":
                 raise
     else:
-        raise OcError(f"error: {kind.resource} {name}: it was changed too often")
-    sys.stdout.write(f"{kind.kubectl_prefix}/{name} {done}\n")
+        raise OcError(f"error: {kind.resource} {name}: too many conflicting updates")
+    sys.stdout.write(f"{kind.kubectl_prefix}/{name} {past_tense}\n")
 
 
 def _wait_until_stable(api: Api, options: argparse.Namespace, clock: Callable[[], float] = time.monotonic) -> None:
@@ -63,20 +63,20 @@ def _wait_until_stable(api: Api, options: argparse.Namespace, clock: Callable[[]
 
     Keeps polling while the API server is unreachable.
     """
-    deadline, since = clock() + options.timeout, None
+    deadline, stable_since = clock() + options.timeout, None
     while True:
-        unstable = _unstable(api)
+        unstable = _unstable_operators(api)
         now = clock()
         if unstable:
-            since = None
+            stable_since = None
             sys.stdout.write("".join(f"{each}\n" for each in unstable))
-        elif since is None:
-            since = now
+        elif stable_since is None:
+            stable_since = now
             sys.stdout.write(f"All clusteroperators became stable at {datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}\n")
         else:
-            sys.stdout.write(f"All clusteroperators are still stable after {round(now - since)}s\n")
+            sys.stdout.write(f"All clusteroperators are still stable after {round(now - stable_since)}s\n")
         sys.stdout.flush()
-        if since is not None and now - since >= options.minimum_stable_period:
+        if stable_since is not None and now - stable_since >= options.minimum_stable_period:
             sys.stdout.write("All clusteroperators are stable\n")
             return
         if now >= deadline:
@@ -84,13 +84,13 @@ def _wait_until_stable(api: Api, options: argparse.Namespace, clock: Callable[[]
         time.sleep(min(_POLL_S, deadline - now))
 
 
-def _unstable(api: Api) -> list[str]:
+def _unstable_operators(api: Api) -> list[str]:
     try:
         operators = api.items(kind_of("clusteroperator"))
     except OcError as error:
         return [f"failed to list clusteroperators: {error}"]
-    found = [(each["metadata"]["name"], _reasons(each)) for each in operators]
-    return [f"clusteroperators/{name} is {' and '.join(why)}" for name, why in found if why]
+    reasons_by_name = [(each["metadata"]["name"], _reasons(each)) for each in operators]
+    return [f"clusteroperators/{name} is {' and '.join(reasons)}" for name, reasons in reasons_by_name if reasons]
 
 
 def _reasons(operator: Object) -> list[str]:

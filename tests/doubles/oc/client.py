@@ -17,7 +17,7 @@ type Object = dict[str, Any]
 
 MERGE = "application/merge-patch+json"
 _JSON = "application/json"
-_PAGE = 500
+_PAGE_SIZE = 500
 
 
 class Api:
@@ -43,36 +43,36 @@ class Api:
         return Api(self._access, self._timeout_s, tuple(headers))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        return self._object("GET", kind.path(namespace, name))
+        return self._request_json("GET", kind.path(namespace, name))
 
     def items(self, kind: Kind, namespace: str = "", *, labels: str = "", fields: str = "") -> list[Object]:
         """List objects, adding the kind and apiVersion that list responses omit."""
-        found: list[Object] = []
+        objects: list[Object] = []
         for page in self._pages(kind.path(namespace), labels, fields, _JSON):
-            found += [{"apiVersion": kind.api_version, "kind": kind.name, **each} for each in page.get("items") or []]
-        return found
+            objects += [{"apiVersion": kind.api_version, "kind": kind.name, **each} for each in page.get("items") or []]
+        return objects
 
     def table(self, kind: Kind, namespace: str, name: str = "", *, labels: str = "", fields: str = "") -> list[Object]:
         """Return one Table per page."""
         accept = f"{_JSON};as=Table;v=v1;g=meta.k8s.io,{_JSON}"
         if name:
-            return [self._object("GET", kind.path(namespace, name), accept=accept)]
+            return [self._request_json("GET", kind.path(namespace, name), accept=accept)]
         return list(self._pages(kind.path(namespace), labels, fields, accept))
 
     def create(self, kind: Kind, namespace: str, value: Object) -> Object:
-        return self._object("POST", kind.path(namespace), value)
+        return self._request_json("POST", kind.path(namespace), value)
 
     def replace(self, kind: Kind, namespace: str, value: Object, subresource: str = "") -> Object:
-        return self._object("PUT", kind.path(namespace, value["metadata"]["name"], subresource), value)
+        return self._request_json("PUT", kind.path(namespace, value["metadata"]["name"], subresource), value)
 
     def patch(self, kind: Kind, namespace: str, name: str, patch: Object, subresource: str = "") -> Object:
-        return self._object("PATCH", kind.path(namespace, name, subresource), patch, MERGE)
+        return self._request_json("PATCH", kind.path(namespace, name, subresource), patch, MERGE)
 
     def delete(self, kind: Kind, namespace: str, name: str) -> Object:
-        return self._object("DELETE", kind.path(namespace, name), {"propagationPolicy": "Background"})
+        return self._request_json("DELETE", kind.path(namespace, name), {"propagationPolicy": "Background"})
 
     def raw(self, path: str) -> str:
-        return self._bytes("GET", path, b"", {}).decode()
+        return self._request_bytes("GET", path, b"", {}).decode()
 
     def watch(self, kind: Kind, namespace: str = "", *, since: str = "", timeout_s: int = 60) -> Iterator[Object]:
         """Yield {"type", "object"} events until the server closes the watch."""
@@ -86,61 +86,61 @@ class Api:
             connection.close()
 
     def _pages(self, path: str, labels: str, fields: str, accept: str) -> Iterator[Object]:
-        query = {"limit": str(_PAGE)}
+        query = {"limit": str(_PAGE_SIZE)}
         query |= {"labelSelector": labels} if labels else {}
         query |= {"fieldSelector": fields} if fields else {}
         while True:
-            page = self._object("GET", f"{path}?{urlencode(query)}", accept=accept)
+            page = self._request_json("GET", f"{path}?{urlencode(query)}", accept=accept)
             yield page
             token = page.get("metadata", {}).get("continue")
             if not token:
                 return
             query["continue"] = token
 
-    def _object(
+    def _request_json(
         self, method: str, path: str, value: Object | None = None, content_type: str = _JSON, accept: str = _JSON
     ) -> Object:
         body = b"" if value is None else json.dumps(value).encode()
         headers = {"Accept": accept, **({"Content-Type": content_type} if body else {})}
-        return dict(json.loads(self._bytes(method, path, body, headers)))
+        return dict(json.loads(self._request_bytes(method, path, body, headers)))
 
-    def _bytes(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> bytes:
+    def _request_bytes(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> bytes:
         thread_id = threading.get_ident()
         cached = self._connections.pop(thread_id, None)
         connection = cached or self._connection(self._timeout_s)
         try:
-            read = self._request(connection, method, path, body, headers).read()
+            content = self._request(connection, method, path, body, headers).read()
         except RefusedError:
             self._connections[thread_id] = connection
             raise
         except UnreachableError as error:
             connection.close()
             if cached and isinstance(error.__cause__, ConnectionError):  # closed since the last request
-                return self._bytes(method, path, body, headers)
+                return self._request_bytes(method, path, body, headers)
             raise
         except BaseException:
             connection.close()
             raise
         self._connections[thread_id] = connection
-        return read
+        return content
 
     def _request(
         self, connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: dict[str, str]
     ) -> http.client.HTTPResponse:
-        where = f"{self._access.host}:{self._access.port}"
+        address = f"{self._access.host}:{self._access.port}"
         if self._access.token:
             headers = {**headers, "Authorization": f"Bearer {self._access.token}"}
         try:
             self._send(connection, method, path, body, headers)
             response = connection.getresponse()
-            failed = response.read() if response.status >= http.HTTPStatus.BAD_REQUEST else None
+            error_body = response.read() if response.status >= http.HTTPStatus.BAD_REQUEST else None
         except ConnectionRefusedError as error:
-            message = f"The connection to the server {where} was refused - did you specify the right host or port?"
+            message = f"The connection to the server {address} was refused - did you specify the right host or port?"
             raise UnreachableError(message) from error
         except (OSError, http.client.HTTPException) as error:
-            raise UnreachableError(f"Unable to connect to the server: {_why(error, where)}") from error
-        if failed is not None:
-            raise _refused(response.status, failed)
+            raise UnreachableError(f"Unable to connect to the server: {_describe_error(error, address)}") from error
+        if error_body is not None:
+            raise _parse_error(response.status, error_body)
         return response
 
     def _send(
@@ -157,23 +157,23 @@ class Api:
         return http.client.HTTPSConnection(access.host, access.port, timeout=timeout_s, context=access.context)
 
 
-def _why(error: Exception, where: str) -> str:
+def _describe_error(error: Exception, address: str) -> str:
     match error:
         case TimeoutError():
             return "net/http: request canceled (Client.Timeout exceeded while awaiting headers)"
         case ssl.SSLCertVerificationError():
             return f"x509: {error.verify_message}"
         case ConnectionResetError() if not isinstance(error, http.client.RemoteDisconnected):
-            return f"read tcp {where}: read: connection reset by peer"
+            return f"read tcp {address}: read: connection reset by peer"
         case http.client.RemoteDisconnected() | ssl.SSLEOFError() | http.client.IncompleteRead():
             return "EOF"
         case socket.gaierror():
-            return f"dial tcp: lookup {where.rpartition(':')[0]}: no such host"
+            return f"dial tcp: lookup {address.rpartition(':')[0]}: no such host"
         case _:
             return str(error)
 
 
-def _refused(status: int, body: bytes) -> RefusedError:
+def _parse_error(status: int, body: bytes) -> RefusedError:
     try:
         fields = dict(json.loads(body))
         return RefusedError(status, fields.get("reason", ""), str(fields["message"]))

@@ -31,11 +31,11 @@ def access_of(path: str) -> Access:
         raise OcError(f"error: stat {file}: no such file or directory") from error
     server = urlsplit(fields.get("server", "").strip("'\""))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    if authority := _text(fields, "certificate-authority", file):
+    if authority := _read_pem(fields, "certificate-authority", file):
         context.load_verify_locations(cadata=authority)
     else:
         context.load_default_certs()
-    certificate, key = _text(fields, "client-certificate", file), _text(fields, "client-key", file)
+    certificate, key = _read_pem(fields, "client-certificate", file), _read_pem(fields, "client-key", file)
     if certificate and key:
         with tempfile.TemporaryDirectory() as folder:
             pair = Path(folder) / "pair.pem"
@@ -46,7 +46,7 @@ def access_of(path: str) -> Access:
     return Access(server.hostname or "localhost", port, context, fields.get("token", ""))
 
 
-def _text(fields: dict[str, str], name: str, kubeconfig: Path) -> str:
+def _read_pem(fields: dict[str, str], name: str, kubeconfig: Path) -> str:
     if f"{name}-data" in fields:
         return base64.b64decode(fields[f"{name}-data"]).decode()
     return (kubeconfig.parent / fields[name]).read_text() if name in fields else ""

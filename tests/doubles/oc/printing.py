@@ -24,13 +24,13 @@ def as_name(kind: Kind, value: dict[str, Any]) -> str:
 
 def as_table(tables: list[dict[str, Any]], *, wide: bool, namespaces: bool, headers: bool) -> str:
     """Format a table. Every column except the last is padded to its longest cell, or to a minimum width."""
-    shown = [each for each in enumerate(tables[0]["columnDefinitions"]) if wide or not each[1].get("priority")]
-    first = ["NAMESPACE"] if namespaces else []
-    lines = [[*first, *(column["name"].upper() for _, column in shown)]] if headers else []
+    columns = [each for each in enumerate(tables[0]["columnDefinitions"]) if wide or not each[1].get("priority")]
+    namespace_header = ["NAMESPACE"] if namespaces else []
+    lines = [[*namespace_header, *(column["name"].upper() for _, column in columns)]] if headers else []
     for table in tables:
         for row in table.get("rows") or []:
-            where = [row["object"]["metadata"].get("namespace", "")] if namespaces else []
-            lines.append([*where, *(_cell(row["cells"][number]) for number, _ in shown)])
+            namespace_cell = [row["object"]["metadata"].get("namespace", "")] if namespaces else []
+            lines.append([*namespace_cell, *(_cell(row["cells"][number]) for number, _ in columns)])
     widths = [
         max(_MIN_WIDTH, *(len(line[number]) + _GAP for line in lines))
         for number in range(len(lines[0]) if lines else 0)

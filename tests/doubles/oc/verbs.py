@@ -30,16 +30,16 @@ def get(api: Api, options: argparse.Namespace) -> None:
             if options.selector
             else "error: a resource cannot be retrieved by name across all namespaces"
         )
-    form, _, template = options.output.partition("=")
-    if form in ("", "wide"):
-        _show(api, kind, namespace, names, options)
+    output_format, _, template = options.output.partition("=")
+    if output_format in ("", "wide"):
+        _print_table(api, kind, namespace, names, options)
         return
     values, errors = _get_objects(api, kind, namespace, names, options)
-    if form == "name":
+    if output_format == "name":
         _print("".join(as_name(kind, each) for each in values))
     elif values or not names:
         result = values[0] if len(names) == 1 else as_list(values)
-        _print(as_json(result) if form == "json" else _by_template(form, template, result))
+        _print(as_json(result) if output_format == "json" else _render_template(output_format, template, result))
     _raise_errors(errors)
 
 
@@ -48,10 +48,10 @@ def _raise_errors(errors: list[OcError]) -> None:
         raise OcError("\n".join(str(each) for each in errors))
 
 
-def _by_template(form: str, template: str, value: Object) -> str:
-    if form != "jsonpath":
+def _render_template(output_format: str, template: str, value: Object) -> str:
+    if output_format != "jsonpath":
         raise OcError(
-            f'error: unable to match a printer suitable for the output format "{form}", allowed formats are: '
+            f'error: unable to match a printer suitable for the output format "{output_format}", allowed formats are: '
             "json,jsonpath,name,wide"
         )
     try:
@@ -80,7 +80,7 @@ def _unless_ignored(error: RefusedError, options: argparse.Namespace) -> list[Oc
     return [] if error.reason == "NotFound" and options.ignore_not_found == "true" else [error]
 
 
-def _show(api: Api, kind: Kind, namespace: str, names: list[str], options: argparse.Namespace) -> None:
+def _print_table(api: Api, kind: Kind, namespace: str, names: list[str], options: argparse.Namespace) -> None:
     tables: list[dict[str, Any]] = []
     errors: list[OcError] = []
     for name in names or [""]:
@@ -92,9 +92,9 @@ def _show(api: Api, kind: Kind, namespace: str, names: list[str], options: argpa
         if not names and not errors and options.ignore_not_found != "true":
             sys.stderr.write(f"No resources found{f' in {namespace} namespace.' if namespace else ''}\n")
     else:
-        everywhere = kind.namespaced and not namespace
+        all_namespaces = kind.namespaced and not namespace
         wide = options.output == "wide"
-        _print(as_table(tables, wide=wide, namespaces=everywhere, headers=not options.no_headers))
+        _print(as_table(tables, wide=wide, namespaces=all_namespaces, headers=not options.no_headers))
     _raise_errors(errors)
 
 
@@ -110,8 +110,8 @@ def patch(api: Api, options: argparse.Namespace) -> None:
         namespace = _namespace(kind, options)
         before = api.get(kind, namespace, name)
         after = api.patch(kind, namespace, name, wanted)
-        same = before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
-        _print(f"{kind.kubectl_prefix}/{name} patched{' (no change)' if same else ''}\n")
+        unchanged = before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
+        _print(f"{kind.kubectl_prefix}/{name} patched{' (no change)' if unchanged else ''}\n")
 
 
 def delete(api: Api, options: argparse.Namespace) -> None:
@@ -124,7 +124,7 @@ def delete(api: Api, options: argparse.Namespace) -> None:
         names = [each["metadata"]["name"] for each in api.items(kind, namespace, labels=options.selector)]
         if not names:
             _print("No resources found\n")
-    gone: list[tuple[str, Any]] = []
+    deleted: list[tuple[str, Any]] = []
     errors: list[OcError] = []
     for name in names:
         try:
@@ -134,14 +134,14 @@ def delete(api: Api, options: argparse.Namespace) -> None:
             errors += _unless_ignored(error, options)
             continue
         _print(f'{kind.kubectl_prefix} "{name}" deleted\n')
-        gone.append((name, uid))
+        deleted.append((name, uid))
     if options.wait == "true":
-        _wait_until_gone(api, kind, namespace, gone, time.monotonic() + options.timeout)
+        _wait_until_gone(api, kind, namespace, deleted, time.monotonic() + options.timeout)
     _raise_errors(errors)
 
 
-def _wait_until_gone(api: Api, kind: Kind, namespace: str, gone: list[tuple[str, Any]], deadline: float) -> None:
-    for name, uid in gone:
+def _wait_until_gone(api: Api, kind: Kind, namespace: str, deleted: list[tuple[str, Any]], deadline: float) -> None:
+    for name, uid in deleted:
         while _uid(api, kind, namespace, name) == uid:
             if time.monotonic() > deadline:
                 raise OcError(f"error: timed out waiting for the condition on {kind.plural}/{name}")
@@ -164,7 +164,7 @@ def apply(api: Api, options: argparse.Namespace) -> None:
         name = value["metadata"]["name"]
         applied = json.dumps(value, separators=(",", ":"), sort_keys=True) + "\n"
         metadata = value["metadata"]
-        given = {
+        annotated = {
             **value,
             "metadata": {**metadata, "annotations": {**metadata.get("annotations", {}), _APPLIED: applied}},
         }
@@ -173,20 +173,20 @@ def apply(api: Api, options: argparse.Namespace) -> None:
         except RefusedError as error:
             if error.reason != "NotFound":
                 raise
-            api.create(kind, namespace, given)
+            api.create(kind, namespace, annotated)
             _print(f"{kind.kubectl_prefix}/{name} created\n")
             continue
         last = json.loads((before["metadata"].get("annotations") or {}).get(_APPLIED, "{}"))
-        after = api.patch(kind, namespace, name, _removing(last, given))
-        same = before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
-        _print(f"{kind.kubectl_prefix}/{name} {'unchanged' if same else 'configured'}\n")
+        after = api.patch(kind, namespace, name, _merge_patch(last, annotated))
+        unchanged = before["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"]
+        _print(f"{kind.kubectl_prefix}/{name} {'unchanged' if unchanged else 'configured'}\n")
 
 
-def _removing(last: Any, wanted: Any) -> Any:
+def _merge_patch(last: Any, wanted: Any) -> Any:
     """Return `wanted` as a merge patch that also removes the fields that only `last` has."""
     if not (isinstance(last, dict) and isinstance(wanted, dict)):
         return wanted
-    patch = {name: _removing(last.get(name), each) for name, each in wanted.items()}
+    patch = {name: _merge_patch(last.get(name), each) for name, each in wanted.items()}
     return patch | {name: None for name in last if name not in wanted}
 
 
@@ -211,13 +211,13 @@ def _read_objects(options: argparse.Namespace) -> list[Object]:
 def _kind_and_namespace(value: Object, options: argparse.Namespace) -> tuple[Kind, str]:
     group, _, version = str(value.get("apiVersion", "")).rpartition("/")
     kind = kind_of(f"{value.get('kind', '')}.{version}.{group}" if group else str(value.get("kind", "")))
-    own = value.get("metadata", {}).get("namespace", "")
-    if options.namespace and own and own != options.namespace:
+    declared = value.get("metadata", {}).get("namespace", "")
+    if options.namespace and declared and declared != options.namespace:
         raise OcError(
-            f'error: the namespace from the provided object "{own}" does not match the namespace '
-            f"\"{options.namespace}\". You must pass '--namespace={own}' to perform this operation."
+            f'error: the namespace from the provided object "{declared}" does not match the namespace '
+            f"\"{options.namespace}\". You must pass '--namespace={declared}' to perform this operation."
         )
-    return kind, (own or options.namespace or "default") if kind.namespaced else ""
+    return kind, (declared or options.namespace or "default") if kind.namespaced else ""
 
 
 def _namespace(kind: Kind, options: argparse.Namespace) -> str:

@@ -25,21 +25,21 @@ class CertificateSigner:
 
     def sync(self, api: Api) -> None:
         kind = named("csr")
-        for each in api.items(kind):
-            decisions = {one["type"] for one in each.get("status", {}).get("conditions") or []}
+        for csr in api.items(kind):
+            decisions = {each["type"] for each in csr.get("status", {}).get("conditions") or []}
             if not decisions and self.knobs.approves:
-                approval = condition("Approved", "True", "NodeCSRApprove", "by the machine approver of a double")
-                each["status"] = {"conditions": [approval]}
-                api.replace(kind, "", each, "approval")
-            elif decisions == {"Approved"} and not each["status"].get("certificate"):
-                signed = base64.b64encode(self._sign(each)).decode()
-                api.patch(kind, "", each["metadata"]["name"], {"status": {"certificate": signed}}, "status")
+                approval = condition("Approved", "True", "NodeCSRApprove", "approved by the simulated machine approver")
+                csr["status"] = {"conditions": [approval]}
+                api.replace(kind, "", csr, "approval")
+            elif decisions == {"Approved"} and not csr["status"].get("certificate"):
+                signed = base64.b64encode(self._sign(csr)).decode()
+                api.patch(kind, "", csr["metadata"]["name"], {"status": {"certificate": signed}}, "status")
 
-    def _sign(self, each: Object) -> bytes:
-        csr = x509.load_pem_x509_csr(base64.b64decode(each["spec"]["request"]))
+    def _sign(self, request: Object) -> bytes:
+        csr = x509.load_pem_x509_csr(base64.b64decode(request["spec"]["request"]))
         now, authority = datetime.now(UTC), self.signers.kubernetes
         issuer = x509.load_pem_x509_certificate(authority.certificate.encode())
-        usages = [_USAGES[usage] for usage in each["spec"]["usages"] if usage in _USAGES]
+        usages = [_USAGES[usage] for usage in request["spec"]["usages"] if usage in _USAGES]
         builder = (
             x509.CertificateBuilder()
             .subject_name(csr.subject)

@@ -149,15 +149,17 @@ def openshift_machines(
     for host in hosts:
         secrets |= etcd_secrets(signers, host)
     nodes = tuple(OpenShiftMachine(folder, host, hosts, release, signers, public_key, **options) for host in hosts)
-    own = signers.etcd.issue_client()
-    tls = EtcdTls.model_validate({"ca": signers.etcd.certificate, "cert": own.certificate, "key": own.key})
+    client_pair = signers.etcd.issue_client()
+    tls = EtcdTls.model_validate(
+        {"ca": signers.etcd.certificate, "cert": client_pair.certificate, "key": client_pair.key}
+    )
     cluster = OpenShiftCluster(nodes, release, signers, secrets, tls, folder, public_key, options, members)
-    _restore(folder, nodes, snapshot or _empty())
+    _restore(folder, nodes, snapshot or _empty_snapshot())
     for node in nodes:
         for component in components:
             cluster.install(node, component, FIRST_REVISION)
-    with ExitStack() as up:
-        up.callback(cluster.stop)
+    with ExitStack() as stack:
+        stack.callback(cluster.stop)
         for node in nodes:
             node.launch()
         for node in nodes:
@@ -175,7 +177,7 @@ def new_hosts(members: int, *, network: str = "", first: int = 0) -> tuple[Host,
 
 
 @cache
-def _empty() -> bytes:
+def _empty_snapshot() -> bytes:
     """Return a snapshot of an empty etcd."""
     with (
         tempfile.TemporaryDirectory() as folder,

@@ -3,7 +3,7 @@
 Scripts call it often, so it avoids slow imports: json and re are imported only when needed, and subprocess never.
 """
 
-# ruff: noqa: PTH112, PTH123, PTH208, S606 - see above
+# ruff: noqa: PTH112, PTH123, PTH208, S606 - pathlib and subprocess are slow to import
 import os
 import sys
 
@@ -60,19 +60,19 @@ def containers() -> list[Container]:
 
 def options(arguments: list[str]) -> tuple[Options, list[str]]:
     """Return the options, keyed by the long or short name that was given, and the remaining arguments."""
-    found: Options = {}
+    parsed: Options = {}
     while arguments and arguments[0].startswith("-"):
         name, _, value = arguments.pop(0).partition("=")
         if name in ("-h", "--help"):
             sys.stdout.write(_HELP)
             raise SystemExit(0)
         if name in _VALUES:
-            found.setdefault(name, []).append(value or arguments.pop(0))
+            parsed.setdefault(name, []).append(value or arguments.pop(0))
         elif name in _FLAGS:
-            found[name] = [value or "true"]
+            parsed[name] = [value or "true"]
         else:
             fatal(f"flag provided but not defined: {name}")
-    return found, arguments
+    return parsed, arguments
 
 
 def matches(pattern: str, text: str) -> bool:
@@ -87,10 +87,10 @@ def matches(pattern: str, text: str) -> bool:
 def select(given: Options, *, include_exited: bool) -> list[Container]:
     """Return the containers that match all name, label and namespace filters."""
     wanted = [each.partition("=")[::2] for each in given.get("--label", [])]
-    found = [each for each in containers() if include_exited or each.runs]
-    found = [each for each in found if all(matches(name, each.name) for name in given.get("--name", []))]
-    found = [each for each in found if all(each.labels.get(key) == value for key, value in wanted)]
-    return [each for each in found if all(matches(name, each.namespace) for name in given.get("--namespace", []))]
+    selected = [each for each in containers() if include_exited or each.runs]
+    selected = [each for each in selected if all(matches(name, each.name) for name in given.get("--name", []))]
+    selected = [each for each in selected if all(each.labels.get(key) == value for key, value in wanted)]
+    return [each for each in selected if all(matches(name, each.namespace) for name in given.get("--namespace", []))]
 
 
 def quiet(given: Options) -> bool:
@@ -98,27 +98,42 @@ def quiet(given: Options) -> bool:
 
 
 def ps(arguments: list[str]) -> None:
-    given, _ = options(arguments)
-    include_exited = bool({"-a", "--all"} & given.keys()) or "Exited" in given.get("--state", [])
-    found = select(given, include_exited=include_exited)
-    if quiet(given):
-        sys.stdout.write("".join(f"{each.id}\n" for each in found))
-    elif "json" in given.get("-o", []) + given.get("--output", []):
-        sys.stdout.write(_json({"containers": [_details(each) for each in found]}))
+    flags, _ = options(arguments)
+    include_exited = bool({"-a", "--all"} & flags.keys()) or "Exited" in flags.get("--state", [])
+    selected = select(flags, include_exited=include_exited)
+    if quiet(flags):
+        sys.stdout.write("".join(f"{each.id}\n" for each in selected))
+    elif "json" in flags.get("-o", []) + flags.get("--output", []):
+        sys.stdout.write(_json({"containers": [_details(each) for each in selected]}))
     else:
         head = ("CONTAINER", "IMAGE", "CREATED", "STATE", "NAME", "ATTEMPT", "POD ID", "POD")
-        _table([head, *(_row(each) for each in found)])
+        _table([head, *(_row(each) for each in selected)])
 
 
-def _row(each: Container) -> tuple[str, ...]:
-    state = "Running" if each.runs else "Exited"
-    return each.id[:13], each.image[-20:], "2 minutes ago", state, each.name, each.attempt, each.uid[:13], each.pod
+def _row(container: Container) -> tuple[str, ...]:
+    state = "Running" if container.runs else "Exited"
+    return (
+        container.id[:13],
+        container.image[-20:],
+        "2 minutes ago",
+        state,
+        container.name,
+        container.attempt,
+        container.uid[:13],
+        container.pod,
+    )
 
 
-def _details(each: Container) -> dict[str, object]:
-    state = "CONTAINER_RUNNING" if each.runs else "CONTAINER_EXITED"
-    named = {"name": each.name, "attempt": int(each.attempt)}
-    return {"id": each.id, "metadata": named, "image": {"image": each.image}, "state": state, "labels": each.labels}
+def _details(container: Container) -> dict[str, object]:
+    state = "CONTAINER_RUNNING" if container.runs else "CONTAINER_EXITED"
+    metadata = {"name": container.name, "attempt": int(container.attempt)}
+    return {
+        "id": container.id,
+        "metadata": metadata,
+        "image": {"image": container.image},
+        "state": state,
+        "labels": container.labels,
+    }
 
 
 def _json(value: object) -> str:
@@ -128,11 +143,11 @@ def _json(value: object) -> str:
 
 
 def pods(arguments: list[str]) -> None:
-    given, _ = options(arguments)
-    names = given.pop("--name", [])
-    found = {each.uid: each for each in select(given, include_exited=False)}.values()
-    shown = [each for each in found if all(matches(name, each.pod) for name in names)]
-    if quiet(given):
+    flags, _ = options(arguments)
+    names = flags.pop("--name", [])
+    one_per_pod = {each.uid: each for each in select(flags, include_exited=False)}.values()
+    shown = [each for each in one_per_pod if all(matches(name, each.pod) for name in names)]
+    if quiet(flags):
         sys.stdout.write("".join(f"{each.uid}\n" for each in shown))
     else:
         rows = [(each.uid[:13], "2 minutes ago", "Ready", each.pod, each.namespace, "0") for each in shown]
@@ -152,16 +167,16 @@ def named(wanted: str, *, action: str) -> Container:
 
 
 def execute(arguments: list[str]) -> None:
-    _, (wanted, *argv) = options(arguments)
-    found = named(wanted, action="execing command in container")
-    if not found.runs:
+    _, (container_id, *argv) = options(arguments)
+    container = named(container_id, action="execing command in container")
+    if not container.runs:
         fatal("execing command in container: container is not running")
     if _fault() == "silent":
         return
-    with open(f"/proc/{found.pid}/environ") as file:
+    with open(f"/proc/{container.pid}/environ") as file:
         env = [each for each in file.read().split("\0") if "=" in each and not each.startswith("PATH=")]
-    inside = ["nsenter", "-t", str(found.pid), "-m", "-r", "-w", "/usr/bin/env", "-i", f"PATH={PATH}", *env, *argv]
-    status = os.spawnvp(os.P_WAIT, "nsenter", inside)
+    command = ["nsenter", "-t", str(container.pid), "-m", "-r", "-w", "/usr/bin/env", "-i", f"PATH={PATH}", *env, *argv]
+    status = os.spawnvp(os.P_WAIT, "nsenter", command)
     if status:
         fatal(f"execing command in container: command terminated with exit code {status}")
 
@@ -174,15 +189,17 @@ def images(arguments: list[str]) -> None:
 
 
 def inspect(arguments: list[str]) -> None:
-    _, (wanted, *_) = options(arguments)
-    found = named(wanted, action="getting the status of the container")
-    sys.stdout.write(_json({"status": _details(found), "info": {"pid": found.pid}}))
+    _, (container_id, *_) = options(arguments)
+    container = named(container_id, action="getting the status of the container")
+    sys.stdout.write(_json({"status": _details(container), "info": {"pid": container.pid}}))
 
 
 def logs(arguments: list[str]) -> None:
-    _, (wanted, *_) = options(arguments)
-    each = named(wanted, action="getting the logs of the container")
-    with open(f"/var/log/containers/{each.pod}_{each.namespace}_{each.name}.log", errors="replace") as file:
+    _, (container_id, *_) = options(arguments)
+    container = named(container_id, action="getting the logs of the container")
+    with open(
+        f"/var/log/containers/{container.pod}_{container.namespace}_{container.name}.log", errors="replace"
+    ) as file:
         sys.stdout.write(file.read())
 
 

@@ -23,24 +23,24 @@ _TIMEOUT_S = 1.0
 def certify(api: Api, node: str, address: str, path: Path) -> None:
     """Submit a CSR unless one is pending, and store the certificate once it is signed, in this call or a later one."""
     PKI.mkdir(parents=True, exist_ok=True)
-    key, name_file = path.with_suffix(".key"), path.with_suffix(".asked")
+    key, name_file = path.with_suffix(".key"), path.with_suffix(".csr-name")
     if not key.exists():
         new_key(key)
     if name_file.exists():
-        status, found = api.ask("GET", f"{_REQUESTS}/{name_file.read_text()}")
+        status, csr = api.ask("GET", f"{_REQUESTS}/{name_file.read_text()}")
         if status == 404:  # a restore has removed the request
             name_file.unlink()
     if not name_file.exists():
-        status, found = api.ask("POST", _REQUESTS, request(node, address, key, serving=path == SERVING))
+        status, csr = api.ask("POST", _REQUESTS, request(node, address, key, serving=path == SERVING))
         if status != 201:
             return
-        name_file.write_text(found["metadata"]["name"])
+        name_file.write_text(csr["metadata"]["name"])
     deadline = time.monotonic() + _TIMEOUT_S
-    while not (signed := found.get("status", {}).get("certificate")):
+    while not (signed := csr.get("status", {}).get("certificate")):
         if time.monotonic() > deadline:
             return
         time.sleep(_POLL_S)
-        _, found = api.ask("GET", f"{_REQUESTS}/{name_file.read_text()}")
+        _, csr = api.ask("GET", f"{_REQUESTS}/{name_file.read_text()}")
     path.with_suffix(".new").write_text(base64.b64decode(signed).decode() + key.read_text())
     path.with_suffix(".new").rename(path)
     name_file.unlink()
@@ -70,8 +70,8 @@ def request(node: str, address: str, key: Path, *, serving: bool) -> dict[str, A
 
 
 def _openssl(*arguments: str) -> str:
-    # Without this interpreter's LD_LIBRARY_PATH, which may contain another build of OpenSSL's libraries.
-    done = subprocess.run(["/usr/bin/openssl", *arguments], env={}, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise OSError(done.stderr)
-    return done.stdout
+    # Drop this interpreter's LD_LIBRARY_PATH, which may contain another build of OpenSSL's libraries.
+    result = subprocess.run(["/usr/bin/openssl", *arguments], env={}, capture_output=True, text=True, check=False)
+    if result.returncode:
+        raise OSError(result.stderr)
+    return result.stdout

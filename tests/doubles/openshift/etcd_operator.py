@@ -26,16 +26,16 @@ SAFE_VOTERS = 3
 class EtcdOperator(StaticPodOperator):
     def __init__(self, cluster: OpenShiftCluster, knobs: Knobs) -> None:
         super().__init__("etcd", cluster, knobs)
-        own = cluster.signers.etcd.issue_client("etcd-operator")
-        texts = {"ca": cluster.signers.etcd.certificate, "cert": own.certificate, "key": own.key}
-        found = files_of(cluster.folder / "operator", texts)
-        self._flags = ["--cacert", found["ca"], "--cert", found["cert"], "--key", found["key"]]
+        client_pair = cluster.signers.etcd.issue_client("etcd-operator")
+        texts = {"ca": cluster.signers.etcd.certificate, "cert": client_pair.certificate, "key": client_pair.key}
+        paths = files_of(cluster.folder / "operator", texts)
+        self._flags = ["--cacert", paths["ca"], "--cert", paths["cert"], "--key", paths["key"]]
         self._highly_available = len(cluster.nodes) >= SAFE_VOTERS
         self._facts: EtcdFacts | None = None
 
     def reconcile(self, api: Api, value: Object) -> bool:
         self._facts = self._fetch_facts()
-        self._issue(api)
+        self._issue_certificates(api)
         if self._facts:
             self._scale(api, self._facts)
             self._report_members(api, self._facts)
@@ -43,18 +43,18 @@ class EtcdOperator(StaticPodOperator):
         return super().reconcile(api, value) or promoting
 
     def inputs(self, api: Api, value: Object, nodes: dict[str, bool]) -> dict[str, str]:
-        found = super().inputs(api, value, nodes)
+        inputs = super().inputs(api, value, nodes)
         known = [node.host for node in self.cluster.nodes if node.name in nodes]
-        found["hosts"] = " ".join(f"{host.name}={host.address}" for host in known)
-        found["certificates"] = digest(sorted((name, pair.certificate) for name, pair in self.cluster.secrets.items()))
+        inputs["hosts"] = " ".join(f"{host.name}={host.address}" for host in known)
+        inputs["certificates"] = digest(sorted((name, pair.certificate) for name, pair in self.cluster.secrets.items()))
         if minor(self.cluster.release.version) >= (4, 10):
             # A revision copies the ConfigMap etcd-endpoints, whose keys are the member ids. A restored member has a new
             # id, so even a single host gets a new revision.
             members = self._facts.members if self._facts else ()
-            found["members"] = " ".join(
+            inputs["members"] = " ".join(
                 sorted(f"{each.member_id}={url}" for each in members if not each.is_learner for url in each.peer_urls)
             )
-        return found
+        return inputs
 
     def blocked(self, api: Api, value: Object) -> str:  # noqa: ARG002
         if minor(self.cluster.release.version) < (4, 10) or not self._highly_available:
@@ -63,7 +63,7 @@ class EtcdOperator(StaticPodOperator):
         healthy = len(self._healthy())
         if healthy >= SAFE_VOTERS or overrides.get(OVERRIDE):
             return ""
-        return f"EtcdQuorumController: {healthy} healthy voters are no safe number to roll out a revision with"
+        return f"EtcdQuorumController: {healthy} healthy voters are too few to roll out a revision safely"
 
     def done(self, name: str) -> bool:
         return self.cluster.node(name).host.peer_url in self._voters() and name in self._healthy()
@@ -86,12 +86,12 @@ class EtcdOperator(StaticPodOperator):
         hosts = self.cluster.hosts
         return {host.name for host in hosts if host.peer_url in voters and host.client_url in responding}
 
-    def _issue(self, api: Api) -> None:
+    def _issue_certificates(self, api: Api) -> None:
         """Recreate missing Secrets with new certificates."""
         existing = {each["metadata"]["name"] for each in api.items(named("secret"), "openshift-etcd")}
         for node in self.cluster.nodes:
-            own = {name for name in self.cluster.secrets if name.endswith(f"-{node.name}")}
-            if own and own <= existing:
+            node_secrets = {name for name in self.cluster.secrets if name.endswith(f"-{node.name}")}
+            if node_secrets and node_secrets <= existing:
                 continue
             for name, pair in etcd_secrets(self.cluster.signers, node.host).items():
                 if name not in existing:
@@ -136,5 +136,5 @@ class EtcdOperator(StaticPodOperator):
             "--command-timeout=4s",
             *arguments,
         ]
-        done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=10)
-        return done.stdout
+        result = subprocess.run(command, capture_output=True, text=True, check=True, timeout=10)
+        return result.stdout

@@ -48,19 +48,21 @@ class Pod:
         return str(self.text["metadata"].get("namespace", "default"))
 
     def name(self, node: str) -> str:
-        own = str(self.text["metadata"]["name"])
-        return f"{own}-{node}" if Path(self.file).parent == STATIC else own
+        base_name = str(self.text["metadata"]["name"])
+        return f"{base_name}-{node}" if Path(self.file).parent == STATIC else base_name
 
     def container(self, number: int, attempt: int, node: str) -> Container:
         spec = self.text["spec"]
-        wanted = spec["containers"][number]
+        container_spec = spec["containers"][number]
         paths = {each["name"]: each["hostPath"]["path"] for each in spec.get("volumes", []) if "hostPath" in each}
-        env = {each["name"]: str(each.get("value", "")) for each in wanted.get("env", [])}
-        mounts = [(paths[each["name"]].rstrip("/"), each["mountPath"].rstrip("/")) for each in wanted["volumeMounts"]]
-        argv = (*wanted.get("command", ()), *wanted.get("args", ()))
+        env = {each["name"]: str(each.get("value", "")) for each in container_spec.get("env", [])}
+        mounts = [
+            (paths[each["name"]].rstrip("/"), each["mountPath"].rstrip("/")) for each in container_spec["volumeMounts"]
+        ]
+        argv = (*container_spec.get("command", ()), *container_spec.get("args", ()))
         return Container(
-            runtime.new_id(), wanted["name"], self.name(node), self.namespace, self.uid, wanted["image"], attempt, 0,
-            argv, env, tuple(mounts),
+            runtime.new_id(), container_spec["name"], self.name(node), self.namespace, self.uid,
+            container_spec["image"], attempt, 0, argv, env, tuple(mounts),
         )  # fmt: skip
 
 
@@ -70,8 +72,8 @@ class Kubelet:
         self.pods: dict[str, Pod] = {}
         self._children: dict[int, subprocess.Popen[bytes]] = {}
         for path in PODS.glob("*.json"):
-            read = json.loads(path.read_text())
-            self.pods[read["file"]] = Pod(read["file"], tuple(read["stamp"]), read["uid"], read["text"])
+            record = json.loads(path.read_text())
+            self.pods[record["file"]] = Pod(record["file"], tuple(record["stamp"]), record["uid"], record["text"])
 
     def sync(self) -> bool:
         """Reconcile pods with their manifests. Return whether a container was started or a pod was removed."""
@@ -80,38 +82,38 @@ class Kubelet:
         if gone:
             self._stop(gone)
         for file, stamp in wanted.items():
-            if file not in self.pods and (pod := _read(file, stamp)):
+            if file not in self.pods and (pod := _read_manifest(file, stamp)):
                 self.pods[file] = pod
                 (PODS / f"{pod.uid}.json").write_text(
                     json.dumps({"file": file, "stamp": stamp, "uid": pod.uid, "text": pod.text})
                 )
-        for number in [number for number, child in self._children.items() if child.poll() is not None]:
-            del self._children[number]
+        for pid in [pid for pid, child in self._children.items() if child.poll() is not None]:
+            del self._children[pid]
         containers = runtime.containers()
         kept = [pod for file, pod in self.pods.items() if wanted.get(file) == pod.stamp]
         started = [self._ensure_running(pod, [each for each in containers if each.uid == pod.uid]) for pod in kept]
         return bool(gone) or any(started)
 
     def _ensure_running(self, pod: Pod, containers: list[Container]) -> bool:
-        """Start the pod's containers that are not running, and return whether there were any."""
+        """Start the pod's containers that are not running, and return whether any was started."""
         any_started = False
-        for number, wanted in enumerate(pod.text["spec"]["containers"]):
-            before = next((each for each in containers if each.name == wanted["name"]), None)
-            if before and before.runs:
+        for number, spec in enumerate(pod.text["spec"]["containers"]):
+            previous = next((each for each in containers if each.name == spec["name"]), None)
+            if previous and previous.runs:
                 continue
-            attempt = before.attempt + 1 if before else 0
-            since = time.monotonic() - pod.tried.get(wanted["name"], 0.0)
-            if attempt > IMMEDIATE_RESTARTS and since < BACK_OFF_S:
+            attempt = previous.attempt + 1 if previous else 0
+            elapsed = time.monotonic() - pod.tried.get(spec["name"], 0.0)
+            if attempt > IMMEDIATE_RESTARTS and elapsed < BACK_OFF_S:
                 continue
             for volume in pod.text["spec"].get("volumes", []):
                 if "hostPath" in volume and not Path(volume["hostPath"]["path"]).exists():
                     Path(volume["hostPath"]["path"]).mkdir(parents=True, mode=0o700)
-            pod.tried[wanted["name"]] = time.monotonic()
+            pod.tried[spec["name"]] = time.monotonic()
             container, child = runtime.started(pod.container(number, attempt, self.node))
             self._children[container.pid] = child
             any_started = True
-            if before:
-                runtime.forget(before)
+            if previous:
+                runtime.forget(previous)
         return any_started
 
     def _stop(self, pods: list[Pod]) -> None:
@@ -120,27 +122,27 @@ class Kubelet:
         stopping = [each for each in stopping if not (KNOBS / f"hold.{each.name}").exists()]
         for each in stopping:
             runtime.end(each, signal.SIGTERM)
-        until = time.monotonic() + GRACE_S
-        while any(self._runs(each) for each in stopping) and time.monotonic() < until:
+        deadline = time.monotonic() + GRACE_S
+        while any(self._is_running(each) for each in stopping) and time.monotonic() < deadline:
             time.sleep(0.02)
         for each in stopping:
             runtime.end(each, signal.SIGKILL)
-            while self._runs(each):
+            while self._is_running(each):
                 time.sleep(0.01)
             runtime.forget(each)
-        left = {each.uid for each in runtime.containers()}
+        remaining = {each.uid for each in runtime.containers()}
         for pod in pods:
-            if pod.uid not in left:
+            if pod.uid not in remaining:
                 del self.pods[pod.file]
                 (PODS / f"{pod.uid}.json").unlink(missing_ok=True)
 
-    def _runs(self, container: Container) -> bool:
+    def _is_running(self, container: Container) -> bool:
         if child := self._children.get(container.pid):
             child.poll()
         return container.runs
 
     def mirror_pods(self) -> list[dict[str, Any]]:
-        """Return the mirror pods with their container statuses. Another thread starts and stops them concurrently."""
+        """Return the mirror pods with their container statuses. Another thread may be changing the pods."""
         containers = runtime.containers()
         return [
             self._mirror(pod, [each for each in containers if each.uid == pod.uid]) for pod in tuple(self.pods.values())
@@ -148,22 +150,24 @@ class Kubelet:
 
     def _mirror(self, pod: Pod, containers: list[Container]) -> dict[str, Any]:
         statuses = []
-        for wanted in pod.text["spec"]["containers"]:
-            found = next((each for each in containers if each.name == wanted["name"]), None)
-            runs = found is not None and found.runs
-            waiting = "CrashLoopBackOff" if found and found.attempt >= IMMEDIATE_RESTARTS else "ContainerCreating"
-            state: dict[str, Any] = {"running": {}} if runs else {"waiting": {"reason": waiting}}
-            restarts = found.attempt if found else 0
-            status = {"name": wanted["name"], "image": wanted["image"], "ready": runs, "restartCount": restarts}
+        for spec in pod.text["spec"]["containers"]:
+            container = next((each for each in containers if each.name == spec["name"]), None)
+            is_running = container is not None and container.runs
+            waiting = (
+                "CrashLoopBackOff" if container and container.attempt >= IMMEDIATE_RESTARTS else "ContainerCreating"
+            )
+            state: dict[str, Any] = {"running": {}} if is_running else {"waiting": {"reason": waiting}}
+            restarts = container.attempt if container else 0
+            status = {"name": spec["name"], "image": spec["image"], "ready": is_running, "restartCount": restarts}
             statuses.append({**status, "state": state})
         ready = "True" if all(each["ready"] for each in statuses) else "False"
         metadata = pod.text["metadata"]
-        notes = {"kubernetes.io/config.source": "file", "kubernetes.io/config.mirror": pod.uid}
-        named = {"name": pod.name(self.node), "namespace": pod.namespace, "labels": metadata.get("labels", {})}
+        annotations = {"kubernetes.io/config.source": "file", "kubernetes.io/config.mirror": pod.uid}
+        identity = {"name": pod.name(self.node), "namespace": pod.namespace, "labels": metadata.get("labels", {})}
         return {
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {**named, "annotations": {**metadata.get("annotations", {}), **notes}},
+            "metadata": {**identity, "annotations": {**metadata.get("annotations", {}), **annotations}},
             "spec": {"nodeName": self.node, "hostNetwork": True, "containers": [
                 {"name": each["name"], "image": each["image"]} for each in pod.text["spec"]["containers"]
             ]},
@@ -177,27 +181,27 @@ def _manifests() -> list[tuple[str, tuple[int, int]]]:
     for folder in (STATIC, API_PODS):
         for path in sorted(folder.glob("[!.]*")):
             with contextlib.suppress(FileNotFoundError):
-                seen = path.stat()
+                stat = path.stat()
                 if path.is_file():
-                    found.append((str(path), (seen.st_mtime_ns, seen.st_ino)))
+                    found.append((str(path), (stat.st_mtime_ns, stat.st_ino)))
     return found
 
 
-def _read(file: str, stamp: tuple[int, int]) -> Pod | None:
+def _read_manifest(file: str, stamp: tuple[int, int]) -> Pod | None:
     """Parse a manifest. Returns None if it is not a valid pod, and the next sync tries again."""
     try:
         source = Path(file).read_text()
-        text = json.loads(source) if source.startswith("{") else yaml.safe_load(source)
-        wanted = [text["spec"]["containers"], text["metadata"]["name"]]
-        if text["kind"] != "Pod" or not all(wanted):
-            raise ValueError("no pod")
+        manifest = json.loads(source) if source.startswith("{") else yaml.safe_load(source)
+        required = [manifest["spec"]["containers"], manifest["metadata"]["name"]]
+        if manifest["kind"] != "Pod" or not all(required):
+            raise ValueError("not a pod")
     except (OSError, yaml.YAMLError, ValueError, TypeError, KeyError) as error:
         sys.stderr.write(f"could not process manifest file {file}: {error!r}\n")
         time.sleep(POLL_S)
         return None
-    for each in text["spec"]["containers"]:
+    for each in manifest["spec"]["containers"]:
         each.setdefault("volumeMounts", [])
-    return Pod(file, stamp, uuid.uuid4().hex, text)
+    return Pod(file, stamp, uuid.uuid4().hex, manifest)
 
 
 def main() -> None:

@@ -32,7 +32,7 @@ class Api:
                 text = json.dumps(body) if body is not None else None
                 connection.request(method, path, text, {"Content-Type": "application/json"})
                 response = connection.getresponse()
-                read = response.read()
+                content = response.read()
             except (OSError, http.client.HTTPException):
                 connection.close()
                 continue
@@ -40,15 +40,15 @@ class Api:
                 connection.close()
                 continue
             self._cached = connection
-            return response.status, json.loads(read) if read.startswith(b"{") else {}
+            return response.status, json.loads(content) if content.startswith(b"{") else {}
         self._cached = None
         raise UnreachableError
 
     def store(self, collection: str, value: dict[str, Any], *, status: bool = False) -> None:
         """Replace or create the object. With `status`, also write its status subresource."""
         path = f"{collection}/{value['metadata']['name']}"
-        found, _ = self.ask("PUT", path, value)
-        if found == http.HTTPStatus.NOT_FOUND:
+        code, _ = self.ask("PUT", path, value)
+        if code == http.HTTPStatus.NOT_FOUND:
             self.ask("POST", collection, value)
         if status:
             self.ask("PUT", f"{path}/status", value)

@@ -36,7 +36,7 @@ KUBELET_CLIENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 KUBELET_SERVING = "/var/lib/kubelet/pki/kubelet-server-current.pem"
 KUBELET_CA = "/etc/kubernetes/kubelet-ca.crt"
 BOOTSTRAP = "/etc/kubernetes/kubelet-bootstrap.pem"
-# The groups of a service account in that namespace.
+# The groups of the bootstrapper's service account.
 _ACCOUNTS = ("system:serviceaccounts", "system:serviceaccounts:openshift-machine-config-operator")
 BOOTSTRAPPER = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper"
 ETCD_SECRETS = ("etcd-peer", "etcd-serving", "etcd-serving-metrics")
@@ -92,14 +92,14 @@ def etcd_scripts(release: Release, host: Host, hosts: tuple[Host, ...]) -> dict[
     del env["ETCDCTL_ENDPOINTS"]
     env["NODE_NODE_ENVVAR_NAME"] = host.variable
     pods = f"{ETCD_CERTS}/configmaps/restore-etcd-pod"
-    found = {
+    files = {
         f"{SCRIPTS}/etcd.env": "".join(f'export {name}="{value}"\n' for name, value in env.items()),
         f"{SCRIPTS}/etcd-common-tools": rendered("etcd-common-tools", release.generation),
         f"{pods}/pod.yaml": as_yaml(restore_pod(release.version, host)),
     }
     if minor(release.version) >= (4, 18):
-        found[f"{pods}/quorum-restore-pod.yaml"] = as_yaml(quorum_restore_pod(release.version, host))
-    return found
+        files[f"{pods}/quorum-restore-pod.yaml"] = as_yaml(quorum_restore_pod(release.version, host))
+    return files
 
 
 def revision(
@@ -113,58 +113,61 @@ def revision(
 ) -> tuple[dict[str, str], str]:
     """Return the resources and the manifest that an installer writes for one revision of a component."""
     version, folder = release.version, f"{RESOURCES}/{component}-pod-{number}"
-    found = {f"{folder}/version": f"{number}\n"}
+    files = {f"{folder}/version": f"{number}\n"}
     match component:
         case "etcd":
             pod = etcd_pod(version, number, host, hosts, reason)
             if minor(version) < (4, 11):
-                found[f"{folder}/configmaps/restore-etcd-pod/pod.yaml"] = as_yaml(restore_pod(version, host))
+                files[f"{folder}/configmaps/restore-etcd-pod/pod.yaml"] = as_yaml(restore_pod(version, host))
         case "kube-apiserver":
             encrypted = signers.encryption_key is not None
             pod = apiserver_pod(version, number, host, hosts, encryption=encrypted, reason=reason)
-            found |= _apiserver_resources(signers, folder)
+            files |= _apiserver_resources(signers, folder)
         case _:
             pod = controller_pod(component, version, number, reason)
-            found[f"{folder}/configmaps/serviceaccount-ca/ca-bundle.crt"] = signers.kubernetes.certificate
+            files[f"{folder}/configmaps/serviceaccount-ca/ca-bundle.crt"] = signers.kubernetes.certificate
     manifest = as_json(pod)
-    return found | {f"{folder}/{component}-pod.yaml": manifest}, manifest
+    return files | {f"{folder}/{component}-pod.yaml": manifest}, manifest
 
 
 def _apiserver_resources(signers: Signers, folder: str) -> dict[str, str]:
-    own = signers.etcd.issue_client("etcd-client")
-    found = {
+    client_pair = signers.etcd.issue_client("etcd-client")
+    files = {
         f"{folder}/configmaps/etcd-serving-ca/ca-bundle.crt": signers.etcd.certificate,
-        f"{folder}/secrets/etcd-client/tls.crt": own.certificate,
-        f"{folder}/secrets/etcd-client/tls.key": own.key,
+        f"{folder}/secrets/etcd-client/tls.crt": client_pair.certificate,
+        f"{folder}/secrets/etcd-client/tls.key": client_pair.key,
     }
     if signers.encryption_key is not None:
-        found[f"{folder}/secrets/encryption-config/encryption-config"] = encryption_config(signers.encryption_key)
-    return found
+        files[f"{folder}/secrets/encryption-config/encryption-config"] = encryption_config(signers.encryption_key)
+    return files
 
 
 def unrevisioned(signers: Signers, host: Host) -> dict[str, str]:
     """Return the API server's own certificates, and the kubeconfigs for root on the host."""
     serving = signers.kubernetes.issue_member("kube-apiserver", address=host.address)
     admin = signers.kubernetes.issue_client("system:openshift-master", group=MASTERS)
-    found = {
+    files = {
         f"{API_CERTS}/configmaps/client-ca/ca-bundle.crt": signers.kubernetes.certificate,
         f"{API_CERTS}/secrets/serving/tls.crt": serving.certificate,
         f"{API_CERTS}/secrets/serving/tls.key": serving.key,
         LOCALHOST: _kubeconfig(signers, admin, f"https://localhost:{API_PORT}"),
         LOCALHOST.replace("localhost.", "lb-int."): _kubeconfig(signers, admin, f"https://{host.address}:{API_PORT}"),
     }
-    return found | {f"{RESOURCES}/{component}-certs/.keep": "" for component in COMPONENTS[2:]}
+    return files | {f"{RESOURCES}/{component}-certs/.keep": "" for component in COMPONENTS[2:]}
 
 
 def kubelet_files(signers: Signers, host: Host, *, joined: bool) -> dict[str, str]:
     """Return the kubelet's credentials. Unless it has `joined`, it has only the bootstrapper's."""
     bootstrap = signers.kubernetes.issue_client(BOOTSTRAPPER, groups=_ACCOUNTS)
-    found = {KUBELET_CA: signers.kubernetes.certificate, BOOTSTRAP: bootstrap.certificate + bootstrap.key}
+    files = {KUBELET_CA: signers.kubernetes.certificate, BOOTSTRAP: bootstrap.certificate + bootstrap.key}
     if joined:
-        own = signers.kubernetes.issue_client(f"system:node:{host.name}", group="system:nodes")
+        client_pair = signers.kubernetes.issue_client(f"system:node:{host.name}", group="system:nodes")
         serving = signers.kubernetes.issue_member(f"system:node:{host.name}", address=host.address)
-        found |= {KUBELET_CLIENT: own.certificate + own.key, KUBELET_SERVING: serving.certificate + serving.key}
-    return found
+        files |= {
+            KUBELET_CLIENT: client_pair.certificate + client_pair.key,
+            KUBELET_SERVING: serving.certificate + serving.key,
+        }
+    return files
 
 
 def _kubeconfig(signers: Signers, pair: KeyPair, server: str) -> str:

@@ -43,16 +43,16 @@ exec sleep infinity
 @cache
 def _libraries() -> tuple[Path, ...]:
     """Return the packages that the host's programs import, precompiled once for all machines."""
-    found = (Path(yaml.__file__).parent, Path(__file__).parents[1])
-    for each in found:
+    packages = (Path(yaml.__file__).parent, Path(__file__).parents[1])
+    for each in packages:
         compileall.compile_dir(each, quiet=1)
-    return found
+    return packages
 
 
 class OpenShiftMachine(Machine):
     """A host. `hosts` are all hosts of its cluster.
 
-    One that has not `joined` is freshly installed: its kubelet requests a certificate, and it has no control plane yet.
+    Unless `joined`, it is freshly installed: its kubelet requests a certificate, and it has no control plane yet.
     """
 
     def __init__(
@@ -103,11 +103,11 @@ class OpenShiftMachine(Machine):
 
     def hold(self, container: str, *, on: bool = True) -> None:
         """While `on`, the runtime does not stop containers with this name."""
-        self._knob(f"hold.{container}", on)
+        self._set_knob(f"hold.{container}", on)
 
     def crash(self, container: str, *, on: bool = True) -> None:
         """While `on`, containers with this name exit as soon as they start."""
-        self._knob(f"crash.{container}", on)
+        self._set_knob(f"crash.{container}", on)
 
     def break_crictl(self, how: Literal["silent", "down", ""]) -> None:
         self.write("/run/crictl.fault", how)
@@ -116,7 +116,7 @@ class OpenShiftMachine(Machine):
         """Inject a fault. With "away" no image can be pulled; with "proxy", pulls need HTTPS_PROXY."""
         self.write("/run/podman.fault", how)
 
-    def _knob(self, name: str, on: bool) -> None:
+    def _set_knob(self, name: str, on: bool) -> None:
         path = self.path(f"/run/kubelet/{name}")
         if on:
             self.write(f"/run/kubelet/{name}", "")

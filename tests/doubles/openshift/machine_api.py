@@ -23,14 +23,14 @@ class MachineApi:
         self._hosts: dict[str, str] = {}
 
     def sync(self, api: Api) -> None:
-        for each in api.items(named("machine"), MACHINES):
-            if each["metadata"].get("deletionTimestamp"):
-                self._remove(api, each)
-            elif not each.get("status", {}).get("nodeRef"):
-                self._provision(api, each)
+        for item in api.items(named("machine"), MACHINES):
+            if item["metadata"].get("deletionTimestamp"):
+                self._remove(api, item)
+            elif not item.get("status", {}).get("nodeRef"):
+                self._provision(api, item)
 
-    def _provision(self, api: Api, each: Object) -> None:
-        name, kind = each["metadata"]["name"], named("machine")
+    def _provision(self, api: Api, item: Object) -> None:
+        name, kind = item["metadata"]["name"], named("machine")
         if "machine-api" in self.knobs.stuck:
             return set_status(api, kind, name, namespace=MACHINES, phase="Provisioning")
         if name not in self._hosts:
@@ -42,28 +42,28 @@ class MachineApi:
             set_status(api, kind, name, namespace=MACHINES, **running(self.cluster.node(self._hosts[name]).host))
         return None
 
-    def _remove(self, api: Api, each: Object) -> None:
-        name = str((each.get("status", {}).get("nodeRef") or {}).get("name", ""))
-        self._replace(api, each)
-        if each["spec"].get("lifecycleHooks") and self._is_member(name):
+    def _remove(self, api: Api, item: Object) -> None:
+        name = str((item.get("status", {}).get("nodeRef") or {}).get("name", ""))
+        self._replace(api, item)
+        if item["spec"].get("lifecycleHooks") and self._is_member(name):
             return
         self.cluster.drop(name)
-        for kind, namespace, gone in [(named("node"), "", name), *self._pods(api, name)]:
+        for kind, namespace, object_name in [(named("node"), "", name), *self._pods(api, name)]:
             try:
-                api.delete(kind, namespace, gone)
+                api.delete(kind, namespace, object_name)
             except RefusedError as error:
                 if error.reason != "NotFound":
                     raise
-        api.patch(named("machine"), MACHINES, each["metadata"]["name"], {"metadata": {"finalizers": None}})
+        api.patch(named("machine"), MACHINES, item["metadata"]["name"], {"metadata": {"finalizers": None}})
 
     def _pods(self, api: Api, node: str) -> list[tuple[Kind, str, str]]:
         pods = [each for each in api.items(named("pod")) if each.get("spec", {}).get("nodeName") == node]
         return [(named("pod"), each["metadata"]["namespace"], each["metadata"]["name"]) for each in pods]
 
-    def _replace(self, api: Api, each: Object) -> None:
+    def _replace(self, api: Api, item: Object) -> None:
         sets = api.items(named("controlplanemachineset"), MACHINES)
-        if any(one.get("spec", {}).get("state") == "Active" for one in sets):
-            new = machine(self.cluster.release.version, f"{each['metadata']['name']}-new", None)
+        if any(each.get("spec", {}).get("state") == "Active" for each in sets):
+            new = machine(self.cluster.release.version, f"{item['metadata']['name']}-new", None)
             ensure(api, named("machine"), MACHINES, new)
 
     def _is_member(self, node: str) -> bool:

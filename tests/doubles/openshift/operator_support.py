@@ -39,11 +39,11 @@ class AnyApi:
 
     def __init__(self, cluster: OpenShiftCluster) -> None:
         self._cluster = cluster
-        own = cluster.signers.kubernetes.issue_client("system:admin", group=MASTERS)
+        admin = cluster.signers.kubernetes.issue_client("system:admin", group=MASTERS)
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._context.load_verify_locations(cadata=cluster.signers.kubernetes.certificate)
         with tempfile.NamedTemporaryFile("w", suffix=".pem") as pair:
-            pair.write(f"{own.certificate}\n{own.key}\n")
+            pair.write(f"{admin.certificate}\n{admin.key}\n")
             pair.flush()
             self._context.load_cert_chain(pair.name)
         self._clients: dict[str, Api] = {}
@@ -59,7 +59,7 @@ class AnyApi:
             except OcError:
                 continue
             return api
-        raise UnreachableError("no API server answers")
+        raise UnreachableError("no API server is ready")
 
 
 def set_status(
@@ -80,18 +80,18 @@ def set_status(
 
 def set_operator(api: Api, name: str, knobs: Knobs, *, progressing: str = "", degraded: str = "") -> None:
     """Set the ClusterOperator's conditions. A non-empty `progressing` or `degraded` is that condition's message."""
-    progresses, degrades = progressing or name in knobs.progressing, degraded or name in knobs.degraded
+    is_progressing, is_degraded = progressing or name in knobs.progressing, degraded or name in knobs.degraded
     conditions = [condition("Available", "True")]
-    conditions.append(condition("Progressing", "True" if progresses else "False", message=progressing))
-    conditions.append(condition("Degraded", "True" if degrades else "False", message=degraded))
+    conditions.append(condition("Progressing", "True" if is_progressing else "False", message=progressing))
+    conditions.append(condition("Degraded", "True" if is_degraded else "False", message=degraded))
     set_status(api, named("clusteroperator"), name, conditions)
 
 
 def masters(api: Api) -> dict[str, bool]:
     """Return each control-plane node's readiness, by name."""
-    found = api.items(named("node"), labels="node-role.kubernetes.io/master")
+    nodes = api.items(named("node"), labels="node-role.kubernetes.io/master")
     return {
-        each["metadata"]["name"]: is_ready(each) for each in sorted(found, key=lambda each: each["metadata"]["name"])
+        each["metadata"]["name"]: is_ready(each) for each in sorted(nodes, key=lambda each: each["metadata"]["name"])
     }
 
 

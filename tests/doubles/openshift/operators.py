@@ -18,7 +18,7 @@ from doubles.openshift.operator_support import AnyApi, Knobs
 from doubles.openshift.pods import COMPONENTS
 from doubles.openshift.static_pods import StaticPodOperator
 
-# Pauses between rounds. Polling at the short one costs a fifth of a core, so it is used only during a rollout.
+# Pauses between rounds. Polling every BUSY_S costs a fifth of a core, so that happens only during a rollout.
 BUSY_S, IDLE_S = 0.4, 1.0
 
 
@@ -30,32 +30,32 @@ class Operators(threading.Thread):
         self.cluster, self.knobs = cluster, Knobs()
         self.api = AnyApi(cluster)
         self.failures: list[str] = []
-        self._ended = threading.Event()
+        self._stop_requested = threading.Event()
         self._static_pods = [
             EtcdOperator(cluster, self.knobs),
             *(StaticPodOperator(each, cluster, self.knobs) for each in COMPONENTS[1:]),
         ]
-        self._all: list[StaticPodOperator | CertificateSigner | MachineApi] = [
+        self._controllers: list[StaticPodOperator | CertificateSigner | MachineApi] = [
             *self._static_pods,
             CertificateSigner(cluster.signers, self.knobs),
             MachineApi(cluster, self.knobs, cluster.grow),
         ]
 
     def run(self) -> None:
-        while not self._ended.wait(BUSY_S if any(each.busy for each in self._static_pods) else IDLE_S):
+        while not self._stop_requested.wait(BUSY_S if any(each.busy for each in self._static_pods) else IDLE_S):
             api = None
-            for each in self._all:
+            for each in self._controllers:
                 try:
                     api = api or self.api.answering()
                     each.sync(api)
                 except OcError:  # unreachable, or a write conflict: the next sync retries
                     api = None
-                    time.sleep(BUSY_S / len(self._all))
+                    time.sleep(BUSY_S / len(self._controllers))
                 except Exception:  # noqa: BLE001 - a bug in one operator must not stop the others
                     self.failures.append(traceback.format_exc())
 
     def end(self) -> None:
-        self._ended.set()
+        self._stop_requested.set()
         self.join(20)
 
 

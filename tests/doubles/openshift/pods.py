@@ -21,7 +21,7 @@ API_CERTS = f"{RESOURCES}/kube-apiserver-certs"
 DATA = "/var/lib/etcd"
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 API_PORT = 6443
-# Really 40 s; shortened so that tests notice a powered-off host sooner.
+# The real value is 40 s; shortened so that tests notice a powered-off host sooner.
 NODE_GRACE_S = 8
 _SIDECARS = {
     "kube-apiserver": ("kube-apiserver-cert-syncer", "kube-apiserver-check-endpoints"),
@@ -63,28 +63,28 @@ def etcd_ca(version: str, base: str) -> str:
 
 def etcd_env(version: str, host: Host, hosts: tuple[Host, ...], base: str) -> dict[str, str]:
     """Return etcd's environment. `base` is the certificates' folder as seen from the pod or the host."""
-    own = f"{base}/secrets/etcd-all-certs/etcd-peer-{host.name}"
-    found = {
+    peer_cert = f"{base}/secrets/etcd-all-certs/etcd-peer-{host.name}"
+    env = {
         "ALL_ETCD_ENDPOINTS": ",".join(each.client_url for each in hosts),
         "ETCDCTL_API": "3",
         "ETCDCTL_CACERT": etcd_ca(version, base),
-        "ETCDCTL_CERT": f"{own}.crt",
-        "ETCDCTL_KEY": f"{own}.key",
+        "ETCDCTL_CERT": f"{peer_cert}.crt",
+        "ETCDCTL_KEY": f"{peer_cert}.key",
         "ETCDCTL_ENDPOINTS": ",".join(each.client_url for each in hosts),
         "ETCD_IMAGE": image(version, "etcd"),
     }
     for each in hosts:
         prefix = f"NODE_{each.variable}"
-        found |= {f"{prefix}_ETCD_NAME": each.name, f"{prefix}_ETCD_URL_HOST": each.address}
-        found[f"{prefix}_IP"] = each.address
-    return found
+        env |= {f"{prefix}_ETCD_NAME": each.name, f"{prefix}_ETCD_URL_HOST": each.address}
+        env[f"{prefix}_IP"] = each.address
+    return env
 
 
 def etcd_pod(version: str, revision: int, host: Host, hosts: tuple[Host, ...], reason: str = "") -> dict[str, Any]:
-    """Return etcd's pod. `reason` is that of the last forced redeployment."""
+    """Return etcd's pod. `reason` is the reason for the last forced redeployment."""
     env = _member_env(version, host, hosts)
     generation = generation_of(version)
-    scripts = {"etcdctl": _SLEEP, "etcd": _served("pod-member.sh", generation), "etcd-metrics": _SLEEP}
+    scripts = {"etcdctl": _SLEEP, "etcd": _member_script("pod-member.sh", generation), "etcd-metrics": _SLEEP}
     if minor(version) >= (4, 11):
         scripts["etcd-readyz"] = _SLEEP
     if minor(version) >= (4, 18):
@@ -103,19 +103,19 @@ def quorum_restore_pod(version: str, host: Host) -> dict[str, Any]:
 
 def _single_member_pod(version: str, host: Host, script: str) -> dict[str, Any]:
     """Return a single-member restore pod, which has no separate etcdctl container."""
-    scripts = {"etcd": _served(script, generation_of(version))}
+    scripts = {"etcd": _member_script(script, generation_of(version))}
     if minor(version) >= (4, 18):
         scripts["etcd-readyz"] = _SLEEP
     return _etcd(version, 0, scripts, _member_env(version, host, (host,)), {})
 
 
-def _served(name: str, generation: Generation) -> str:
+def _member_script(name: str, generation: Generation) -> str:
     return rendered("pod-serve.sh", generation) + rendered(name, generation)
 
 
 def _member_env(version: str, host: Host, hosts: tuple[Host, ...]) -> dict[str, str]:
     others = [each.client_url for each in hosts if each != host]
-    ours = {
+    extra = {
         "NODE": host.name,
         "MEMBER": host.name,
         "PEER": host.peer_url,
@@ -129,7 +129,7 @@ def _member_env(version: str, host: Host, hosts: tuple[Host, ...]) -> dict[str, 
         "ETCD_HEARTBEAT_INTERVAL": "250",
         "ETCD_ELECTION_TIMEOUT": "1250",
     }
-    return etcd_env(version, host, hosts, POD_CERTS) | ours
+    return etcd_env(version, host, hosts, POD_CERTS) | extra
 
 
 def _etcd(
@@ -138,14 +138,14 @@ def _etcd(
     mounts = {"resource-dir": f"{RESOURCES}/etcd-pod-{revision}", "cert-dir": ETCD_CERTS, "data-dir": DATA}
     if not revision:
         mounts = {"cert-dir": ETCD_CERTS, "data-dir": DATA, "backup-dir": "/var/lib/etcd-backup"}
-    inside = mounts | {"resource-dir": RESOURCES, "cert-dir": POD_CERTS}
+    mount_paths = mounts | {"resource-dir": RESOURCES, "cert-dir": POD_CERTS}
     containers = [
         {
             "name": name,
             "image": image(version, "etcd"),
             "command": ["/bin/sh", "-c", script],
             "env": [{"name": key, "value": value} for key, value in env.items()],
-            "volumeMounts": [{"name": volume, "mountPath": inside[volume]} for volume in mounts],
+            "volumeMounts": [{"name": volume, "mountPath": mount_paths[volume]} for volume in mounts],
         }
         for name, script in scripts.items()
     ]
@@ -157,23 +157,23 @@ def apiserver_pod(
     version: str, revision: int, host: Host, hosts: tuple[Host, ...], *, encryption: bool, reason: str = ""
 ) -> dict[str, Any]:
     """Return the API server's pod. Ours takes flags; a real one reads most settings from a configuration file."""
-    own, shared = RESOURCES, POD_CERTS
+    resources, certs = RESOURCES, POD_CERTS
     others = [each.client_url for each in hosts if each != host]
     flags = {
         "advertise-address": host.address,
-        "client-ca-file": f"{shared}/configmaps/client-ca/ca-bundle.crt",
-        "etcd-cafile": f"{own}/configmaps/etcd-serving-ca/ca-bundle.crt",
-        "etcd-certfile": f"{own}/secrets/etcd-client/tls.crt",
-        "etcd-keyfile": f"{own}/secrets/etcd-client/tls.key",
+        "client-ca-file": f"{certs}/configmaps/client-ca/ca-bundle.crt",
+        "etcd-cafile": f"{resources}/configmaps/etcd-serving-ca/ca-bundle.crt",
+        "etcd-certfile": f"{resources}/secrets/etcd-client/tls.crt",
+        "etcd-keyfile": f"{resources}/secrets/etcd-client/tls.key",
         "etcd-prefix": "kubernetes.io",
         "etcd-servers": ",".join([host.client_url, *others]),
         "node-monitor-grace-period": f"{NODE_GRACE_S}s",
         "secure-port": str(API_PORT),
-        "tls-cert-file": f"{shared}/secrets/serving/tls.crt",
-        "tls-private-key-file": f"{shared}/secrets/serving/tls.key",
+        "tls-cert-file": f"{certs}/secrets/serving/tls.crt",
+        "tls-private-key-file": f"{certs}/secrets/serving/tls.key",
     }
     if encryption:
-        flags["encryption-provider-config"] = f"{own}/secrets/encryption-config/encryption-config"
+        flags["encryption-provider-config"] = f"{resources}/secrets/encryption-config/encryption-config"
     command = ["kube-apiserver", *(f"--{name}={value}" for name, value in flags.items())]
     return _component("kube-apiserver", version, revision, command, API_CERTS, reason)
 
@@ -187,9 +187,9 @@ def _component(
     component: str, version: str, revision: int, command: list[str], certs: str, reason: str
 ) -> dict[str, Any]:
     mounts = {"resource-dir": f"{RESOURCES}/{component}-pod-{revision}", "cert-dir": certs}
-    inside = [{"name": "resource-dir", "mountPath": RESOURCES}, {"name": "cert-dir", "mountPath": POD_CERTS}]
+    volume_mounts = [{"name": "resource-dir", "mountPath": RESOURCES}, {"name": "cert-dir", "mountPath": POD_CERTS}]
     containers = [
-        {"name": name, "image": image(version, component), "command": run, "volumeMounts": inside}
+        {"name": name, "image": image(version, component), "command": run, "volumeMounts": volume_mounts}
         for name, run in [(component, command)]
         + [(sidecar, ["/bin/sh", "-c", _SLEEP]) for sidecar in _SIDECARS[component]]
     ]

@@ -79,8 +79,8 @@ class Reporter(threading.Thread):
             if pod.get("spec", {}).get("nodeName") == self.node
         }
         for (namespace, name), pod in wanted.items():
-            seen = existing.get((namespace, name))
-            if seen is None or any(_field(seen, part) != _field(pod, part) for part in ("status", "uid")):
+            current = existing.get((namespace, name))
+            if current is None or any(_field(current, part) != _field(pod, part) for part in ("status", "uid")):
                 api.store(f"/api/v1/namespaces/{namespace}/pods", pod, status=True)
         for namespace, name in existing.keys() - wanted.keys():
             api.ask("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")

@@ -60,9 +60,9 @@ def started(container: Container) -> tuple[Container, "subprocess.Popen[bytes]"]
         if argv[-1].startswith(_SLEEP) and container.name != "etcdctl":
             command = argv  # nothing execs into it, so skip the slow mounts
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-    running = Container(**{**asdict(container), "pid": process.pid})
-    note(running)
-    return running, process
+    launched = Container(**{**asdict(container), "pid": process.pid})
+    note(launched)
+    return launched, process
 
 
 def note(container: Container) -> None:
@@ -70,8 +70,8 @@ def note(container: Container) -> None:
     path = RECORDS / f"{container.id}.json"
     path.with_suffix(".new").write_text(json.dumps(asdict(container)))
     path.with_suffix(".new").rename(path)
-    each = container
-    line = (each.id, each.name, each.pod, each.namespace, each.uid, str(each.attempt), str(each.pid), each.image)
+    identity = (container.id, container.name, container.pod, container.namespace, container.uid)
+    line = (*identity, str(container.attempt), str(container.pid), container.image)
     path.with_suffix(".new").write_text("\t".join(line))
     path.with_suffix(".new").rename(path.with_suffix(".line"))
 
@@ -90,18 +90,18 @@ def containers() -> list[Container]:
     found = []
     for path in RECORDS.glob("*.json"):
         try:
-            found.append(_recorded(path))
+            found.append(_read_record(path))
         except FileNotFoundError:
             continue
     return sorted(found, key=lambda each: each.id)
 
 
 @cache
-def _recorded(path: Path) -> Container:
+def _read_record(path: Path) -> Container:
     """Read a container's record, which never changes."""
-    read: dict[str, Any] = json.loads(path.read_text())
-    pairs = tuple((str(one), str(other)) for one, other in read["mounts"])
-    return Container(**{**read, "argv": tuple(read["argv"]), "mounts": pairs})
+    record: dict[str, Any] = json.loads(path.read_text())
+    pairs = tuple((str(source), str(target)) for source, target in record["mounts"])
+    return Container(**{**record, "argv": tuple(record["argv"]), "mounts": pairs})
 
 
 def end(container: Container, number: int) -> None:

@@ -49,15 +49,15 @@ def seeded(
 ) -> Iterator[tuple[bytes, bytes]]:
     """Yield the etcd keys and values. `age` is how long ago the cluster was installed."""
     created = (datetime.now(UTC) - age).strftime("%Y-%m-%dT%H:%M:%SZ")
-    for word, namespace, value in _objects(version, hosts, platform, created, encrypted):
-        yield _pair(named(word), namespace, value, created)
+    for resource, namespace, value in _objects(version, hosts, platform, created, encrypted):
+        yield _etcd_entry(named(resource), namespace, value, created)
     for name, pair in secrets.items():
-        yield _pair(named("secret"), "openshift-etcd", secret(name, pair), created)
+        yield _etcd_entry(named("secret"), "openshift-etcd", secret(name, pair), created)
 
 
-def _pair(kind: Kind, namespace: str, value: Object, created: str) -> tuple[bytes, bytes]:
-    own = {"uid": str(uuid.uuid4()), "creationTimestamp": created}
-    metadata = {**own, **value["metadata"]} | ({"namespace": namespace} if namespace else {})
+def _etcd_entry(kind: Kind, namespace: str, value: Object, created: str) -> tuple[bytes, bytes]:
+    defaults = {"uid": str(uuid.uuid4()), "creationTimestamp": created}
+    metadata = {**defaults, **value["metadata"]} | ({"namespace": namespace} if namespace else {})
     if kind.custom:
         metadata.setdefault("generation", 1)
     complete = {"apiVersion": kind.api_version, "kind": kind.name, **value, "metadata": metadata}
@@ -95,9 +95,9 @@ def _objects(
         }
         yield "clusteroperator", "", {"metadata": {"name": name}, "spec": {}, "status": status}
     yield from _static_pods(hosts, created, encrypted=encrypted)
-    for word in ("openshiftapiservers", "authentications.operator.openshift.io"):
+    for resource in ("openshiftapiservers", "authentications.operator.openshift.io"):
         status = {"conditions": [_encryption(created, encrypted)]}
-        yield word, "", {"metadata": {"name": "cluster"}, "spec": {"managementState": "Managed"}, "status": status}
+        yield resource, "", {"metadata": {"name": "cluster"}, "spec": {"managementState": "Managed"}, "status": status}
     for host in hosts:
         yield "node", "", node(host)
         if platform != "None":
@@ -106,8 +106,10 @@ def _objects(
 
 def _static_pods(hosts: tuple[Host, ...], created: str, *, encrypted: bool) -> Iterator[tuple[str, str, Object]]:
     for component in COMPONENTS:
-        at = f"{len(hosts)} nodes are at revision {FIRST_REVISION}"
-        conditions = [condition("NodeInstallerProgressing", "False", "AllNodesAtLatestRevision", at, created)]
+        revision_message = f"{len(hosts)} nodes are at revision {FIRST_REVISION}"
+        conditions = [
+            condition("NodeInstallerProgressing", "False", "AllNodesAtLatestRevision", revision_message, created)
+        ]
         if component == "etcd":
             message = f"{len(hosts)} members are available"
             conditions.append(condition("EtcdMembersAvailable", "True", "EtcdQuorate", message, created))
@@ -126,11 +128,11 @@ def _encryption(created: str, encrypted: bool) -> Object:
 
 
 def _cluster_version(version: str, created: str) -> Object:
-    done = {"state": "Completed", "version": version, "startedTime": created, "completionTime": created}
+    update = {"state": "Completed", "version": version, "startedTime": created, "completionTime": created}
     conditions = [("Available", "True"), ("Progressing", "False"), ("Failing", "False")]
     status = {
         "desired": {"version": version, "image": "quay.io/openshift-release-dev/ocp-release@sha256:0"},
-        "history": [done],
+        "history": [update],
         "conditions": [condition(kind, value, since=created) for kind, value in conditions],
     }
     return {"metadata": {"name": "version"}, "spec": {"clusterID": str(uuid.uuid4())}, "status": status}

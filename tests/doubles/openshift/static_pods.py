@@ -21,16 +21,16 @@ class StaticPodOperator:
     def __init__(self, component: str, cluster: OpenShiftCluster, knobs: Knobs) -> None:
         self.component, self.cluster, self.knobs = component, cluster, knobs
         self.kind, self.namespace = named(CUSTOM[component]), f"openshift-{component}"
-        self._since: dict[tuple[str, int], float] = {}
-        self._seen: Object = {}
+        self._step_started: dict[tuple[str, int], float] = {}
+        self._last_synced: Object = {}
         self._resync_at = 0.0
         self.busy = False
 
     def sync(self, api: Api) -> None:
         value = api.get(self.kind, "", "cluster")
-        if value != self._seen or time.monotonic() >= self._resync_at:
+        if value != self._last_synced or time.monotonic() >= self._resync_at:
             self.busy = self.reconcile(api, value)
-            self._seen, self._resync_at = value, time.monotonic() + (0 if self.busy else RESYNC_S)
+            self._last_synced, self._resync_at = value, time.monotonic() + (0 if self.busy else RESYNC_S)
 
     def reconcile(self, api: Api, value: Object) -> bool:
         """Take the next step towards the desired state. Return whether more steps follow."""
@@ -40,15 +40,15 @@ class StaticPodOperator:
         current = {name: current.get(name, 0) for name in nodes}
         inputs = self.inputs(api, value, nodes)
         blocked = self.blocked(api, value)
-        before = self._stored_inputs(api, latest)
+        stored = self._stored_inputs(api, latest)
         rolling = any(each != latest for each in current.values())
-        if before is None:
+        if stored is None:
             self._store_inputs(api, latest, inputs)
-        elif before != inputs and not blocked and (not rolling or before["reason"] != inputs["reason"]):
+        elif stored != inputs and not blocked and (not rolling or stored["reason"] != inputs["reason"]):
             latest += 1
             self._store_inputs(api, latest, inputs)
-        self._roll(api, nodes, current, latest, inputs["reason"])
-        self._report(api, value, current, latest, blocked if before and before != inputs else "")
+        self._roll_out(api, nodes, current, latest, inputs["reason"])
+        self._report(api, value, current, latest, blocked if stored and stored != inputs else "")
         return any(ready and current[name] != latest for name, ready in nodes.items())
 
     def inputs(self, api: Api, value: Object, nodes: dict[str, bool]) -> dict[str, str]:  # noqa: ARG002
@@ -65,35 +65,35 @@ class StaticPodOperator:
 
     def _stored_inputs(self, api: Api, number: int) -> dict[str, str] | None:
         try:
-            found = api.get(named("configmap"), self.namespace, f"revision-status-{number}")
+            config_map = api.get(named("configmap"), self.namespace, f"revision-status-{number}")
         except RefusedError as error:
             if error.reason != "NotFound":
                 raise
             return None
-        return dict(found.get("data") or {})
+        return dict(config_map.get("data") or {})
 
     def _store_inputs(self, api: Api, number: int, inputs: dict[str, str]) -> None:
         metadata = {"name": f"revision-status-{number}"}
         ensure(api, named("configmap"), self.namespace, {"metadata": metadata})
         api.patch(named("configmap"), self.namespace, metadata["name"], {"data": inputs})
 
-    def _roll(self, api: Api, nodes: dict[str, bool], current: dict[str, int], latest: int, reason: str) -> None:
+    def _roll_out(self, api: Api, nodes: dict[str, bool], current: dict[str, int], latest: int, reason: str) -> None:
         """Advance the rollout on the next ready host. Hosts that are not ready are skipped until they are."""
         if self.component in self.knobs.stuck:
             return
         for name, ready in nodes.items():
             if current[name] == latest or not ready or name not in {node.name for node in self.cluster.nodes}:
                 continue
-            since = self._since.setdefault((name, latest), time.monotonic())
+            since = self._step_started.setdefault((name, latest), time.monotonic())
             if time.monotonic() - since < self.knobs.slow_s:
                 return
-            if not self._installed(name, latest, reason):
+            if not self._is_installed(name, latest, reason):
                 self.cluster.install(self.cluster.node(name), self.component, latest, reason)
             elif self._is_serving(api, name, latest) and self.done(name):
                 current[name] = latest
             return
 
-    def _installed(self, name: str, number: int, reason: str) -> bool:
+    def _is_installed(self, name: str, number: int, reason: str) -> bool:
         node, cluster = self.cluster.node(name), self.cluster
         _, wanted = revision(cluster.release, cluster.signers, self.component, number, node.host, cluster.hosts, reason)
         path = node.path(f"{MANIFESTS}/{self.component}-pod.yaml")

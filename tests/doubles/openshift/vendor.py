@@ -13,27 +13,27 @@ GENERATIONS: tuple[Generation, ...] = ("4.4", "4.6", "4.9", "4.11", "4.18")
 
 def generation_of(version: str) -> Generation:
     """Return the generation of a release such as "4.7.33"."""
-    given = _number(version)
-    return next(each for each in reversed(GENERATIONS) if _number(each) <= given)
+    release = _parse_version(version)
+    return next(each for each in reversed(GENERATIONS) if _parse_version(each) <= release)
 
 
 def minor(version: str) -> tuple[int, int]:
-    return _number(version)
+    return _parse_version(version)
 
 
 def rendered(name: str, generation: Generation) -> str:
-    lines, shown = [], [True]
+    lines, included = [], [True]
     for line in (_FOLDER / name).read_text().splitlines():
         match line.split():
             case ["#from", since]:
-                shown.append(shown[-1] and _number(generation) >= _number(since))
+                included.append(included[-1] and _parse_version(generation) >= _parse_version(since))
             case ["#until", end]:
-                shown.append(shown[-1] and _number(generation) < _number(end))
+                included.append(included[-1] and _parse_version(generation) < _parse_version(end))
             case ["#end"]:
-                shown.pop()
-            case _ if shown[-1]:
+                included.pop()
+            case _ if included[-1]:
                 lines.append(line)
-    if len(shown) != 1:
+    if len(included) != 1:
         raise ValueError(f"{name} has a section without #end")
     return "\n".join(lines) + "\n"
 
@@ -41,11 +41,11 @@ def rendered(name: str, generation: Generation) -> str:
 def vendor_scripts(generation: Generation) -> dict[str, str]:
     """Return the scripts that are installed in /usr/local/bin."""
     names = ["cluster-backup.sh", "cluster-restore.sh"]
-    if _number(generation) >= (4, 18):
+    if _parse_version(generation) >= (4, 18):
         names += ["disable-etcd.sh", "quorum-restore.sh"]
     return {name: rendered(name, generation) for name in names}
 
 
-def _number(version: str) -> tuple[int, int]:
-    major, least, *_ = version.split(".")
-    return int(major), int(least)
+def _parse_version(version: str) -> tuple[int, int]:
+    major, minor_version, *_ = version.split(".")
+    return int(major), int(minor_version)

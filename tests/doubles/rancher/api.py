@@ -78,8 +78,8 @@ class _Handler(BaseHTTPRequestHandler):
                 raise Refusal(404, "NotFound", "token not found")
             return 200, {"type": "token", "id": segments[2], "expiresAt": expires_at}
         if segments[:2] == ["v3", "settings"]:
-            found = [{"id": name, "name": name, **each} for name, each in rancher.objects[SETTINGS].items()]
-            return 200, {"type": "collection", "resourceType": "setting", "data": found}
+            settings = [{"id": name, "name": name, **each} for name, each in rancher.objects[SETTINGS].items()]
+            return 200, {"type": "collection", "resourceType": "setting", "data": settings}
         if segments[0] == "v3":
             query = {name: values[0] for name, values in parse_qs(urlsplit(self.path).query).items()}
             with rancher.lock:
@@ -101,23 +101,23 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _create(self, kind: str, body: Object) -> Object:
         existing, meta = self.rancher.kind(kind), body["metadata"]
-        own = meta.get("name") or f"{meta['generateName']}{len(existing):05}"
-        return self.rancher.put(kind, f"{meta['namespace']}/{own}", body)
+        name = meta.get("name") or f"{meta['generateName']}{len(existing):05}"
+        return self.rancher.put(kind, f"{meta['namespace']}/{name}", body)
 
     def _page(self, kind: str) -> Object:
         """Return one page of a list. The continue token is the next page's offset."""
         query = parse_qs(urlsplit(self.path).query)
-        begin = int((query.get("continue") or ["0"])[0])
+        start = int((query.get("continue") or ["0"])[0])
         size = min(int((query.get("limit") or ["100000"])[0]), self.rancher.largest_page)
         with self.rancher.lock:
-            found = list(self.rancher.kind(kind).values())
-            data = [_render(kind, each) for each in found[begin : begin + size]]
-        more = {"continue": str(begin + size)} if begin + size < len(found) else {}
+            objects = list(self.rancher.kind(kind).values())
+            data = [_render(kind, each) for each in objects[start : start + size]]
+        more = {"continue": str(start + size)} if start + size < len(objects) else {}
         return {"type": "collection", "links": {}, "resourceType": kind.removesuffix("s"), "data": data, **more}
 
-    def _send(self, status: int, data: bytes, kind: str = "application/json") -> None:
+    def _send(self, status: int, data: bytes, content_type: str = "application/json") -> None:
         self.send_response(status)
-        self.send_header("Content-Type", kind)
+        self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(data)))
         self.end_headers()
         self.wfile.write(data)
@@ -127,9 +127,9 @@ def _render(kind: str, stored: Object) -> Object:
     """Return the object with the fields that steve adds."""
     meta = stored["metadata"]
     name = "/".join(each for each in (meta.get("namespace", ""), meta["name"]) if each)
-    more = {"state": {"name": "active"}, "relationships": [], "fields": [meta["name"]]}
-    shown = {"id": name, "type": kind.removesuffix("s"), "links": {"self": f"/v1/{kind}/{name}"}}
-    return shown | stored | {"metadata": meta | more}
+    extra_metadata = {"state": {"name": "active"}, "relationships": [], "fields": [meta["name"]]}
+    envelope = {"id": name, "type": kind.removesuffix("s"), "links": {"self": f"/v1/{kind}/{name}"}}
+    return envelope | stored | {"metadata": meta | extra_metadata}
 
 
 @contextmanager

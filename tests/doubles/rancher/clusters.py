@@ -25,16 +25,23 @@ def add_cluster(
 ) -> None:
     """Add a cluster. `settings` is a provisioned cluster's rkeConfig; `conditions` maps types to (status, message)."""
     by_type = {"Connected": ("True", ""), "Ready": ("True", "")} | (conditions or {})
-    shown = [{"type": each, "status": state, "message": message} for each, (state, message) in by_type.items() if state]
+    condition_list = [
+        {"type": each, "status": state, "message": message} for each, (state, message) in by_type.items() if state
+    ]
     driver = provider if provider in ("k3s", "rke2") else "imported"
     body = {
         "spec": {"displayName": name, "internal": cluster_id == "local"},
-        "status": {"provider": provider, "driver": driver, "version": {"gitVersion": version}, "conditions": shown}
+        "status": {
+            "provider": provider,
+            "driver": driver,
+            "version": {"gitVersion": version},
+            "conditions": condition_list,
+        }
         | status,
     }
     rancher.put(MANAGED, cluster_id, body)
-    place = f"fleet-{'local' if cluster_id == 'local' else 'default'}/{name if settings is not None else cluster_id}"
+    key = f"fleet-{'local' if cluster_id == 'local' else 'default'}/{name if settings is not None else cluster_id}"
     spec = {} if settings is None else {"rkeConfig": settings, "kubernetesVersion": version}
-    rancher.put(PROVISIONED, place, {"spec": spec, "status": {"clusterName": cluster_id, "ready": True}})
+    rancher.put(PROVISIONED, key, {"spec": spec, "status": {"clusterName": cluster_id, "ready": True}})
     if downstream is not None:
         rancher.downstream[cluster_id] = downstream

@@ -26,8 +26,9 @@ STEPS = {
 class Planner:
     """The planner and its faults.
 
-    `sticks_in` is a phase that never ends, `skips` are phases that this release lacks, and `fails` is the error of a
-    snapshot or operation. Unless the cluster is `bootstrapped`, snapshot requests are silently ignored.
+    `sticks_in` is a phase that never ends, and `skips` are phases that this release lacks.
+    `fails` is the error that a snapshot or operation fails with.
+    Unless the cluster is `bootstrapped`, snapshot requests are silently ignored.
     """
 
     rancher: RancherServer
@@ -47,18 +48,18 @@ class Planner:
         if not request.startswith("GET /v1/") or self.rancher.down:
             return
         with self.rancher.lock:
-            for place in self.rancher.objects.get(CONTROL_PLANES, {}):
-                if f"{CONTROL_PLANES}/{place}" in request:
+            for key in self.rancher.objects.get(CONTROL_PLANES, {}):
+                if f"{CONTROL_PLANES}/{key}" in request:
                     for section in PHASES:
-                        self._advance(place, section)
+                        self._advance(key, section)
             for kind in STEPS:
                 for name, operation in list(self.rancher.objects.get(kind, {}).items()):
                     if f"{kind}/{name}" in request:
                         self._operate(kind, operation)
 
-    def _advance(self, place: str, section: str) -> None:
-        requested = self.rancher.objects[PROVISIONED][place]["spec"]["rkeConfig"].get(section)
-        plane = self.rancher.objects[CONTROL_PLANES][place]
+    def _advance(self, key: str, section: str) -> None:
+        requested = self.rancher.objects[PROVISIONED][key]["spec"]["rkeConfig"].get(section)
+        plane = self.rancher.objects[CONTROL_PLANES][key]
         status = plane["status"]
         if requested is None or (section == "etcdSnapshotCreate" and not self.bootstrapped):
             return
@@ -79,7 +80,7 @@ class Planner:
         status |= {section: dict(requested), f"{section}Phase": phase, "conditions": [waiting]}
         self.walked.append(phase)
         if section == "etcdSnapshotCreate" and phase == "Finished":
-            add_snapshot(self.rancher, place, f"on-demand-s1-{requested['generation']}")
+            add_snapshot(self.rancher, key, f"on-demand-s1-{requested['generation']}")
 
     def _operate(self, kind: str, operation: Object) -> None:
         status, steps = operation.setdefault("status", {}), STEPS[kind]
@@ -90,15 +91,15 @@ class Planner:
             return
         if status.get("phase") in ("Succeeded", "Failed") or (step and step == self.sticks_in):
             return
-        at = steps.index(step) + 1 if step else 0
+        index = steps.index(step) + 1 if step else 0
         if self.fails:
             failed = {"type": "Failed", "status": "True", "message": self.fails}
             operation["status"] = {"phase": "Failed", "step": steps[0], "conditions": [failed]}
-        elif at == len(steps):
+        elif index == len(steps):
             operation["status"] = {"phase": "Succeeded", "step": step}
         else:
-            operation["status"] = {"phase": "InProgress", "step": steps[at]}
-            self.walked.append(steps[at])
+            operation["status"] = {"phase": "InProgress", "step": steps[index]}
+            self.walked.append(steps[index])
 
 
 def add_snapshot(

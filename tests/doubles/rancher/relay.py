@@ -44,14 +44,14 @@ def relay(client: BaseHTTPRequestHandler, server: KubernetesApiServer, path: str
 
 def _tunnel(client: ssl.SSLSocket, server: ssl.SSLSocket) -> None:
     """Copy data in both directions until one side closes."""
-    others = {client: server, server: client}
+    peers = {client: server, server: client}
     while True:
-        ready = [each for each in others if each.pending()] or select.select(list(others), [], [], 60)[0]
+        ready = [each for each in peers if each.pending()] or select.select(list(peers), [], [], 60)[0]
         for each in ready:
             try:
                 data = each.recv(_CHUNK)
                 if not data:
                     return
-                others[each].sendall(data)
+                peers[each].sendall(data)
             except OSError:
                 return

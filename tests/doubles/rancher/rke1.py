@@ -41,13 +41,13 @@ def add_backup(
 ) -> Object:
     """Add a backup. `completed` and `created` are its conditions' statuses; `message` belongs to Completed."""
     taken = taken or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
-    where = f"https://{s3['endpoint']}/{s3['bucketName']}/" if s3 else ""
+    url_prefix = f"https://{s3['endpoint']}/{s3['bucketName']}/" if s3 else ""
     body = {
         "metadata": {"creationTimestamp": taken},
         "spec": {
             "clusterId": cluster,
             "manual": manual,
-            "filename": f"{where}{name}_{taken}.zip",
+            "filename": f"{url_prefix}{name}_{taken}.zip",
             "backupConfig": {"s3BackupConfig": s3},
         },
         "status": {
@@ -67,8 +67,8 @@ def _condition(name: str, status: str, message: str = "") -> Object:
 class Provisioner:
     """Advances by one step each time a snapshot or a cluster is requested.
 
-    `fails` is the error of both snapshots and restores. `conflicts` is the number of writes that conflict with
-    Rancher's own.
+    `fails` is the error that snapshots and restores fail with.
+    `conflicts` is the number of upcoming restore requests that fail with a write conflict.
     """
 
     rancher: RancherServer
@@ -138,14 +138,22 @@ class Provisioner:
         The next page's URL has an internal host, as behind a proxy.
         """
         stored = self.rancher.objects[BACKUPS]
-        found = sorted((_render(each) for each in stored.values()), key=lambda each: str(each["id"]))
-        found = [each for each in found if each["clusterId"] == query.get("clusterId", each["clusterId"])]
-        begin = next((at for at, each in enumerate(found) if each["id"] == query.get("marker")), 0)
-        end = begin + min(int(query.get("limit", "1000")), self.rancher.largest_page)
-        pagination: Object = {"limit": end - begin, "total": len(found)}
-        if end < len(found):
-            pagination |= {"partial": True, "next": f"https://inside.example/v3/etcdbackups?marker={found[end]['id']}"}
-        return {"type": "collection", "resourceType": "etcdBackup", "data": found[begin:end], "pagination": pagination}
+        backups = sorted((_render(each) for each in stored.values()), key=lambda each: str(each["id"]))
+        backups = [each for each in backups if each["clusterId"] == query.get("clusterId", each["clusterId"])]
+        start = next((index for index, each in enumerate(backups) if each["id"] == query.get("marker")), 0)
+        end = start + min(int(query.get("limit", "1000")), self.rancher.largest_page)
+        pagination: Object = {"limit": end - start, "total": len(backups)}
+        if end < len(backups):
+            pagination |= {
+                "partial": True,
+                "next": f"https://inside.example/v3/etcdbackups?marker={backups[end]['id']}",
+            }
+        return {
+            "type": "collection",
+            "resourceType": "etcdBackup",
+            "data": backups[start:end],
+            "pagination": pagination,
+        }
 
     def _backup_etcd(self, cluster: str, settings: Object, _: Object) -> tuple[int, object]:
         """Start a snapshot. The response is the raw Kubernetes object, unlike this API's other responses."""
@@ -162,15 +170,17 @@ class Provisioner:
         if backup["spec"]["backupConfig"]["s3BackupConfig"] and not settings["services"]["etcd"]["backupConfig"].get(
             "s3BackupConfig"
         ):
-            why = "restoring S3 backups with no cluster level S3 configuration is not supported"
-            raise Refusal(405, "MethodNotAllowed", f"{why} {request['etcdBackupId']}")
+            reason = "restoring S3 backups with no cluster level S3 configuration is not supported"
+            raise Refusal(405, "MethodNotAllowed", f"{reason} {request['etcdBackupId']}")
         config = request["restoreRkeConfig"].lower()
         if config and not backup["status"]["clusterObject"]:
             raise Refusal(405, "MethodNotAllowed", "unable to restore RKE config, backup contains no cluster object")
         if self.conflicts:
             self.conflicts -= 1
-            why = "the object has been modified; please apply your changes to the latest version and try again"
-            text = f'unable to update Cluster {cluster}: Operation cannot be fulfilled on clusters "{cluster}": {why}'
+            reason = "the object has been modified; please apply your changes to the latest version and try again"
+            text = (
+                f'unable to update Cluster {cluster}: Operation cannot be fulfilled on clusters "{cluster}": {reason}'
+            )
             raise Refusal(500, "ServerError", text, spoken=True)
         if config == "kubernetesversion":
             settings["kubernetesVersion"] = backup["status"]["kubernetesVersion"]

@@ -19,7 +19,7 @@ SETTINGS, FEATURES = "management.cattle.io.settings", "management.cattle.io.feat
 
 @dataclass
 class Refusal(Exception):  # noqa: N818 # an API response, not a local error
-    """An error response. With `spoken`, the older API first writes a line that contains only `null`."""
+    """An error response. With `spoken`, the body starts with a `null` line, as in the older API."""
 
     status: int
     code: str
@@ -27,7 +27,7 @@ class Refusal(Exception):  # noqa: N818 # an API response, not a local error
     spoken: bool = False
 
 
-def _no_older_api(method: str, segments: list[str], query: dict[str, str], body: Object) -> tuple[int, object]:
+def _v3_not_found(method: str, segments: list[str], query: dict[str, str], body: Object) -> tuple[int, object]:
     """Respond as Rancher 2.12 and later do to requests for RKE1's kinds."""
     del method, segments, query, body
     raise Refusal(404, "NotFound", "not found")
@@ -38,10 +38,12 @@ class RancherServer:
     """The server's state.
 
     `tokens` maps valid tokens to their expiry times. `downstream` maps cluster ids to API servers, and `disconnected`
-    to the HTTP status returned while the cluster's agent is disconnected. `page`, if set, is the response to every
-    request, like a proxy's sign-in page. `down` responds like a proxy in front of a stopped Rancher. The next `lost`
-    changes are applied, but their responses are lost. `on_request` is called on every request, to simulate progress.
-    `v3` handles the older API, except for tokens.
+    to the HTTP status returned while the cluster's agent is disconnected.
+
+    `page`, if set, is the response to every request, like a proxy's sign-in page. `down` responds like a proxy in
+    front of a stopped Rancher. `lost` is the number of upcoming writes that are applied but get a 502.
+
+    `on_request` is called on every request, to simulate progress. `v3` handles the older API, except for tokens.
     """
 
     authority: CertificateAuthority = field(default_factory=issue_ca)
@@ -54,11 +56,11 @@ class RancherServer:
     lost: int = 0
     largest_page: int = 1000
     on_request: Callable[[str], object] = lambda _: None
-    v3: Callable[[str, list[str], dict[str, str], Object], tuple[int, object]] = _no_older_api
+    v3: Callable[[str, list[str], dict[str, str], Object], tuple[int, object]] = _v3_not_found
     requests: list[str] = field(default_factory=list)
     url: str = ""
     lock: RLock = field(default_factory=RLock)
-    _versions: int = 100
+    _resource_version: int = 100
 
     def __post_init__(self) -> None:
         """Add the settings and the feature flag for imported clusters, with Rancher 2.15's defaults."""
@@ -74,10 +76,10 @@ class RancherServer:
         """Return whether Rancher runs operations on this imported cluster."""
         setting = self.objects[SETTINGS]["imported-cluster-day2-ops-enabled"]
         managed = self.objects.get("management.cattle.io.clusters", {}).get(cluster, {"metadata": {}})
-        own = managed["metadata"].get("annotations", {}).get("rancher.io/operations-enabled", "system-default")
+        annotation = managed["metadata"].get("annotations", {}).get("rancher.io/operations-enabled", "system-default")
         default = (setting["value"] or setting["default"]) == "true"
         feature = self.objects[FEATURES]["imported-day-2-ops"]["spec"]["value"]
-        return feature is not False and {"true": True, "false": False}.get(own, default)
+        return feature is not False and {"true": True, "false": False}.get(annotation, default)
 
     @property
     def access(self) -> KubernetesAccess:
@@ -91,11 +93,11 @@ class RancherServer:
     def put(self, kind: str, name: str, body: Object) -> Object:
         """Store an object with a new resourceVersion, as Rancher's API server does. `name` is "namespace/name"."""
         with self.lock:
-            self._versions += 1
-            namespace, _, own = name.rpartition("/")
+            self._resource_version += 1
+            namespace, _, short_name = name.rpartition("/")
             stored: Object = json.loads(json.dumps(body))
             meta = stored.setdefault("metadata", {})
-            meta |= {"name": own, "resourceVersion": str(self._versions)} | (
+            meta |= {"name": short_name, "resourceVersion": str(self._resource_version)} | (
                 {"namespace": namespace} if namespace else {}
             )
             self.objects.setdefault(kind, {})[name] = stored
@@ -107,6 +109,6 @@ class RancherServer:
             if existing is None:
                 raise Refusal(404, "NotFound", f'{kind} "{name}" not found')
             if body["metadata"].get("resourceVersion") != existing["metadata"]["resourceVersion"]:
-                why = "the object has been modified; please apply your changes to the latest version and try again"
-                raise Refusal(409, "Conflict", f'Operation cannot be fulfilled on {kind} "{name}": {why}')
+                reason = "the object has been modified; please apply your changes to the latest version and try again"
+                raise Refusal(409, "Conflict", f'Operation cannot be fulfilled on {kind} "{name}": {reason}')
             return self.put(kind, name, body | {"status": existing.get("status", {})})

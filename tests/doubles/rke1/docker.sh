@@ -9,7 +9,7 @@ missing() {
 	exit 1
 }
 
-unknown() {
+unsupported_call() {
 	echo "this stand-in does not support: $*" >&2
 	exit 125
 }
@@ -18,7 +18,7 @@ runs() { # NAME: sets pid
 	{ read -r pid <"/run/docker/$1"; } 2>/dev/null && kill -0 "$pid" 2>/dev/null
 }
 
-known() { # NAME
+require_container() { # NAME
 	[ -d "$home/$1" ] || missing "$1"
 }
 
@@ -38,18 +38,18 @@ status_of() { # NAME
 }
 
 start() { # NAME
-	known "$1"
+	require_container "$1"
 	runs "$1" || : >"$home/$1/start"
 	tries=0
 	until runs "$1"; do
 		tries=$((tries + 1))
-		[ $tries -lt 100 ] || { echo "Error response from daemon: $1 does not start" >&2 && exit 1; }
+		[ $tries -lt 100 ] || { echo "Error response from daemon: $1 did not start" >&2 && exit 1; }
 		sleep 0.05
 	done
 }
 
 stop() { # NAME SECONDS: sends SIGTERM, then SIGKILL
-	known "$1"
+	require_container "$1"
 	rm -f "$home/$1/start" # the daemon may have started it before reading the request
 	: >"$home/$1/stopped"
 	runs "$1" || return 0
@@ -62,7 +62,7 @@ stop() { # NAME SECONDS: sends SIGTERM, then SIGKILL
 	done
 }
 
-each_of() { # VERB [-t SECONDS] NAME...: like docker, one at a time, printing each name when done
+for_each_container() { # VERB [-t SECONDS] NAME...: like docker, one at a time, printing each name when done
 	verb=$1 seconds=10
 	shift
 	[ "$1" != -t ] || { seconds=$2 && shift 2; }
@@ -89,7 +89,7 @@ run() { # -d --name NAME --restart POLICY [--network host] [--pid host] [-v FROM
 			[ "${mount%:*}" = "${mount#*:}" ] || mounts="$mounts mkdir -p ${mount#*:} && mount --bind ${mount%:*} ${mount#*:} &&"
 			shift
 			;;
-		-*) unknown run "$@" ;;
+		-*) unsupported_call run "$@" ;;
 		*) break ;;
 		esac
 		shift
@@ -131,7 +131,7 @@ ps)
 		! runs "$name" || id_of "$name"
 		;;
 	*'--filter label='*) ;; # RKE1's containers have no Kubernetes labels
-	*) unknown "$@" ;;
+	*) unsupported_call "$@" ;;
 	esac
 	;;
 inspect)
@@ -146,12 +146,12 @@ inspect)
 		echo "$(runs "$name" && echo true || echo false) $(cat "$home/$name/policy")"
 		;;
 	*'{{.State.Status}}'*) status_of "$name" ;;
-	*) unknown "$@" ;;
+	*) unsupported_call "$@" ;;
 	esac
 	;;
-start | stop | restart) each_of "$@" ;;
+start | stop | restart) for_each_container "$@" ;;
 update)
-	known "$3"
+	require_container "$3"
 	policy=${2#--restart=}
 	case $policy in
 	no | always | unless-stopped) echo "$policy:0" >"$home/$3/policy" ;;
@@ -163,18 +163,18 @@ update)
 image) grep -qsxF "$3" $images || { echo "Error: No such image: $3" >&2 && exit 1; } ;;
 create) echo "5f1c0e2ab7d9" ;;
 cp)
-	[ "$2" = 5f1c0e2ab7d9:/usr/local/bin ] || unknown "$@"
+	[ "$2" = 5f1c0e2ab7d9:/usr/local/bin ] || unsupported_call "$@"
 	mkdir "$3" && ln -s /opt/etcd/etcd /opt/etcd/etcdctl /opt/etcd/etcdutl "$3"
 	;;
 rm) echo "$2" ;;
 exec)
 	shift
-	given=
-	while [ "$1" = -e ]; do given="$given $2" && shift 2; done
+	exec_env=
+	while [ "$1" = -e ]; do exec_env="$exec_env $2" && shift 2; done
 	if [ "$1" != "$(id_of etcd)" ] || ! runs etcd; then missing "$1"; fi
 	shift
 	# shellcheck disable=SC2046,SC2086 # one word each
-	exec nsenter --target "$pid" --mount env -i PATH=/opt/etcd GOMAXPROCS=1 $(cat $home/etcd/environment) $given "$@"
+	exec nsenter --target "$pid" --mount env -i PATH=/opt/etcd GOMAXPROCS=1 $(cat $home/etcd/environment) $exec_env "$@"
 	;;
-*) unknown "$@" ;;
+*) unsupported_call "$@" ;;
 esac

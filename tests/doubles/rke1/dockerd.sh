@@ -6,17 +6,17 @@
 #     run       its program          policy    "POLICY:RETRIES"
 #     details   inspect's output     stopped   exists after a manual stop; the file `start` requests a start
 #   /run/docker/NAME   the process that runs in it
-home=/var/lib/docker/containers began=""
+home=/var/lib/docker/containers daemon_started=""
 
 runs() { # NAME
 	{ read -r pid <"/run/docker/$1"; } 2>/dev/null && kill -0 "$pid" 2>/dev/null
 }
 
-begins() { # FOLDER: succeeds if the container should be started now
+should_start() { # FOLDER: succeeds if the container should be started now
 	[ ! -e "$1/start" ] || return 0
 	read -r policy <"$1/policy"
 	case $policy in
-	always:*) [ -z "$began" ] || [ ! -e "$1/stopped" ] ;;
+	always:*) [ -z "$daemon_started" ] || [ ! -e "$1/stopped" ] ;;
 	unless-stopped:* | on-failure:*) [ ! -e "$1/stopped" ] ;;
 	*) return 1 ;;
 	esac
@@ -25,12 +25,12 @@ begins() { # FOLDER: succeeds if the container should be started now
 mkdir -p /run/docker
 while :; do
 	for each in "$home"/*; do
-		if runs "${each##*/}" || ! begins "$each"; then continue; fi
+		if runs "${each##*/}" || ! should_start "$each"; then continue; fi
 		rm -f "$each/start" "$each/stopped"
 		setsid "$each/run" </dev/null >>"/var/log/${each##*/}.log" 2>&1 &
 		echo $! >"/run/docker/${each##*/}"
 	done
-	[ -n "$began" ] || : >/run/docker.sock
-	began=yes
+	[ -n "$daemon_started" ] || : >/run/docker.sock
+	daemon_started=yes
 	sleep 0.1
 done

@@ -114,16 +114,18 @@ class RkeNode(Machine):
             "ETCD_HEARTBEAT_INTERVAL": "250",
             "ETCD_ELECTION_TIMEOUT": "1250",
         }
-        flags = ("--client-cert-auth", "--peer-client-cert-auth", *_arguments(_etcd(self, initial)))
+        flags = ("--client-cert-auth", "--peer-client-cert-auth", *_arguments(_etcd_flags(self, initial)))
         env_flags = [word for name, value in variables.items() for word in ("-e", f"{name}={value}")]
         data = ("-v", f"{DATA}:{SEEN}")
-        self._container("etcd", *env_flags, *data, *kubernetes, _ETCD_IMAGE, "/usr/local/bin/etcd", *flags)
-        own = (*kubernetes, "-v", "/usr:/usr:ro", "-v", "/opt:/opt:ro", _KUBERNETES_IMAGE)
-        server = ("kube-apiserver", *_arguments(_api_server(self, etcd_servers)))
-        self._container("kube-apiserver", *own, f"{_PROGRAMS}/kube-apiserver", *server)
+        self._run_container("etcd", *env_flags, *data, *kubernetes, _ETCD_IMAGE, "/usr/local/bin/etcd", *flags)
+        shared = (*kubernetes, "-v", "/usr:/usr:ro", "-v", "/opt:/opt:ro", _KUBERNETES_IMAGE)
+        server = ("kube-apiserver", *_arguments(_api_server_flags(self, etcd_servers)))
+        self._run_container("kube-apiserver", *shared, f"{_PROGRAMS}/kube-apiserver", *server)
         for name in CONTAINERS[2:5]:
-            self._container(name, *own, f"{_PROGRAMS}/{name}")
-        self._container("kubelet", "--pid", "host", *own, f"{_PROGRAMS}/kubelet", f"--hostname-override={self.name}")
+            self._run_container(name, *shared, f"{_PROGRAMS}/{name}")
+        self._run_container(
+            "kubelet", "--pid", "host", *shared, f"{_PROGRAMS}/kubelet", f"--hostname-override={self.name}"
+        )
 
     def containers(self) -> dict[str, str]:
         """Return whether each container is running, and its restart policy: "true always:0"."""
@@ -138,7 +140,7 @@ class RkeNode(Machine):
         """Return whether the container is running. False while Docker itself is not up yet."""
         return self._docker_is_up() and self.containers()[container].startswith("true ")
 
-    def _container(self, name: str, *arguments: str) -> None:
+    def _run_container(self, name: str, *arguments: str) -> None:
         self.run("docker", "run", "-d", "--name", name, "--restart", "always", "--network", "host", *arguments)
 
     def _docker_is_up(self) -> bool:
@@ -153,7 +155,7 @@ def _arguments(settings: Mapping[str, str]) -> tuple[str, ...]:
     return tuple(f"--{name}={value}" for name, value in settings.items())
 
 
-def _etcd(node: RkeNode, initial: str) -> dict[str, str]:
+def _etcd_flags(node: RkeNode, initial: str) -> dict[str, str]:
     return {
         "name": node.member.name,
         "data-dir": f"{SEEN}/",
@@ -164,13 +166,13 @@ def _etcd(node: RkeNode, initial: str) -> dict[str, str]:
         "initial-cluster": initial,
         "initial-cluster-token": "etcd-cluster-1",
         "initial-cluster-state": "new",
-        **{f"{side}trusted-ca-file": f"{SSL}/kube-ca.pem" for side in ("", "peer-")},
-        **{f"{side}cert-file": f"{SSL}/{node.certificate}.pem" for side in ("", "peer-")},
-        **{f"{side}key-file": f"{SSL}/{node.certificate}-key.pem" for side in ("", "peer-")},
+        **{f"{prefix}trusted-ca-file": f"{SSL}/kube-ca.pem" for prefix in ("", "peer-")},
+        **{f"{prefix}cert-file": f"{SSL}/{node.certificate}.pem" for prefix in ("", "peer-")},
+        **{f"{prefix}key-file": f"{SSL}/{node.certificate}-key.pem" for prefix in ("", "peer-")},
     }
 
 
-def _api_server(node: RkeNode, etcd_servers: str) -> dict[str, str]:
+def _api_server_flags(node: RkeNode, etcd_servers: str) -> dict[str, str]:
     return {
         "etcd-servers": etcd_servers,
         "etcd-cafile": f"{SSL}/kube-ca.pem",
@@ -211,9 +213,9 @@ def _hosts(folder: Path, public_key: str, count: int, docker: Path | None = None
 def new_hosts(folder: Path, count: int) -> Iterator[tuple[RkeNode, ...]]:
     """Start nodes that have only the Docker double installed."""
     nodes = _hosts(folder, "", count)
-    with ExitStack() as up:
+    with ExitStack() as stack:
         for node in nodes:
-            up.callback(node.stop)
+            stack.callback(node.stop)
             node.launch()
         for node in nodes:
             node.wait_until_up()
@@ -228,15 +230,15 @@ def rke_cluster(
     nodes = _hosts(folder, public_key, members, docker)
     authority = issue_ca("kube-ca")
     initial = restore_members(folder, snapshot, [node.member for node in nodes])
-    own = authority.issue_client()
-    tls = EtcdTls.model_validate({"ca": authority.certificate, "cert": own.certificate, "key": own.key})
+    client_pair = authority.issue_client()
+    tls = EtcdTls.model_validate({"ca": authority.certificate, "cert": client_pair.certificate, "key": client_pair.key})
     cluster = RkeCluster(nodes, tls, rke_state(authority, [node.address for node in nodes]))
-    with ExitStack() as up:
+    with ExitStack() as stack:
         for node in nodes:
             node.install(authority)
-            up.callback(node.stop)
+            stack.callback(node.stop)
             if docker:
-                up.callback(node.remove_containers)
+                stack.callback(node.remove_containers)
             node.launch()
         for node in nodes:
             node.wait_until_up()

@@ -31,7 +31,7 @@ class RkeError(Exception):
 
 
 def rke(reachable: Sequence[RkeNode], folder: Path, arguments: Sequence[str]) -> None:
-    """Run the program with `arguments`. `reachable` are all hosts that exist."""
+    """Run the program with `arguments`. Hosts that are not in `reachable` count as down."""
     if list(arguments[:2]) != ["etcd", "snapshot-restore"] or "--use-local-state" not in arguments:
         raise RkeError(f"this stand-in does not support: {' '.join(arguments)}")
     options = dict(pairwise(arguments))
@@ -42,30 +42,30 @@ def rke(reachable: Sequence[RkeNode], folder: Path, arguments: Sequence[str]) ->
         raise RkeError(f"[state] Can not find RKE state file: open {state}: no such file or directory")
     release, images = settings.get("kubernetes_version"), settings.get("system_images", {})
     if release not in _RELEASES and not images.get("etcd"):
-        why = "is an unsupported Kubernetes version and system images are not populated: etcd image is not populated"
-        raise RkeError(f"{release} {why}")
+        reason = "is an unsupported Kubernetes version and system images are not populated: etcd image is not populated"
+        raise RkeError(f"{release} {reason}")
     saved = json.loads(state.read_text())
     state.write_text(json.dumps(saved | {"currentState": {}}))
-    hosts = _reached(reachable, [each["address"] for each in settings["nodes"] if "etcd" in each["role"]])
+    hosts = _reachable_hosts(reachable, [each["address"] for each in settings["nodes"] if "etcd" in each["role"]])
     authority = authority_in(saved)
     for host in hosts:
         host.install(authority)
-    found = [path for host in hosts if (path := host.path(f"{SNAPSHOTS}/{options['--name']}")).is_file()]
-    if not found:
+    snapshots = [path for host in hosts if (path := host.path(f"{SNAPSHOTS}/{options['--name']}")).is_file()]
+    if not snapshots:
         raise RkeError("failed to start backup server on all etcd nodes")
-    initial = restore_members(folder, found[0].read_bytes(), [host.member for host in hosts])
+    initial = restore_members(folder, snapshots[0].read_bytes(), [host.member for host in hosts])
     for host in hosts:
         host.run_containers(initial, ",".join(each.endpoint for each in hosts))
 
 
-def _reached(reachable: Sequence[RkeNode], addresses: Sequence[str]) -> list[RkeNode]:
+def _reachable_hosts(reachable: Sequence[RkeNode], addresses: Sequence[str]) -> list[RkeNode]:
     by_address = {host.address: host for host in reachable}
     for address in addresses:
         if address not in by_address:
             _LOG.warning("Failed to set up SSH tunneling for host [%s]: no route to host", address)
             _LOG.warning("Removing host [%s] from node lists", address)
-    found = [by_address[address] for address in addresses if address in by_address]
-    if not found:
-        why = f"failed to connect to the following etcd host(s) [{' '.join(addresses)}]"
-        raise RkeError(f"Cluster must have at least one etcd plane host: {why}")
-    return found
+    hosts = [by_address[address] for address in addresses if address in by_address]
+    if not hosts:
+        reason = f"failed to connect to the following etcd host(s) [{' '.join(addresses)}]"
+        raise RkeError(f"Cluster must have at least one etcd plane host: {reason}")
+    return hosts

@@ -14,19 +14,19 @@ def violations(blocks: list[dict[str, Any]], limit: int = 50) -> Iterator[str]:
     if len(blocks) > limit:
         yield f"{len(blocks)} blocks"
     for number, block in enumerate(blocks):
-        for fault in _block(block):
+        for fault in _block_violations(block):
             yield f"block {number} ({block.get('type')}): {fault}"
 
 
-def _block(block: dict[str, Any]) -> Iterator[str]:
+def _block_violations(block: dict[str, Any]) -> Iterator[str]:
     kind = block.get("type")
     if kind in ("section", "header"):
-        yield from _text(block.get("text"), _MAX_LENGTHS[kind])
+        yield from _text_violations(block.get("text"), _MAX_LENGTHS[kind])
     elif kind == "context":
         if not 1 <= len(block["elements"]) <= 10:
             yield f"{len(block['elements'])} elements"
         for element in block["elements"]:
-            yield from _text(element, _MAX_LENGTHS[kind])
+            yield from _text_violations(element, _MAX_LENGTHS[kind])
     elif kind == "actions":
         if not 1 <= len(block["elements"]) <= 25:
             yield f"{len(block['elements'])} elements"
@@ -34,27 +34,27 @@ def _block(block: dict[str, Any]) -> Iterator[str]:
         if len(set(names)) < len(names):
             yield "two elements have the same action_id"
         for element in block["elements"]:
-            yield from _button(element)
+            yield from _button_violations(element)
     elif kind == "input":
-        yield from _text(block.get("label"), 2000, "plain_text")
+        yield from _text_violations(block.get("label"), 2000, "plain_text")
         if len(block.get("block_id", "")) > 255:
             yield "its block_id is too long"
     else:
         yield "unknown block type"
 
 
-def _button(button: dict[str, Any]) -> Iterator[str]:
-    yield from _text(button.get("text"), 75, "plain_text")
+def _button_violations(button: dict[str, Any]) -> Iterator[str]:
+    yield from _text_violations(button.get("text"), 75, "plain_text")
     if len(button.get("value", "")) > 2000 or len(button["action_id"]) > 255:
         yield "value or action_id is too long"
     if button.get("style", "primary") not in ("primary", "danger"):
         yield "unknown button style"
     for part, limit in {"title": 100, "text": 300, "confirm": 30, "deny": 30}.items():
         if "confirm" in button:
-            yield from _text(button["confirm"].get(part), limit, "plain_text")
+            yield from _text_violations(button["confirm"].get(part), limit, "plain_text")
 
 
-def _text(text: Any, limit: int, kind: str = "") -> Iterator[str]:
+def _text_violations(text: Any, limit: int, kind: str = "") -> Iterator[str]:
     if not isinstance(text, dict) or text.get("type") not in ((kind,) if kind else ("mrkdwn", "plain_text")):
         yield f"{text!r} is not a valid text object"
     elif not 1 <= len(text["text"]) <= limit:
@@ -66,7 +66,7 @@ def view_violations(view: dict[str, Any]) -> Iterator[str]:
         yield "the view is not a modal"
     for part in ("title", "submit", "close"):
         if part == "title" or part in view:
-            yield from _text(view.get(part), 24, "plain_text")
+            yield from _text_violations(view.get(part), 24, "plain_text")
     if len(view.get("private_metadata", "")) > 3000:
         yield "private_metadata is too long"
     if any(block["type"] == "input" for block in view["blocks"]) and "submit" not in view:
@@ -98,6 +98,6 @@ def read(message: dict[str, Any]) -> str:
         parts = [block["text"]] if "text" in block else block.get("elements", [])
         lines += [part["text"]["text"] if part.get("type") == "button" else part.get("text", "") for part in parts]
     text = "\n".join(lines)
-    for written, letter in (("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")):
-        text = text.replace(written, letter)
+    for entity, character in (("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")):
+        text = text.replace(entity, character)
     return text

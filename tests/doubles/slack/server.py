@@ -26,8 +26,8 @@ class Slack:
     `channels` are those that the app has joined. `messages` are keyed by (channel, ts), and `history` has every version
     of every message. `ephemeral` holds the ephemeral messages, and `views` the open dialogs.
 
-    `fails` holds failures for the next calls of each method, which then has no effect: a Slack error code, "silence"
-    (no response), or an HTTP status such as "429" or "503".
+    `fails` maps a method to the failures of its next calls. Each is a Slack error code, "silence" (no response),
+    or an HTTP status such as "429" or "503". A failed call has no effect.
     """
 
     url: str = ""
@@ -58,9 +58,9 @@ class Slack:
         return f"{self.url}{path}"
 
     def trigger(self) -> str:
-        made = f"{next(self._numbers)}.trigger"
-        self.triggers.add(made)
-        return made
+        trigger_id = f"{next(self._numbers)}.trigger"
+        self.triggers.add(trigger_id)
+        return trigger_id
 
     def read(self) -> list[str]:
         """Return the current text of the messages in all channels."""
@@ -92,12 +92,12 @@ class Slack:
                 return None
             if code.isdecimal():
                 return int(code), {"Retry-After": "7"} if code == "429" else {}, "an error page"
-            return _refused(code)
+            return _error_reply(code)
         payload = json.loads(body)
         if method == "response_url":
             return self._post_response(path, payload)
         if headers.get("authorization") != f"Bearer {self.token}":
-            return _refused("invalid_auth")
+            return _error_reply("invalid_auth")
         return getattr(self, f"_{method.replace('.', '_')}")(payload)  # type: ignore[no-any-return]
 
     def _post_response(self, path: str, payload: dict[str, Any]) -> Reply:
@@ -112,9 +112,9 @@ class Slack:
 
     def _chat_postMessage(self, payload: dict[str, Any]) -> Reply:  # noqa: N802 - Slack's name
         if payload["channel"] not in self.channels and not payload["channel"].startswith("U"):
-            return _refused("not_in_channel" if payload["channel"].startswith("C") else "channel_not_found")
+            return _error_reply("not_in_channel" if payload["channel"].startswith("C") else "channel_not_found")
         if fault := _fault(payload):
-            return _refused(fault)
+            return _error_reply(fault)
         ts = f"1795600000.{next(self._numbers):06}"
         self.messages[payload["channel"], ts] = payload
         self.history.append(payload)
@@ -122,36 +122,36 @@ class Slack:
 
     def _chat_update(self, payload: dict[str, Any]) -> Reply:
         if (payload["channel"], payload["ts"]) not in self.messages:
-            return _refused("message_not_found")
+            return _error_reply("message_not_found")
         if fault := _fault(payload):
-            return _refused(fault)
+            return _error_reply(fault)
         self.messages[payload["channel"], payload["ts"]] = payload
         self.history.append(payload)
         return 200, {}, {"ok": True, "channel": payload["channel"], "ts": payload["ts"]}
 
     def _chat_postEphemeral(self, payload: dict[str, Any]) -> Reply:  # noqa: N802 - Slack's name
         if payload["channel"] not in self.channels:
-            return _refused("channel_not_found")
+            return _error_reply("channel_not_found")
         if fault := _fault(payload):
-            return _refused(fault)
+            return _error_reply(fault)
         self.ephemeral.append(payload)
         return 200, {}, {"ok": True, "message_ts": "1"}
 
     def _views_open(self, payload: dict[str, Any]) -> Reply:
         if payload["trigger_id"] not in self.triggers:
-            return _refused("expired_trigger_id")
+            return _error_reply("expired_trigger_id")
         self.triggers.remove(payload["trigger_id"])
         if faults := list(limits.view_violations(payload["view"])):
-            return _refused("invalid_arguments", faults)
+            return _error_reply("invalid_arguments", faults)
         view = f"V{next(self._numbers)}"
         self.views[view] = payload["view"]
         return 200, {}, {"ok": True, "view": {"id": view, **payload["view"]}}
 
     def _views_update(self, payload: dict[str, Any]) -> Reply:
         if payload["view_id"] not in self.views:
-            return _refused("not_found")
+            return _error_reply("not_found")
         if faults := list(limits.view_violations(payload["view"])):
-            return _refused("invalid_arguments", faults)
+            return _error_reply("invalid_arguments", faults)
         self.views[payload["view_id"]] = payload["view"]
         return 200, {}, {"ok": True, "view": {"id": payload["view_id"]}}
 
@@ -164,14 +164,14 @@ def _fault(payload: dict[str, Any]) -> str:
     return f"invalid_blocks: {faults}" if (faults := list(limits.violations(payload.get("blocks", [])))) else ""
 
 
-def _refused(code: str, faults: list[str] | None = None) -> Reply:
+def _error_reply(code: str, faults: list[str] | None = None) -> Reply:
     """Return an error with HTTP status 200, as Slack does."""
     return 200, {}, {"ok": False, "error": code, "response_metadata": {"messages": faults or []}}
 
 
 class _Handler(BaseHTTPRequestHandler):
-    def __init__(self, made: Slack, *arguments: object) -> None:
-        self._slack = made
+    def __init__(self, double: Slack, *arguments: object) -> None:
+        self._slack = double
         super().__init__(*arguments)  # type: ignore[arg-type]
 
     def do_POST(self) -> None:
@@ -180,10 +180,10 @@ class _Handler(BaseHTTPRequestHandler):
         reply = self._slack.reply(self.path, headers, body)
         if reply is None:
             return
-        status, own, content = reply
+        status, extra_headers, content = reply
         text = content if isinstance(content, str) else json.dumps(content)
         self.send_response(status)
-        for name, value in {**own, "Content-Length": str(len(text.encode()))}.items():
+        for name, value in {**extra_headers, "Content-Length": str(len(text.encode()))}.items():
             self.send_header(name, value)
         self.end_headers()
         self.wfile.write(text.encode())
@@ -201,15 +201,15 @@ class _Server(ThreadingHTTPServer):
 
 @contextmanager
 def slack() -> Iterator[Slack]:
-    made = Slack()
-    server = _Server(("127.0.0.1", 0), partial(_Handler, made))
-    made.url = f"http://127.0.0.1:{server.server_address[1]}"
+    double = Slack()
+    server = _Server(("127.0.0.1", 0), partial(_Handler, double))
+    double.url = f"http://127.0.0.1:{server.server_address[1]}"
     thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
     thread.start()
     try:
-        yield made
+        yield double
     finally:
-        made.over.set()
+        double.over.set()
         server.shutdown()
         server.server_close()
         thread.join()

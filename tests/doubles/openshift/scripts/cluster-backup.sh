@@ -6,14 +6,14 @@ set -o errexit
 set -o pipefail
 set -o errtrace
 
-here=/etc/kubernetes/static-pod-resources/etcd-certs/configmaps/etcd-scripts
+etcd_scripts_dir=/etc/kubernetes/static-pod-resources/etcd-certs/configmaps/etcd-scripts
 for each in etcd.env etcd-common-tools; do
-	if [ ! -f "$here/$each" ]; then
+	if [ ! -f "$etcd_scripts_dir/$each" ]; then
 		echo "required dependencies not found, please ensure this script is run on a node with a functional etcd static pod"
 		exit 1
 	fi
 	# shellcheck source=/dev/null
-	source "$here/$each"
+	source "$etcd_scripts_dir/$each"
 done
 need_root
 
@@ -100,8 +100,8 @@ for each in ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY; do check_if_certificate_exi
 #end
 backup_latest_kube_static_resources "$BACKUP_TAR_FILE"
 dl_etcdctl
-own="NODE_${NODE_NODE_ENVVAR_NAME}_IP"
-ETCDCTL_ENDPOINTS="https://${!own}:2379" etcdctl snapshot save "$SNAPSHOT_FILE"
+own_ip_variable="NODE_${NODE_NODE_ENVVAR_NAME}_IP"
+ETCDCTL_ENDPOINTS="https://${!own_ip_variable}:2379" etcdctl snapshot save "$SNAPSHOT_FILE"
 #from 4.6
 check_snapshot_status "$SNAPSHOT_FILE"
 #end

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154 # the pod's environment has the variables; pod-serve.sh is prepended
 if [ -n "$(ls -A /var/lib/etcd)" ]; then
-	echo "the data directory is not empty, please remove what is in it before restoring"
+	echo "the data directory is not empty, please remove its contents before restoring"
 	exit 1
 fi
 snapshot=/var/lib/etcd-backup/snapshot.db bump=""
@@ -8,15 +8,15 @@ snapshot=/var/lib/etcd-backup/snapshot.db bump=""
 size=$(stat -c %s $snapshot)
 sleep 1 # a real one takes 5 s
 if [ "$size" != "$(stat -c %s $snapshot)" ]; then
-	echo "the snapshot still grows"
+	echo "the snapshot is still growing"
 	exit 1
 fi
 index=$(highest_index /var/lib/etcd-backup/revision.json)
 bump=$((${index:-0} * 6 / 5))
 [ $bump -gt 0 ] || bump=1000000000
-echo "revisions go on $bump further, and all that is older is marked as compacted"
+echo "bumping the revision by $bump and marking older revisions as compacted"
 if ! etcdutl snapshot restore --help 2>&1 | grep -q -e --bump-revision; then
-	echo "this etcd cannot"
+	echo "this etcd does not support revision bumps"
 	bump=""
 fi
 #end

@@ -12,8 +12,8 @@ create)
 		echo "Error: initializing source docker://$image: pinging container registry: dial tcp: i/o timeout" >&2
 		exit 125
 	fi
-	made=holdfast$(cut -c 1-8 </proc/sys/kernel/random/uuid)
-	mkdir -p "/run/podman/$made" && echo "$made"
+	new_container=holdfast$(cut -c 1-8 </proc/sys/kernel/random/uuid)
+	mkdir -p "/run/podman/$new_container" && echo "$new_container"
 	;;
 mount | rm)
 	if [ -z "${1:-}" ] || [ ! -d "/run/podman/$1" ]; then

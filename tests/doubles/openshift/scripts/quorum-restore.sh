@@ -6,14 +6,14 @@ set -o errexit
 set -o pipefail
 set -o errtrace
 
-here=/etc/kubernetes/static-pod-resources/etcd-certs/configmaps/etcd-scripts
+etcd_scripts_dir=/etc/kubernetes/static-pod-resources/etcd-certs/configmaps/etcd-scripts
 for each in etcd.env etcd-common-tools; do
-	if [ ! -f "$here/$each" ]; then
+	if [ ! -f "$etcd_scripts_dir/$each" ]; then
 		echo "required dependencies not found, please ensure this script is run on a node with a functional etcd static pod"
 		exit 1
 	fi
 	# shellcheck source=/dev/null
-	source "$here/$each"
+	source "$etcd_scripts_dir/$each"
 done
 need_root
 
