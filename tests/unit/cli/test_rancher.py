@@ -1,6 +1,7 @@
 """`holdfast rancher`: restores and snapshots with a simulated planner that can progress, hang, skip and fail."""
 
 import json
+import shlex
 import zlib
 from base64 import b64encode
 from collections.abc import Callable, Iterator
@@ -18,9 +19,11 @@ from builders.specs import cluster_spec
 from doubles.rancher.clusters import PROVISIONED
 from doubles.rancher.planner import RESTORES, SAVES, Planner, add_snapshot
 from doubles.rancher.state import TOKEN
-from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE as VARIABLE
+from holdfast.cli.clusters.rancher_sign_in import TOKEN_VARIABLE
+from holdfast.engine.rancher.rancher_work import require_restorable
 from holdfast.engine.restore.observe import transport_of
 from holdfast.errors import RefusedError
+from holdfast.rancher.models import ManagedCluster, RancherSnapshot
 
 PLACE = "fleet-default/prod-1"
 OLD, NEW = "etcd-snapshot-s1-1766000000", "etcd-snapshot-s1-1766500000"
@@ -346,12 +349,36 @@ def test_old_rancher_is_refused_with_its_version(scene: RancherScene, clock: Clo
 def test_restore_with_a_rancher_url_needs_no_aws(
     scene: RancherScene, planner: Planner, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv(VARIABLE, TOKEN)
+    monkeypatch.setenv(TOKEN_VARIABLE, TOKEN)
     where = ("--rancher", scene.rancher.url, "--ca", str(scene.ca))
     result = holdfast(
         "rancher", "restore", "prod-1", "--cluster-id", "prod-1", *where, while_waiting=repeat(clock.pass_by)
     )
     assert result.code == 0, result.stderr
+    assert f"holdfast rancher save prod-1 {shlex.join(where)}" in " ".join(result.stdout.split())
+
+
+def test_hint_after_ctrl_c_keeps_the_rancher_url(
+    scene: RancherScene, planner: Planner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupt() -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setenv(TOKEN_VARIABLE, TOKEN)
+    where = ("--rancher", scene.rancher.url, "--ca", str(scene.ca))
+    result = holdfast("rancher", "restore", "prod-1", "--cluster-id", "prod-1", *where, while_waiting=[interrupt])
+    assert f"holdfast rancher watch prod-1 {shlex.join(where)}" in result.stderr
+
+
+@pytest.mark.parametrize(("snapshot_version", "cluster_version"), [("v1.24.9+rke2r1", ""), ("", "v1.33.4+rke2r1")])
+def test_unknown_kubernetes_version_does_not_block_a_restore(snapshot_version: str, cluster_version: str) -> None:
+    def check(older: str, newer: str) -> None:
+        cluster = ManagedCluster.model_construct(version=newer, asked_by="object")  # type: ignore[call-arg]
+        require_restorable(cluster, RancherSnapshot.model_construct(kubernetes=older), "none")  # type: ignore[call-arg]
+
+    check(snapshot_version, cluster_version)
+    with pytest.raises(RefusedError, match="rancher_snapshot_unfit"):
+        check("v1.24.9+rke2r1", "v1.33.4+rke2r1")
 
 
 def test_local_and_hosted_clusters_are_refused(scene: RancherScene, clock: Clock) -> None:

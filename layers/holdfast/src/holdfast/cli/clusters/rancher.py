@@ -1,5 +1,6 @@
 """`holdfast rancher`: take and restore snapshots through Rancher."""
 
+import shlex
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -57,11 +58,16 @@ class RestoreScope(StrEnum):
 
 @dataclass(frozen=True)
 class _Selection:
-    """The selected cluster. `name` is the name that the user typed."""
+    """The selected cluster. `name` is as the user typed it; `options` are theirs for signing in to Rancher, if any."""
 
     rancher: "Rancher"
     cluster: "ManagedCluster"
     name: str
+    options: tuple[str, ...] = ()
+
+    def command(self, verb: str) -> str:
+        """Return a `holdfast rancher` command for the same cluster."""
+        return shlex.join(("holdfast", "rancher", verb, self.name, *self.options))
 
 
 def _now() -> datetime:
@@ -74,10 +80,12 @@ def _select(session: Session, cluster: str, url: str, credentials: str, ca: "Pat
     from holdfast.wiring.rancher import rancher_client
 
     if url:
-        rancher, rancher_name = sign_in(session, url, credentials, ca), cluster
-    else:
-        access, rancher_name = rancher_access(session.services, cluster)
-        rancher = rancher_client(access)
+        rancher = sign_in(session, url, credentials, ca)
+        given = {"--rancher": rancher.url, "--credentials": credentials, "--ca": ca}
+        options = tuple(word for option, value in given.items() if value for word in (option, str(value)))
+        return _Selection(rancher, find_cluster(rancher, cluster), cluster, options)
+    access, rancher_name = rancher_access(session.services, cluster)
+    rancher = rancher_client(access)
     return _Selection(rancher, find_cluster(rancher, rancher_name), cluster)
 
 
@@ -232,7 +240,7 @@ def _refuse_if_busy(selection: _Selection, *states: str) -> None:
     raise RefusedError(
         "rancher_at_work",
         f"Rancher is running a {_describe(operation)} of {selection.name}, phase {progress.phase or 'not started'}",
-        hint=f"to follow it: holdfast rancher watch {selection.name}; if it is stuck, restore with --replace",
+        hint=f"to follow it: {selection.command('watch')}; if it is stuck, restore with --replace",
     )
 
 
@@ -263,7 +271,8 @@ def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: Resto
     if snapshot.warning:
         yield f"warning: {snapshot.warning}. Check the file first: {snapshot.file}"
     yield "Rancher stops Kubernetes on every node. Data written since the snapshot is lost."
-    yield f"To save the current data first, if the cluster still responds: holdfast backup run {selection.name} --wait"
+    save = selection.command("save") if selection.options else f"holdfast backup run {selection.name} --wait"
+    yield f"To save the current data first, if the cluster still responds: {save}"
     yield ""
 
 
@@ -276,10 +285,11 @@ def _follow(session: Session, selection: _Selection, operation: "Operation") -> 
             follow(selection.rancher, selection.cluster, operation, clock=_now, sleep=session.sleep), _now
         )
     except KeyboardInterrupt:
-        typer.echo(f"Rancher continues; to follow it again: holdfast rancher watch {selection.name}", err=True)
+        typer.echo(f"Rancher continues; to follow it again: {selection.command('watch')}", err=True)
         raise
     summary = f"the {_describe(operation)} of {selection.name} {progress.state} after {format_elapsed(started, _now())}"
-    next_step = f". To back up the restored cluster: holdfast backup run {selection.name}"
+    save = selection.command("save") if selection.options else f"holdfast backup run {selection.name}"
+    next_step = f". To back up the restored cluster: {save}"
     print_result(
         {"cluster": selection.cluster, "work": operation, "progress": progress},
         lambda: [

@@ -59,11 +59,7 @@ def require_restorable(cluster: ManagedCluster, snapshot: RancherSnapshot, confi
         reason = "an imported cluster has no Rancher configuration to restore"
     elif config != "none" and not snapshot.kubernetes:
         reason = "the snapshot does not include the cluster's configuration"
-    elif (
-        cluster.asked_by != "action"
-        and config == "none"
-        and _minor_version(snapshot.kubernetes) < 25 <= _minor_version(cluster.version)
-    ):
+    elif cluster.asked_by != "action" and config == "none" and _crosses_1_25(snapshot.kubernetes, cluster.version):
         reason = (
             f"the snapshot is from Kubernetes {snapshot.kubernetes}, and {cluster.version} cannot read it: 1.25 "
             "removed pod security policies"
@@ -72,10 +68,10 @@ def require_restorable(cluster: ManagedCluster, snapshot: RancherSnapshot, confi
         raise RefusedError("rancher_snapshot_unfit", reason, hint="Choose another snapshot or a different --config.")
 
 
-def _minor_version(release: str) -> int:
-    """Return the minor version, or 999 if unknown, so that an unknown snapshot version never blocks a restore."""
-    match = re.match(r"v?1\.(\d{1,3})\.", release)
-    return int(match[1]) if match else 999
+def _crosses_1_25(older: str, newer: str) -> bool:
+    """Return whether Kubernetes 1.25 separates two versions. An unknown version never blocks a restore."""
+    before, after = (re.match(r"v?1\.(\d{1,3})\.", version) for version in (older, newer))
+    return before is not None and after is not None and int(before[1]) < 25 <= int(after[1])
 
 
 def last_request(rancher: Rancher, cluster: ManagedCluster, kind: str) -> Operation | None:
