@@ -294,6 +294,16 @@ def test_failure_to_create_the_version_watch_stores_nothing() -> None:
     assert services.schedules.get("prod-1") is None
 
 
+def test_failure_to_update_the_backup_schedule_restores_the_version_watch() -> None:
+    services = openshift_services()
+    before = apply_cluster(services, openshift())
+    services.schedules.fail("apply", TransientError("scheduler_unavailable", "try later"))
+    with pytest.raises(TransientError):  # removes the watch, then fails to update the backup schedule
+        apply_cluster(services, openshift(driver="kubeadm", schedule={"rate": "2 hours"}), replace=True)
+    assert before.watch is not None
+    assert services.schedules.get("prod-1", "version-watch") == before.watch
+
+
 def test_simultaneous_watch_and_schedule_events_start_two_runs() -> None:
     services = openshift_services()
     event = ScheduleEvent(cluster="prod-1", scheduled_time=START)

@@ -163,6 +163,8 @@ def _roll_back(services: Services, cluster_id: str, before: ClusterSpec | None) 
             services.schedules.remove(cluster_id, "version-watch")
     else:
         services.clusters.put(before, replace=True)
+        with suppress(HoldfastError):  # report the first error; applying the file again repairs the schedule
+            _apply_schedule(services, cluster_id, "version-watch", watch_request(before))
 
 
 def _change(before: ClusterSpec | None, spec: ClusterSpec) -> Literal["created", "updated", "unchanged"]:
