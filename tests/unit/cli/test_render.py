@@ -6,6 +6,7 @@ import pytest
 from rich.console import Console
 
 from holdfast.cli.output.render import echo, human_bytes, human_seconds, human_speed, table
+from holdfast.planning.text.figures import plural
 
 
 @pytest.mark.parametrize(
@@ -43,3 +44,11 @@ def test_files_get_unwrapped_lines_without_trailing_spaces() -> None:
     echo(screen, "a line to copy " + "x" * 60)
     echo(screen, table(("A", "B"), [("[brackets] stay", "")]), indent=2)
     assert written.getvalue() == f"a line to copy {'x' * 60}\n  A                B\n  [brackets] stay\n"
+
+
+def test_only_a_count_of_one_is_singular() -> None:
+    assert [plural(count, "older backup") for count in (0, 1, 2)] == [
+        "0 older backups",
+        "1 older backup",
+        "2 older backups",
+    ]

@@ -107,7 +107,7 @@ def execute(stubber: Stubber, rounds: list[list[dict[str, Any]]], status: str) -
     try:
         return ChangeSet(TARGET, "CREATE", SET_ARN, STACK, sleep=lambda _: None).execute(progress.append)
     finally:
-        assert progress[0] == "create in progress: 1 resources done"
+        assert progress[0] == "create in progress: 1 resource done"
 
 
 def test_execution_polls_until_the_stack_reaches_a_final_state(stubber: Stubber) -> None:

@@ -56,6 +56,12 @@ def with_secrets(services: MemoryServices, *names: str) -> None:
         services.credentials.put(name, str(texts).replace("'", '"'))
 
 
+def test_options_for_rancher_are_reported_as_ignored() -> None:
+    services = services_with({"n1": kubectl_result(USERS), "n2": kubectl_result(USERS)}, admin())
+    assert "--rancher: --adopt, --renew-token" in discover(services, "--adopt", "--renew-token").stderr
+    assert "--rancher" not in discover(services).stderr
+
+
 def test_kubeception_clusters_are_registered_and_others_reported_as_incomplete() -> None:
     services = services_with(
         {"n1": kubectl_result("", code=1, stderr="refused\n"), "n2": kubectl_result(USERS)}, admin()

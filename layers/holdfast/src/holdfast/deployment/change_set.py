@@ -14,6 +14,7 @@ from holdfast.deployment.decisions import ChangeKind
 from holdfast.deployment.target import ERRORS, Target
 from holdfast.errors import PermanentError
 from holdfast.local.deploy import CAPABILITIES, failure_reasons
+from holdfast.planning.text.figures import plural
 
 POLL_S = 2.0
 # CloudFormation's messages for an empty change set.
@@ -84,7 +85,7 @@ class ChangeSet:
             )
             done = {name for name, state in states.items() if state.endswith("_COMPLETE")}
             if done - reported:
-                progress(f"{stack_status.lower().replace('_', ' ')}: {len(done)} resources done")
+                progress(f"{stack_status.lower().replace('_', ' ')}: {plural(len(done), 'resource')} done")
                 reported |= done
             if stack_status and not stack_status.endswith("_IN_PROGRESS"):
                 return events

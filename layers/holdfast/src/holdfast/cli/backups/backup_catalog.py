@@ -11,6 +11,7 @@ from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.output.render import age, console, echo, human_bytes, moment, print_result, table
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -64,7 +65,7 @@ def _print_listing(session: Session, listing: "Listing", limit: int | None, *, w
     notes = [*listing.notes]
     if len(entries) < len(listing.entries):
         hidden, total = len(listing.entries) - len(entries), len(listing.entries)
-        notes.append(f"{hidden} older backups are not shown; to show them: --limit {total}")
+        notes.append(f"{plural(hidden, 'older backup')} not shown; to show all: --limit {total}")
     now = session.services.clock()
     print_result(
         {"backups": entries, "notes": notes},

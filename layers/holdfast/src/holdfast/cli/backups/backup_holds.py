@@ -10,6 +10,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup
 from holdfast.cli.output.render import console, echo, moment, print_result, table
 from holdfast.errors import InvalidInputError
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from holdfast.cli.output.table import FittedTable
@@ -93,7 +94,7 @@ def _affected_objects(outcome: "HoldResult") -> dict[str, Any]:
 
 
 def _object_count(outcome: "HoldResult") -> str:
-    return f"{len(outcome.objects)} {'object' if len(outcome.objects) == 1 else 'objects'}"
+    return plural(len(outcome.objects), "object")
 
 
 def hold_line(hold: "Hold | None") -> str:

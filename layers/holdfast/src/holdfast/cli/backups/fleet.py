@@ -8,6 +8,7 @@ import typer
 from holdfast.cli.context import Session
 from holdfast.cli.errors import FAILED, OK, REFUSED
 from holdfast.cli.output.render import RUN_STYLES, console, echo, format_elapsed, moment, print_result, table
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -22,7 +23,7 @@ def show_started(session: Session, fleet: "Fleet") -> None:
 def _started_message(fleet: "Fleet") -> str:
     count = len(fleet.backups)
     return (
-        f"backups of {count} {'cluster' if count == 1 else 'clusters'} have started, {fleet.at_once} at once;"
+        f"backups of {plural(count, 'cluster')} have started, {fleet.at_once} at once;"
         f" to follow them: holdfast run watch {fleet.fleet_id}"
     )
 
@@ -84,7 +85,7 @@ def _view(fleet: "Fleet") -> "Iterator[RenderableType]":
     yield table(columns, rows, right=("TOOK",), drop=("STARTED", "PHASE", "TOOK"))
     yield ""
     counts = [f"{number} {status}" for status in RUN_STYLES if (number := fleet.count(status))]
-    yield f"{len(fleet.backups)} backups {fleet.backup_id}: {', '.join(counts)}"
+    yield f"{plural(len(fleet.backups), 'backup')} {fleet.backup_id}: {', '.join(counts)}"
     for each in fleet.backups:
         if each.error:
             yield f"{each.cluster_id}: [{each.error.display_code}] {each.error.message}"

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from holdfast.cli.output.render import human_bytes, table
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType
@@ -46,12 +47,10 @@ def _row(verdict: "Verdict") -> "tuple[str | Text, ...]":
 def _summary(plan: "RetentionPlan") -> str:
     removals = len(plan.removals)
     if not removals and not plan.orphans:
-        return f"nothing to remove: {plan.cluster_id} keeps {_backup_count(len(plan.verdicts))}"
-    return f"{removals} of {_backup_count(len(plan.verdicts))} would be removed, {human_bytes(plan.freed)} of snapshots"
-
-
-def _backup_count(number: int) -> str:
-    return f"{number} backup" if number == 1 else f"{number} backups"
+        return f"nothing to remove: {plan.cluster_id} keeps {plural(len(plan.verdicts), 'backup')}"
+    return (
+        f"{removals} of {plural(len(plan.verdicts), 'backup')} would be removed, {human_bytes(plan.freed)} of snapshots"
+    )
 
 
 def next_steps(plan: "RetentionPlan") -> Iterator[str]:
@@ -61,8 +60,8 @@ def next_steps(plan: "RetentionPlan") -> Iterator[str]:
 
 
 def confirmation_prompt(plan: "RetentionPlan") -> str:
-    removals = [_backup_count(len(plan.removals))] if plan.removals else []
-    removals += [f"the secrets of {_backup_count(len(plan.orphans))}"] if plan.orphans else []
+    removals = [plural(len(plan.removals), "backup")] if plan.removals else []
+    removals += [f"the secrets of {plural(len(plan.orphans), 'backup')}"] if plan.orphans else []
     return f'Type "yes" to permanently remove {" and ".join(removals)} of {plan.cluster_id}'
 
 
@@ -73,7 +72,7 @@ def applied_lines(applied: "Applied") -> Iterator[str]:
         yield f"removed  the secrets of {orphan}"
     for each in applied.spared:
         yield f"kept     {each.backup_id}: {each.reason}"
-    count = _backup_count(len(applied.removed))
+    count = plural(len(applied.removed), "backup")
     yield f"{count} of {applied.cluster_id} removed, {human_bytes(applied.freed)} of snapshots"
 
 

@@ -13,6 +13,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.output.render import print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
 from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from holdfast.cli.clusters.root_shell import Destination
@@ -92,7 +93,7 @@ def init(
     refuse_existing(writer, secret, replace=replace)
 
     # Do all read-only checks first, so that an unusable host leaves nothing behind.
-    with spinner(f"inspecting {len(names)} hosts"):
+    with spinner(f"inspecting {plural(len(names), 'host')}"):
         driver, surveyed = _survey(names, driver)
         jump = _jump_host(surveyed) if transport is TransportChoice.ssh else None
     transport_fields = (

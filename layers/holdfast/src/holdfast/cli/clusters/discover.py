@@ -12,6 +12,7 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, moment, print_result, spinner, table
 from holdfast.errors import RefusedError
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -75,6 +76,7 @@ def discover(
         raise typer.BadParameter("pass --rancher URL, or --gke-admin ID")
     settings = settings_of(schedule, image, adopt=adopt)
     if gke_admin:
+        _warn_ignored(credentials=credentials, ca=ca, adopt=adopt, image=image, renew_token=renew_token)
         discover_managed(session, gke_admin, schedule, write, yes=yes)
         return
     server = sign_in(session, rancher, credentials, ca)
@@ -100,6 +102,12 @@ def discover(
     )
     if any(each.state == "failed" for each in clusters):
         raise typer.Exit(FAILED)
+
+
+def _warn_ignored(**rancher_options: object) -> None:
+    ignored = [f"--{name.replace('_', '-')}" for name, value in rancher_options.items() if value]
+    if ignored:
+        typer.echo(f"warning: ignoring options that apply only with --rancher: {', '.join(ignored)}", err=True)
 
 
 def settings_of(schedule: str, image: str, *, adopt: bool) -> dict[str, object]:
@@ -140,7 +148,7 @@ def _confirm(
 
 
 def _cluster_count(clusters: "Sequence[DiscoveredCluster]") -> str:
-    return f"{len(clusters)} cluster{'' if len(clusters) == 1 else 's'}"
+    return plural(len(clusters), "cluster")
 
 
 def _view(clusters: "Sequence[DiscoveredCluster]") -> "Iterator[RenderableType]":

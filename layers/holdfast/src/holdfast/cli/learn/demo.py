@@ -13,6 +13,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
 from holdfast.errors import PermanentError
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -125,6 +126,6 @@ def _lines(figures: "DemoFigures") -> "Iterable[tuple[str, str]]":
 def _recovery_lines(recovery: "Recovery") -> "Iterable[tuple[str, str]]":
     phases = ", ".join(f"{each.phase} {human_seconds(each.seconds)}" for each in recovery.phases)
     yield "restore", f"{human_seconds(recovery.seconds)} from the approval to a healthy cluster: {phases}"
-    yield "", f"{recovery.steps} steps, {recovery.commands} commands on {len(recovery.hashes)} nodes"
+    yield "", f"{recovery.steps} steps, {recovery.commands} commands on {plural(len(recovery.hashes), 'node')}"
     yield "", f"HashKV {recovery.hash_backup.hash} and {recovery.keys_backup} keys in the backup and on every member"
     yield "", f"{recovery.gone} is gone, {recovery.back} is back"

@@ -20,6 +20,7 @@ from holdfast.cli.objects.options import (
     open_backup_snapshot,
 )
 from holdfast.cli.output.render import print_result, table
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -111,7 +112,7 @@ def _extract_summary(
     )
     yield from (f"warning: {each.text}. {each.hint}" for each in warnings)
     written = sum(bool(each.file) for each in exported)
-    yield f"wrote {written} of {len(exported)} objects to {folder}"
+    yield f"wrote {written} of {plural(len(exported), 'object')} to {folder}"
     if written:
         yield f"to create them: kubectl apply -f {shlex.quote(str(folder))}"
 

@@ -10,6 +10,7 @@ from holdfast.cli.output.as_yaml import yaml_text
 from holdfast.cli.output.render import console, echo, human_bytes, print_result, table
 from holdfast.cli.output.text import json_text
 from holdfast.objects.masking import masked
+from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first, summarize
 
 if TYPE_CHECKING:
@@ -34,8 +35,8 @@ def print_object(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool
     if unknown_fields:
         echo(
             notes,
-            f"warning: {len(unknown_fields)} fields are unknown to this version of Holdfast, so their protobuf "
-            f"field numbers are shown instead of names: {summarize(unknown_fields)}",
+            f"warning: this version of Holdfast does not know {plural(len(unknown_fields), 'field')}, so it shows "
+            f"protobuf field numbers instead of names: {summarize(unknown_fields)}",
         )
     if shown != obj:
         echo(notes, "note: the values of the Secret are masked; --reveal shows them")
@@ -82,9 +83,10 @@ def _listing(listing: "Listing") -> "Iterator[RenderableType]":
     if keys := {each.encryption for each in listing.objects if each.encryption}:
         yield f"note: only names are shown for objects encrypted with {summarize(keys)}"
     if listing.hidden:
-        yield f"note: {listing.hidden} encrypted objects are not listed: their labels cannot be read"
+        yield f"note: {plural(listing.hidden, 'encrypted object')} not listed: encrypted labels cannot be read"
     if listing.other_keys:
-        yield f"note: {len(listing.other_keys)} keys are not Kubernetes objects: {summarize(listing.other_keys)}"
+        keys = plural(len(listing.other_keys), "key")
+        yield f"note: {keys} without a Kubernetes object: {summarize(listing.other_keys)}"
     yield from _warnings(listing.unreadable)
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
+from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
 from holdfast.cli.output.render import age, moment, print_result, table
 
@@ -23,7 +24,6 @@ STYLES: "dict[FreshnessState, str]" = {
     "unscheduled": "",
 }
 _LEVEL_PREFIXES = {"refuse": "", "warn": "warning: ", "info": "note: "}
-FAILED = 1
 NO_CLUSTERS_MESSAGE = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
 
 

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
+from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
 from holdfast.cli.output.render import print_result, table
-from holdfast.cli.overview.freshness import FAILED, NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
+from holdfast.cli.overview.freshness import NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import table
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -18,7 +19,7 @@ def csr_view(cluster: str, report: "CsrReport") -> "Iterator[RenderableType]":
         yield table(("VERDICT", "REQUEST", "FOR", "NODE", "WHY"), map(_row, report.requests))
         yield ""
     approvable = sum(1 for each in report.requests if each.action == "approve")
-    yield f"{approvable} of {len(report.requests)} requests would be approved, according to {report.host}"
+    yield f"{approvable} of {plural(len(report.requests), 'request')} would be approved, according to {report.host}"
     if report.not_ready_count:
         more = report.not_ready_count - len(report.not_ready)
         yield f"not Ready: {', '.join(report.not_ready)}" + (f" and {more} more" if more else "")

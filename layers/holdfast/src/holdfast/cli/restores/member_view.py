@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from holdfast.cli.output.render import human_bytes, table
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -47,7 +48,7 @@ def _row(row: "MemberRow") -> tuple[str | Text, ...]:
 def quorum_line(report: "MemberReport") -> str:
     if not report.voters:
         return "quorum: unknown, no member responds"
-    counts = f"{report.healthy} of {report.voters} voters are healthy, {report.needed} are needed"
+    counts = f"{report.healthy} of {plural(report.voters, 'voter')} healthy, {report.needed} needed"
     if report.may_fail < 0:
         missing = -report.may_fail
         return f"quorum: lost: {counts}; bring back {missing} more, or restore the cluster from a backup"

@@ -8,6 +8,7 @@ from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_o
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
+from holdfast.planning.text.figures import plural
 
 _THREADS = 16
 
@@ -68,7 +69,7 @@ def _unindexed_notes(cluster: str, count: int) -> list[str]:
     """Return a note on uncatalogued backups, so that a lost catalogue is not mistaken for an empty bucket."""
     if not count:
         return []
-    backups = "1 backup" if count == 1 else f"{count} backups"
+    backups = plural(count, "backup")
     hint = (
         f"To list them: holdfast backup list {cluster} --objects. "
         f"To rebuild the catalogue: holdfast backup index {cluster}"
@@ -81,4 +82,4 @@ def _foreign_key_notes(keys: Sequence[str]) -> list[str]:
     if not keys:
         return []
     first = repr(keys[0])[:120]
-    return [f"the catalogue has {len(keys)} unrecognized {'key' if len(keys) == 1 else 'keys'}, starting with {first}"]
+    return [f"the catalogue has {plural(len(keys), 'unrecognized key')}, starting with {first}"]

@@ -24,6 +24,7 @@ from holdfast.planning.naming import (
     backup_prefix,
     parse_backup_id,
 )
+from holdfast.planning.text.figures import plural
 from holdfast.storage.base import ObjectLocks
 
 # The files to lock. The runbook is not among them, because it is written after this state.
@@ -40,9 +41,8 @@ def lock(services: Services, state: BackupState) -> BackupState:
     if until <= services.clock():
         if state.read_again:
             return state
-        expired = (
-            f"the backup is not locked: its lock period of {spec.days} days already ended at {until:%Y-%m-%d %H:%M}Z"
-        )
+        period = plural(spec.days, "day")
+        expired = f"the backup is not locked: its lock period of {period} already ended at {until:%Y-%m-%d %H:%M}Z"
         return state.model_copy(update={"warnings": (*state.warnings, expired)})
     warnings = (
         *_lock_all("snapshots", services.locks, _snapshot_keys(services, run), spec, until),

@@ -26,6 +26,7 @@ from holdfast.planning.backups.suspicion import suspicions
 from holdfast.planning.drills.results import backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
 from holdfast.planning.naming import retention_owner
+from holdfast.planning.text.figures import plural
 
 # The maximum number of backups that one run removes. The Lambda function times out after five minutes, and removing a
 # three-node backup takes about 60 calls.
@@ -100,8 +101,8 @@ def _orphan_findings(cluster_id: str, count: int) -> tuple[Finding, ...]:
     if not count:
         return ()
     text = (
-        f"{count} backups of {cluster_id} have secrets but no snapshot; the secrets are kept because no older backup "
-        "exists (the snapshots bucket may have been emptied or replaced)"
+        f"{cluster_id} has {plural(count, 'backup')} with secrets but no snapshot; the secrets are kept because no "
+        "older backup exists (the snapshots bucket may have been emptied or replaced)"
     )
     hint = (
         "Look for the snapshots in another bucket or behind delete markers. If they are gone, delete the secrets "

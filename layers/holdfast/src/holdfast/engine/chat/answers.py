@@ -8,7 +8,7 @@ from holdfast.engine.catalogue.listing import Listing
 from holdfast.errors import HoldfastError
 from holdfast.models.access import Caller
 from holdfast.models.status import ClusterStatus, FleetStatus
-from holdfast.planning.text.figures import age, human_bytes, minute
+from holdfast.planning.text.figures import age, human_bytes, minute, plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.text.status_text import last_restored
 
@@ -61,7 +61,7 @@ def _headline(fleet: FleetStatus, unhealthy: int) -> str:
     if not unhealthy:
         return "The cluster is healthy" if count == 1 else f"All {count} clusters are healthy"
     verb = "needs" if unhealthy == 1 else "need"
-    return f"{unhealthy} of {count} {'cluster' if count == 1 else 'clusters'} {verb} attention"
+    return f"{unhealthy} of {plural(count, 'cluster')} {verb} attention"
 
 
 def _main_problem(cluster: ClusterStatus) -> str:

@@ -24,6 +24,7 @@ from holdfast.models.restore import ChangePending, PhaseState, RestoreStep, Step
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate
 from holdfast.planning.object_restore.summary import API_SERVER, COMPARE, LINK, WRITE, format_reasons, tally
+from holdfast.planning.text.figures import plural
 
 MAX_BATCH_TIME = timedelta(seconds=60)
 # How long to wait for the API server to serve the kind of a restored CustomResourceDefinition.
@@ -135,7 +136,7 @@ class ObjectSteps:
         results = self._results.values()
         if failed := [each for each in results if each.result == "failed"]:
             written = sum(each.written for each in results)
-            text = f"restored {written} of {written + len(failed)} objects; failed: {format_reasons(failed)}"
+            text = f"restored {written} of {plural(written + len(failed), 'object')}; failed: {format_reasons(failed)}"
             raise PermanentError("objects_not_restored", text)
 
 

@@ -8,6 +8,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.backups.member_choice import quorum_lost
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.etcd_versions import fixed_in, known_bugs, upgrade_prerequisite
+from holdfast.planning.text.figures import plural
 
 # etcd's own suggested maximum. Above this size, restores and restarts become slow.
 LARGE_DATABASE_BYTES = 8 * 1024**3
@@ -262,7 +263,7 @@ def _duration(remaining: timedelta) -> str:
     count, unit = (
         (remaining.days, "day") if remaining >= timedelta(days=1) else (remaining // timedelta(hours=1), "hour")
     )
-    return f"{count} {unit}{'' if count == 1 else 's'}"
+    return plural(count, unit)
 
 
 def _gib(size: int) -> str:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from holdfast.models.etcd import EtcdFacts
+from holdfast.planning.text.figures import plural
 
 
 @dataclass(frozen=True)
@@ -21,7 +22,7 @@ class Tally:
         return self.voters > 0 and self.healthy >= self.needed
 
     def __str__(self) -> str:
-        return f"{self.healthy} of {self.voters} voters healthy, {self.needed} needed"
+        return f"{self.healthy} of {plural(self.voters, 'voter')} healthy, {self.needed} needed"
 
 
 def quorum_of(voters: int) -> int:

@@ -13,6 +13,7 @@ from holdfast.planning.restores.restore_task import MemberRestorer, RestoreDrive
 from holdfast.planning.restores.restore_version_checks import (
     check_etcd_versions as check_etcd_versions,  # re-exported for compatibility
 )
+from holdfast.planning.text.figures import plural
 
 # Certificates that expire within this time would take the restored control plane down again.
 MIN_CERTIFICATE_VALIDITY = timedelta(days=1)
@@ -180,8 +181,7 @@ def check_expiries(expiries: Mapping[str, float], now: datetime, hint: str) -> I
         details = "; ".join(f"{label} {_describe_expiry(expiry, now)}" for expiry, label in due[:5])
         yield refuse(
             "certificate_expires",
-            f"the control plane would use {len(due)} expired or expiring certificate{'s' if len(due) > 1 else ''}: "
-            f"{details}",
+            f"the control plane would use {plural(len(due), 'expired or expiring certificate')}: {details}",
             hint,
         )
 

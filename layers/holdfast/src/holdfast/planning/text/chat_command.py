@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 
 from holdfast.errors import InvalidInputError
+from holdfast.planning.text.figures import plural
 
 # The minimum and maximum number of arguments that each command takes.
 COMMANDS = {
@@ -175,7 +176,7 @@ def _arity_error(name: str, rest: list[str]) -> InvalidInputError:
     max_count = COMMANDS[name][1]
     shown, joined = " ".join(rest[:max_count]), "-".join(rest)
     return _invalid(
-        f"{name} takes {max_count} argument{'s' if max_count > 1 else ''}, not {len(rest)}: {' '.join(rest)}"[:200],
+        f"{name} takes {plural(max_count, 'argument')}, not {len(rest)}: {' '.join(rest)}"[:200],
         f"ids have no spaces; use /holdfast {name} {shown}, or /holdfast {name} {joined}"[:200],
     )
 

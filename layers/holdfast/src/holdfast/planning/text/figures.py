@@ -1,8 +1,13 @@
-"""Format sizes, durations and times. Sizes are decimal (1 MB = 1,000,000 bytes)."""
+"""Format counts, sizes, durations and times. Sizes are decimal (1 MB = 1,000,000 bytes)."""
 
 from datetime import datetime
 
 _DAY = 86_400
+
+
+def plural(count: int, noun: str) -> str:
+    """Return "1 backup" or "2 backups". The noun must have a regular plural."""
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def human_bytes(size: float) -> str:

@@ -7,7 +7,7 @@ from holdfast.models.freshness import Freshness
 from holdfast.models.report import ClusterReport, FleetReport
 from holdfast.models.status import ClusterStatus
 from holdfast.planning.drills.results import decryption_caveat
-from holdfast.planning.text.figures import age, human_seconds
+from holdfast.planning.text.figures import age, human_seconds, plural
 from holdfast.planning.text.name_lists import summarize
 
 
@@ -58,7 +58,7 @@ def expected_age(cluster: Freshness) -> str:
 def headline(clusters: Sequence[Freshness]) -> str:
     """Summarize how many clusters there are and how many need attention."""
     count, unhealthy = len(clusters), sum(each.needs_attention for each in clusters)
-    total = "1 cluster" if count == 1 else f"{count} clusters"
+    total = plural(count, "cluster")
     if unhealthy:
         return f"{total}: {unhealthy} {'needs' if unhealthy == 1 else 'need'} attention"
     if all(each.state == "fresh" for each in clusters):
@@ -78,7 +78,7 @@ def tested_summary(report: FleetReport) -> str:
     if not report.clusters:
         return "No cluster is registered"
     count = len(report.clusters)
-    return f"{len(report.tested)} of {count} {'cluster' if count == 1 else 'clusters'} proven restorable by a drill"
+    return f"{len(report.tested)} of {plural(count, 'cluster')} proven restorable by a drill"
 
 
 def restorable_summary(report: FleetReport) -> str:
@@ -95,7 +95,7 @@ def database_only_summary(report: FleetReport) -> str:
     names = report.database_only
     if not names:
         return ""
-    count = "1 cluster" if len(names) == 1 else f"{len(names)} clusters"
+    count = plural(len(names), "cluster")
     return f"Database only: {count} ({summarize(names)}). A restore needs transport ssh or ssm"
 
 
