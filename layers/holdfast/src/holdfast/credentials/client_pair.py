@@ -49,7 +49,8 @@ def leaf_first(name: str, fields: Mapping[str, object], secret_format: SecretFor
         detail = "; it matches the certificate in ca" if isinstance(ca, str) and _matches_ca(public_key, ca) else ""
         raise secret_malformed(name, f"key does not belong to the certificate in cert{detail}", secret_format)
     chain = [leaf]
-    for link in chain:  # the list grows during the loop; an issuer that was renewed with a new key appears twice
+    # The chain grows during the loop. Take every match: an issuer that was renewed with a new key has two certificates.
+    for link in chain:
         chain += [each for each in certificates if each.subject == link.issuer and each not in chain]
     return dict(fields) | {"cert": "".join(each.public_bytes(serialization.Encoding.PEM).decode() for each in chain)}
 

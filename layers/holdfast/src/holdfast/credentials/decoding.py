@@ -17,7 +17,7 @@ from holdfast.credentials.failures import SecretFormat, secret_malformed
 
 # How many nested wrappers to remove (quoting, base64, a Secret or AWS CLI output). No real secret has more.
 _MAX_LAYERS = 6
-# A byte-order mark, and the same mark in UTF-8 misread as a Windows code page.
+# A byte-order mark, and what its UTF-8 bytes become when they are decoded with a Windows code page.
 _BOMS = ("\ufeff", "\u00ef\u00bb\u00bf")
 
 

@@ -36,15 +36,15 @@ from holdfast.models.storage import StoreKeys
 type Normalizer = Callable[[str], str]
 
 MIN_KEY_LENGTH = 16
-# Keys of a kubernetes.io/tls Secret, and file names used by kubeadm and K3s.
+# Field names in a kubernetes.io/tls Secret, and file names used by kubeadm and K3s.
 _ETCD_ALIASES = {
     "ca": ("ca.crt", "server-ca.crt", "etcd-ca.crt", "ca.pem"),
     "cert": ("tls.crt", "client.crt", "healthcheck-client.crt", "apiserver-etcd-client.crt"),
     "key": ("tls.key", "client.key", "healthcheck-client.key", "apiserver-etcd-client.key"),
 }
-# The key of a kubernetes.io/ssh-auth Secret, and ssh-keygen's file names.
+# The field name in a kubernetes.io/ssh-auth Secret, and ssh-keygen's file names.
 _SSH_ALIASES = {"private_key": ("ssh-privatekey", "id_ed25519", "id_ecdsa", "id_rsa", "identity")}
-# The key in a ServiceAccount's Secret.
+# The name of the CA certificate in a ServiceAccount's Secret.
 _KUBERNETES_ALIASES = {"ca": ("ca.crt",)}
 # Names used in the AWS CLI's output and configuration, and by MinIO's console.
 _STORE_ALIASES = {
@@ -179,14 +179,14 @@ def resolve_aliases(fields: Mapping[str, object], names: Mapping[str, tuple[str,
 def normalize_fields(
     name: str, fields: Mapping[str, object], secret_format: SecretFormat, normalizers: Mapping[str, Normalizer]
 ) -> dict[str, object]:
-    """Normalize each string field with its reader. Raises `secret_malformed` with the readers' errors."""
+    """Apply each normalizer to its field, if that is a string. Raises `secret_malformed` listing their errors."""
     normalized = dict(fields)
     problems: list[str] = []
-    for field, read in normalizers.items():
+    for field, normalize in normalizers.items():
         value = fields.get(field)
         if isinstance(value, str):
             try:
-                normalized[field] = read(value)
+                normalized[field] = normalize(value)
             except ValueError as error:
                 problems.append(f'"{field}" {error}')
     if problems:

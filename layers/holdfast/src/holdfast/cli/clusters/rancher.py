@@ -58,7 +58,10 @@ class RestoreScope(StrEnum):
 
 @dataclass(frozen=True)
 class _Selection:
-    """The selected cluster. `name` is as the user typed it; `options` are theirs for signing in to Rancher, if any."""
+    """The selected cluster.
+
+    `name` is the cluster as the user typed it. `options` are the Rancher sign-in options that the user passed, if any.
+    """
 
     rancher: "Rancher"
     cluster: "ManagedCluster"

@@ -27,11 +27,16 @@ def add(
     file: Annotated[
         Path | None,
         typer.Option(
-            "--file", metavar="FILE", exists=True, dir_okay=False, help="Release file (default: download it)."
+            "--file",
+            metavar="FILE",
+            exists=True,
+            dir_okay=False,
+            help="Local release file (default: download the release).",
         ),
     ] = None,
     sha256: Annotated[
-        str | None, typer.Option(metavar="CHECKSUM", help="Published SHA-256 of the file (default: download it).")
+        str | None,
+        typer.Option(metavar="CHECKSUM", help="Published SHA-256 of the file (default: download the checksum)."),
     ] = None,
     mirror: Annotated[
         str | None,

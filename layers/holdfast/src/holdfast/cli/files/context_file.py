@@ -132,8 +132,8 @@ def use_context(text: str, name: str) -> str:
 def _without_section(text: str, name: str) -> str:
     """Remove a section, keeping the comments directly above the next one."""
     lines = _lines(text)
-    headers = [(index, found[1]) for index, line in enumerate(lines) if (found := _HEADER.fullmatch(line))]
-    begin = next(index for index, found in headers if found == name)
+    headers = [(index, header[1]) for index, line in enumerate(lines) if (header := _HEADER.fullmatch(line))]
+    begin = next(index for index, header in headers if header == name)
     end = next((index for index, _ in headers if index > begin), len(lines))
     while end < len(lines) and end - 1 > begin and lines[end - 1].lstrip().startswith(("#", ";")):
         end -= 1

@@ -10,10 +10,11 @@ from pydantic import BaseModel
 class FileKind[M: BaseModel]:
     """A kind of file, with its error codes and hints.
 
-    `invalid_code` and `unreadable_code` are error codes. The other strings are hints: `single_item_hint` explains that
-    a file holds a single item, `example_hint` points to an example, `top_level_hint` lists the top-level fields, and
-    `reference_hint` points to the docs. `field_hints` describes missing fields by name, and `field_formats` gives the
-    expected format by field name or full path.
+    `single_item_hint` explains that a file describes only one thing, such as one cluster. `example_hint` points to an
+    example file, `top_level_hint` lists the top-level fields, and `reference_hint` points to the docs.
+
+    `field_hints` maps a field's name to the hint shown when the field is missing or empty. `field_formats` maps a
+    field's name or full path to its expected format.
     """
 
     model: type[M]

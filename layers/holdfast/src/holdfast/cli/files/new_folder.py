@@ -9,7 +9,10 @@ from holdfast.errors import InvalidInputError
 
 
 def require_empty(folder: Path) -> None:
-    """Raise InvalidInputError `directory_not_empty` if the directory has files, since kubectl would apply those too."""
+    """Raise InvalidInputError `directory_not_empty` if the directory has files.
+
+    `kubectl apply` would apply the existing files along with the new ones.
+    """
     if folder.exists() and (not folder.is_dir() or any(not each.name.startswith(".") for each in folder.iterdir())):
         raise InvalidInputError(
             "directory_not_empty", f"{folder} is not an empty directory", hint="Choose a new or empty directory."

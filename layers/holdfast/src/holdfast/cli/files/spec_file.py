@@ -50,24 +50,25 @@ def parse_file[M: BaseModel](
 ) -> M:
     """Parse and validate a file. `check_document` runs before validation, and `check_model` after it.
 
-    Raises InvalidInputError with the code that all of the file's errors share, or else with `kind.invalid_code`.
+    Raises InvalidInputError. If all problems in the file have the same code, the error has that code; otherwise it
+    has `kind.invalid_code`.
     """
-    mistakes: list[FileProblem] = []
+    problems: list[FileProblem] = []
     try:
         document = read_document(text, kind.single_item_hint)
         _reject_kubernetes_resource(document, kind.top_level_hint)
-        mistakes += check_document(document)
+        problems += check_document(document)
         spec = kind.model.model_validate(document.value)
-        mistakes += check_model(document, spec)
-        if not mistakes:
+        problems += check_model(document, spec)
+        if not problems:
             return spec
     except YamlError as problem:
-        mistakes.append(FileProblem(problem.position, problem.message, problem.hint))
+        problems.append(FileProblem(problem.position, problem.message, problem.hint))
     except ValidationError as error:
-        mistakes += describe_errors(document, error, kind)
+        problems += describe_errors(document, error, kind)
     # Raise outside the except blocks: the input may contain a pasted secret, which exception chaining would leak.
-    codes = {each.code for each in mistakes}
-    lines = [each.format(name) for each in sorted(mistakes)]
+    codes = {each.code for each in problems}
+    lines = [each.format(name) for each in sorted(problems)]
     code = codes.pop() if len(codes) == 1 else ""
     raise InvalidInputError(code or kind.invalid_code, "\n".join(lines), hint=kind.reference_hint)
 

@@ -19,7 +19,10 @@ def specs_in(folder: Path) -> "Iterator[ClusterSpec]":
 
 
 def write_spec(folder: Path, spec: "ClusterSpec", *, replace: bool = False) -> None:
-    """Write `ID.yaml`. Raises PermanentError `file_failed` on failure, or if it exists and `replace` is false."""
+    """Write `ID.yaml`.
+
+    Raises PermanentError `file_failed` if the write fails, or if the file exists and `replace` is false.
+    """
     _write(folder, spec.id, spec_text(spec), replace=replace)
 
 

@@ -99,7 +99,7 @@ def _suggest(value: object, choices: list[str]) -> str:
 def _message(error: ErrorDetails) -> str:
     message = error["msg"].removeprefix("Value error, ")
     if error["type"] in ("model_type", "model_attributes_type", "dict_type"):
-        return "must be a mapping (fields, each with a colon)"
+        return "must be a mapping (key: value pairs)"
     if error["type"] == "tuple_type":
         return "must be a list (lines that start with -)"
     if error["type"] in ("too_short", "too_long"):
@@ -123,7 +123,7 @@ _SCHEDULE_EXAMPLES = {"rate": "for example 6 hours", "every": "for example 1 hou
 
 
 def _unknown_field_hint(field_name: str, choices: list[str]) -> str:
-    if field_name.isdecimal():  # {keep_last: 1,000}
+    if field_name.isdecimal():  # YAML reads {keep_last: 1,000} as two fields, the second named 000
         return "a comma ends the value here; write the number without separators"
     return _suggest(field_name, choices) or "valid fields: " + ", ".join(choices)
 

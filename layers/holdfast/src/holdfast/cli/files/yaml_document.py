@@ -83,7 +83,10 @@ _Loader.add_constructor("tag:yaml.org,2002:str", _construct_stripped_str)
 
 
 def read_document(text: str, multi_document_hint: str = "one file describes one cluster") -> Document:
-    """Parse the text's only document, or raise YamlError. A second document gets `multi_document_hint`."""
+    """Parse a single YAML document, or raise YamlError.
+
+    `multi_document_hint` is the error's hint if the text contains more than one document.
+    """
     text = normalize_text(text)
     try:
         _check_shape(text, multi_document_hint)
@@ -179,7 +182,7 @@ def _check_keys(node: yaml.Node) -> None:
 
 
 def _entry(node: yaml.Node, part: int | str) -> tuple[yaml.Node, yaml.Node] | None:
-    """Return the (key, value) nodes for one path component. In a list, both are the element."""
+    """Return the (key, value) nodes for one path component. A list has no keys, so its element is used for both."""
     if isinstance(node, yaml.MappingNode):
         return next(((key, value) for key, value in node.value if key.value == part), None)
     if isinstance(node, yaml.SequenceNode) and isinstance(part, int) and part < len(node.value):

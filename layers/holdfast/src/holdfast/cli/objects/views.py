@@ -35,8 +35,8 @@ def print_object(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool
     if unknown_fields:
         echo(
             notes,
-            f"warning: this version of Holdfast does not know {plural(len(unknown_fields), 'field')}, so it shows "
-            f"protobuf field numbers instead of names: {summarize(unknown_fields)}",
+            f"warning: this version of Holdfast does not recognize {plural(len(unknown_fields), 'field')}, "
+            f"so it shows protobuf field numbers instead of names: {summarize(unknown_fields)}",
         )
     if shown != obj:
         echo(notes, "note: the values of the Secret are masked; --reveal shows them")

@@ -25,7 +25,7 @@ _Dumper.add_representer(str, _represent_str)
 
 
 def yaml_text(value: Any) -> str:
-    # PyYAML has two modes: one escapes all non-ASCII text, and the other leaves even some control characters unescaped.
-    # Use the first mode only if json_text finds a control character.
+    # With allow_unicode, PyYAML leaves some control characters unescaped; without it, all non-ASCII text is escaped.
+    # So turn it off only if the value contains a control character, which json_text writes as \u….
     is_printable = "\\u" not in json_text(value)
     return yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=is_printable, width=float("inf"))

@@ -76,7 +76,7 @@ def key_value_table(pairs: Iterable[tuple[str, str]]) -> "FittedTable":
 
 
 def print_result(value: Mapping[str, Any], human: Callable[[], Iterable["RenderableType"]], *, as_json: bool) -> None:
-    """Print the result of a command: `value` as JSON or YAML, or the parts that `human` renders."""
+    """Print the result of a command: `value` as JSON or YAML if `as_json` is set, or else what `human()` returns."""
     if as_json:
         from pydantic_core import to_jsonable_python
 

@@ -41,7 +41,7 @@ class FittedTable:
     def _width_ranges(self) -> tuple[tuple[int, int], ...]:
         """The minimum width of each column, and the width at which nothing wraps.
 
-        The minimum width fits every word, except in a list of names and values, where long words overflow.
+        A column is at least as wide as its longest word, except in a name-value list, where long words overflow.
         """
         cells = zip(*self.rows, strict=True) if self.rows else ((),) * len(self.columns)
         return tuple(_width_range(column.name, each) for column, each in zip(self.columns, cells, strict=True))
@@ -104,9 +104,9 @@ class FittedTable:
             yield _no_wrap(line)
 
     def _blocks(self, available: int) -> Iterator[Text]:
-        """Yield each row as a block: a line with the first cell, then the other cells with their column names.
+        """Yield each row as a block of lines.
 
-        Each further line holds as many of those cells as fit.
+        The first cell gets its own line. The other cells follow with their column names, as many per line as fit.
         """
         for row in self.rows:
             line = row[0]

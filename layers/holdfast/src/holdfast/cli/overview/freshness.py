@@ -32,7 +32,7 @@ def freshness(
     cluster: Annotated[str | None, typer.Argument(metavar="ID", help="Cluster id (default: all clusters).")] = None,
     group: GroupOption = None,
 ) -> None:
-    """Show each cluster's last verified backup, last backup restored in a drill, and problems.
+    """Show each cluster's last verified backup, the last backup that a drill restored, and any problems.
 
     Exit code 1 if a cluster needs attention.
     """

@@ -48,7 +48,7 @@ def may_approve(session: Session) -> bool:
 
 
 def offer_approval(session: Session, cluster: str, run: str) -> bool:
-    """Ask the waiting user to approve the run. Return False if it was not approved and keeps waiting."""
+    """Ask the user who is following the run to approve it. Return False if the run still needs approval."""
     from holdfast.errors import HoldfastError
 
     try:

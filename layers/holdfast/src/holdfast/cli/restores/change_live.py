@@ -153,7 +153,7 @@ def node_messages(state: StepState, progress: "Progress") -> dict[str, str]:
 
 
 class _ChangeTable:
-    """Live table of the last observation."""
+    """A live table that shows the most recent observation of the run."""
 
     def __init__(self) -> None:
         self._observation: ObservedChange | None = None

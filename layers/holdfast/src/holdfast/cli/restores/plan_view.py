@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from holdfast.models.restore import RestorePlan, RestoreStep
 
 NO_RETURN_BANNER = "━━━ point of no return: from here on a failed run can be resumed, but not rolled back ━━━"
-# Secret variables: URLs that are presigned when the step starts.
+# The script variable that receives each kind of grant. The URL is presigned when the step starts, and is a secret.
 _GRANT_VARIABLES = {"snapshot": "snapshot_url", "bundle": "bundle_url"}
 _URL_PLACEHOLDER = "<presigned when the step starts, passed as a secret>"
 

@@ -129,7 +129,7 @@ def _restore_request(
     allow: list[OverrideCode] | None,
     *,
     quorum: bool,
-    changes: bool = False,
+    mutating: bool = False,
 ) -> "ChangeRequest":
     """Build the request.
 
@@ -146,7 +146,7 @@ def _restore_request(
     fields = {"cluster": cluster, "allow": override_codes(allow)}
     if backup is None:
         return change_request(**fields, quorum=True)
-    return change_request(**fields, backup=resolve_backup(session, cluster, backup, mutating=changes), mode=mode)
+    return change_request(**fields, backup=resolve_backup(session, cluster, backup, mutating=mutating), mode=mode)
 
 
 def _mode(context: typer.Context, mode: RestoreMode, *, new_hosts: bool) -> RestoreMode:
@@ -172,7 +172,7 @@ def run(
 
     session = session_of(context)
     mode = _mode(context, mode, new_hosts=new_hosts)
-    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, changes=True)
+    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, mutating=True)
     start_run(session, request, wait=wait)
 
 

@@ -12,7 +12,7 @@ from holdfast.local.project import cache_folder
 
 # After FRESH_S, cached ids are still offered but are also refreshed. After USABLE_S, they are no longer offered.
 FRESH_S, USABLE_S = 30.0, 86_400.0
-# How long to wait for ids that are not cached, including this process's start-up time.
+# How long to wait for ids that are not cached. This process's start-up time counts toward the limit.
 WAIT_S = 0.42
 _REFRESH_TIMEOUT_S = 20
 _POLL_S = 0.02
