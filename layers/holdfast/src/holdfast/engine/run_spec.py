@@ -23,9 +23,9 @@ def spec_of_run(
 ) -> ClusterSpec:
     """Return the run's spec, and select its store. Pass `record` to avoid reading it again.
 
-    The registered spec is used as long as it has the same nodes and store as the spec that the run saved, so that
-    corrected credentials take effect. Raises PermanentError `cluster_unknown` or `cluster_unreadable` only for runs of
-    older releases, which did not save their spec.
+    The registered spec is preferred, so that corrected credentials take effect. If its nodes or store have changed, the
+    spec that the run saved is used instead. Raises PermanentError `cluster_unknown` or `cluster_unreadable` only for
+    runs of older releases, which did not save their spec.
     """
     saved = _saved_spec(services, run, record)
     try:

@@ -17,7 +17,7 @@ OPTIONAL_PHASES = ("Secrets", "Lock")
 # The phases of a re-verification.
 _REVERIFY_PHASES = ("Started", "Verify", "Lock", "Finished")
 POLL_S = 0.5
-# A new execution is not visible immediately, and its first state writes the record.
+# A new run is briefly unknown: its execution is not visible yet, and its first state has not written the record.
 MAX_POLLS_UNTIL_VISIBLE = 60
 # An aborted execution's outcome is stored asynchronously.
 MAX_POLLS_UNTIL_OUTCOME = 120
@@ -56,7 +56,7 @@ class Observation:
         return known
 
     def phase_started_at(self, phase: str) -> datetime | None:
-        """Return when a phase began. Without the execution's history, this is known only for the first and last."""
+        """Return when a phase began. Without the execution's history, only the first and last phases have a time."""
         if self.execution is not None and (entered_at := self.execution.entered_at(phase)):
             return entered_at
         if self.record is not None and phase == "Started":

@@ -93,7 +93,7 @@ class Services(Protocol):
 
     @property
     def testbed(self) -> Callable[[Path, float], Testbed]:
-        """Create a testbed below a directory, with a timeout in seconds. The caller closes it."""
+        """Create a testbed, given its parent directory and a timeout in seconds. The caller closes it."""
 
     @property
     def retention_function(self) -> Function:

@@ -142,9 +142,9 @@ def resolve_run_id(
 ) -> tuple[str, str]:
     """Return a run's cluster and full id. If the id does not name a cluster, search `cluster` (default: all).
 
-    With `restores`, `latest` skips backups. Commands that modify a run set `mutating`: the cluster id must then be
-    complete, and a shortened run id must include the date or be the last six characters. Raises InvalidInputError
-    `id_ambiguous` or `cluster_not_named`, and PermanentError `run_unknown`.
+    If `restores` is true, "latest" skips backup runs. Pass `mutating` for a command that modifies the run: the cluster
+    id must then be complete, and a shortened run id must include the date or be the last six characters. Raises
+    InvalidInputError `id_ambiguous` or `cluster_not_named`, and PermanentError `run_unknown`.
     """
     typed = typed.strip()
     if typed.lower() == LATEST:
@@ -162,7 +162,7 @@ def resolve_run_id(
 
 
 def _reject_short_prefix(typed: str, run: str) -> None:
-    """Reject a prefix that stops before the end of the run's date, because the user may mean another cluster."""
+    """Reject a prefix that does not include the run's full date, because the user may mean another cluster."""
     cluster = cluster_of_run(run)
     after_cluster = typed[len(cluster) + 1 :] if cluster else typed
     if len(after_cluster) < _DATE_LENGTH and not run.endswith(f"-{typed}"):

@@ -74,23 +74,23 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     apiserver = read_container(by_section.get("kube-apiserver", ""))
     etcd, problem = _etcd_layout(context, member)
     settings = etcd_settings(member.arguments, {}) if member else {}
-    data = disks.of(etcd.host_data_dir) if etcd else disks.work
-    kubernetes = about.get("kubernetes", "")
+    data_disk = disks.of(etcd.host_data_dir) if etcd else disks.work
+    kubernetes_dir = about.get("kubernetes", "")
     release = _RELEASE.search(apiserver.image) if apiserver else None
     own = {WAL_DIR: settings.get("wal-dir", ""), RANCHER: about.get("rancher", "")}
     return build_model(
         context,
         NodeSurvey,
         node=node,
-        **host_fields(node, by_section, disks, data, asked_at, read_at),
+        **host_fields(node, by_section, disks, data_disk, asked_at, read_at),
         # RKE1 names a member after its node.
         node_name=reported_node_name(by_section) or settings.get("name", "").removeprefix("etcd-"),
         topology=topology(has_member=member is not None, has_apiserver=apiserver is not None),
         etcd=etcd,
         etcd_problem=problem,
-        apiserver=_apiserver_layout(apiserver, etcd, f"{kubernetes}/ssl") if apiserver else None,
+        apiserver=_apiserver_layout(apiserver, etcd, f"{kubernetes_dir}/ssl") if apiserver else None,
         kubernetes_version=release[0] if release else "",
-        bundle_paths=paths.existing(_bundle_paths(kubernetes, paths)),
+        bundle_paths=paths.existing(_bundle_paths(kubernetes_dir, paths)),
         own={name: value for name, value in own.items() if value},
     )
 
@@ -148,10 +148,10 @@ def _apiserver_layout(container: Container, etcd: EtcdLayout | None, ssl: str) -
     )
 
 
-def _bundle_paths(kubernetes: str, paths: NodeFiles) -> Iterator[str]:
+def _bundle_paths(kubernetes_dir: str, paths: NodeFiles) -> Iterator[str]:
     """Yield certificates, keys, kubeconfigs and the files next to them, such as the audit policy."""
-    yield f"{kubernetes}/ssl"
-    yield from (path for path in paths.files if str(PurePosixPath(path).parent) == kubernetes)
+    yield f"{kubernetes_dir}/ssl"
+    yield from (path for path in paths.files if str(PurePosixPath(path).parent) == kubernetes_dir)
 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:

@@ -38,16 +38,16 @@ def compare_members(services: Services, state: CompareState) -> CompareState:
     """Poll once. The returned state has `pending` set until all nodes have computed their hashes."""
     run = state.run
     spec, plan = spec_of_run(services, run), load_plan(services, state)
-    snapshot = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv
+    snapshot_hash = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv
     driver = distribution_of(spec.driver).for_cluster(spec)
     # An adopted snapshot may predate a restore, after which the same revision refers to different data.
-    if snapshot is None or not spec.compare_members or plan.adopted or driver.backs_up_externally:
+    if snapshot_hash is None or not spec.compare_members or plan.adopted or driver.backs_up_externally:
         return state.model_copy(update={"pending": None})
-    revision, nodes = snapshot.revision, node_transport(spec.transport)
-    if nodes is None:
-        return _conclude(services, state, snapshot, _query_endpoints(etcd_of(services, spec), revision))
+    revision, transport_spec = snapshot_hash.revision, node_transport(spec.transport)
+    if transport_spec is None:
+        return _conclude(services, state, snapshot_hash, _query_endpoints(etcd_of(services, spec), revision))
     layouts = {survey.node: survey.etcd for survey in plan.surveys if survey.etcd}
-    with closing(services.nodes(nodes)) as transport:
+    with closing(services.nodes(transport_spec)) as transport:
         if "exec" in transport.capabilities:
             argvs = {node: driver.etcdctl(layout, *hash_arguments(revision)) for node, layout in layouts.items()}
             state = state.model_copy(update={"hashes": _query_containers(transport, argvs, revision)})
@@ -56,7 +56,7 @@ def compare_members(services: Services, state: CompareState) -> CompareState:
             state = _poll_nodes(services, transport, state, commands, revision)
         unsurveyed = set(transport.nodes) - {survey.node for survey in plan.surveys}
     absent = (MemberHash(member=node, error="unreachable when the backup started") for node in unsurveyed)
-    return state if state.pending else _conclude(services, state, snapshot, (*state.hashes, *absent))
+    return state if state.pending else _conclude(services, state, snapshot_hash, (*state.hashes, *absent))
 
 
 def _query_endpoints(etcd: EtcdCluster, revision: int) -> tuple[MemberHash, ...]:
@@ -83,8 +83,8 @@ def _poll_nodes(
     services: Services, transport: Transport, state: CompareState, commands: dict[str, Command], revision: int
 ) -> CompareState:
     now = services.clock()
-    first = tuple(new_step(node, state.run.run_id, "Compare", "hash", now) for node in commands)
-    since, steps = (state.pending.since, state.pending.steps) if state.pending else (now, first)
+    new_steps = tuple(new_step(node, state.run.run_id, "Compare", "hash", now) for node in commands)
+    since, steps = (state.pending.since, state.pending.steps) if state.pending else (now, new_steps)
     polled = poll_short_steps(transport, steps, lambda node: commands[node], services.clock, wait_for_node=False)
 
     def read(node: str) -> MemberHash:
@@ -105,8 +105,10 @@ def _attempt(query: Callable[[str], MemberHash], member: str) -> MemberHash:
         return MemberHash(member=member, error=f"{error.code}: {error.message}")
 
 
-def _conclude(services: Services, state: CompareState, snapshot: HashKV, hashes: Iterable[MemberHash]) -> CompareState:
-    run, comparison = state.run, compare_hashes(snapshot, hashes)
+def _conclude(
+    services: Services, state: CompareState, snapshot_hash: HashKV, hashes: Iterable[MemberHash]
+) -> CompareState:
+    run, comparison = state.run, compare_hashes(snapshot_hash, hashes)
     warnings = (*difference_warnings(run.cluster_id, comparison), *state.warnings)
     key = run_key(run.cluster_id, run.run_id, "comparison.json")
     try:

@@ -47,8 +47,7 @@ _READ_ERRORS = (
 class DatabaseScanner:
     """One scan of a file for etcd databases.
 
-    `database_names` lists their names. If the scan finds no database or several, `scan_error` returns the error to
-    raise.
+    `database_names` lists the databases found. Unless there is exactly one, `scan_error` returns the error to raise.
     """
 
     def __init__(self, work_dir: Path | None = None) -> None:

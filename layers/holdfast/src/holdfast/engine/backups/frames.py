@@ -46,7 +46,7 @@ class FramePacker:
         self._pool.shutdown(wait=True, cancel_futures=True)
 
     def pack(self, blobs: Iterable[bytes], on_raw_frame: Callable[[memoryview], None]) -> Iterator[PackedFrame]:
-        """Yield compressed frames. The callback `on_raw_frame` receives each raw frame and must not keep it."""
+        """Yield compressed frames. `on_raw_frame` receives each raw frame and must not keep it."""
         in_flight: deque[Future[PackedFrame]] = deque()
         for frame in self._raw_frames(blobs):
             on_raw_frame(frame)

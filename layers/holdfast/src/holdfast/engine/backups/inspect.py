@@ -76,7 +76,7 @@ class OpenSnapshot:
 def inspect_file(path: Path, *, work_dir: Path | None = None) -> DatabaseSummary:
     """Read a whole snapshot.
 
-    Raises the same errors as `open_file`, and DamagedError (UnprovenError if only the hash is missing).
+    Raises the same errors as `open_file`, and DamagedError (MissingHashError if only the hash is missing).
     """
     with open_file(path, work_dir=work_dir) as snapshot:
         return _summary(snapshot)
@@ -118,19 +118,19 @@ def open_stream(file: BinaryIO, *, work_dir: Path | None = None) -> Iterator[Ope
 
 @contextmanager
 def _open_snapshot(file: "io.BufferedReader[Any]", work_dir: Path | None) -> Iterator[OpenSnapshot]:
-    contents = DatabaseScanner(work_dir)
+    scanner = DatabaseScanner(work_dir)
     first: tuple[TrailerHash, int] | None = None
     with ExitStack() as stack:
         try:
-            for database in contents.databases(file):
+            for database in scanner.databases(file):
                 if first is None:
                     first = _hash_and_spool(database, stack, work_dir)
         except OSError as error:
             if error.errno == errno.ENOSPC:
                 raise too_large("there is no space left for the unpacked snapshot") from error
             raise
-        if first is None or len(contents.database_names) > 1:
-            raise contents.scan_error()
+        if first is None or len(scanner.database_names) > 1:
+            raise scanner.scan_error()
         trailer, descriptor = first
         has_hash = not trailer.is_trailer_missing
         sha256, size = trailer.finish() if has_hash else trailer.finish_unverified()

@@ -183,8 +183,8 @@ class _NodeSnapshot:
         else:
             command = self._driver.snapshot(self._survey, member_id=plan.member.member_id, **sizes)
         url = self._services.grants.read_url(self._urls_key, expires_s=URL_LIFETIME_S)
-        url_values = script_variables(self._services.grants.url_use(self._urls_key))
-        values = {**command.values, **url_values, "only_below": _cluster_url_prefix(url.get_secret_value())}
+        store_variables = script_variables(self._services.grants.url_use(self._urls_key))
+        values = {**command.values, **store_variables, "only_below": _cluster_url_prefix(url.get_secret_value())}
         if plan.pair:
             values |= {"force": "1" if plan.force else "", "keep_at": plan.keep_at or ""}
         return Command(command.script, values, {"plan_url": url}, command.timeout_s)

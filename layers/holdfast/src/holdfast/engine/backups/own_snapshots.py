@@ -130,12 +130,12 @@ def fetch_own_snapshot(services: Services, spec: ClusterSpec, plan: BackupPlan, 
     services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
     reader = services.own_snapshots(source)
     progress = ProgressReporter(services, run, "Snapshot", plan.expected_bytes)
-    contents = DatabaseScanner()
+    scanner = DatabaseScanner()
     stored = ObjectFile(reader, adopted.path, reader.head(adopted.path).size)
-    with io.BufferedReader(stored, _READ_BYTES) as file, closing(contents.databases(file)) as databases:
+    with io.BufferedReader(stored, _READ_BYTES) as file, closing(scanner.databases(file)) as databases:
         database = next(databases, None)
         if database is None:
-            error = contents.scan_error()
+            error = scanner.scan_error()
             if isinstance(error, InvalidInputError):
                 # InvalidInputError would blame the run's input, but it is the stored object that is invalid.
                 raise PermanentError(error.code, f"{adopted.path}: {error.message}", hint=error.hint)

@@ -28,7 +28,7 @@ def start_scheduled(services: Services, event: ScheduleEvent) -> StartedRun:
 def start_manual(
     services: Services, cluster_id: str, seed: str, *, force: bool = False, key: str = "", requester: str = ""
 ) -> StartedRun:
-    """Start a backup, and record the requester `requester` in the audit trail. Raises PermanentError `cluster_unknown`.
+    """Start a backup, and record `requester` in the audit trail. Raises PermanentError `cluster_unknown`.
 
     `seed` distinguishes two runs that start in the same second. With an idempotency `key`, the run's name depends only
     on the key.

@@ -55,7 +55,7 @@ class UnusableSnapshot:
 
 
 def leading_misnamed_files(snapshots: Sequence[OwnSnapshot]) -> list[UnusableSnapshot]:
-    """Return the files that precede the first file with a snapshot's name, or [] if no file has such a name.
+    """Return the files that precede the first file named like a snapshot, or [] if no file is named that way.
 
     `snapshots` is sorted newest first. K3s and RKE2 put a timestamp in a snapshot's name, and RKE1 uses zip files. Only
     names are checked here; the node checks the content when it uploads the file.
@@ -79,12 +79,12 @@ def leading_unusable_objects(reader: ObjectReader, snapshots: Sequence[OwnSnapsh
 
 
 def _problem(reader: ObjectReader, snapshot: OwnSnapshot) -> HoldfastError | None:
-    contents, stored = DatabaseScanner(), ObjectFile(reader, snapshot.path, snapshot.size)
+    scanner, stored = DatabaseScanner(), ObjectFile(reader, snapshot.path, snapshot.size)
     try:
-        with io.BufferedReader(stored, START_BYTES) as file, closing(contents.databases(file)) as databases:
+        with io.BufferedReader(stored, START_BYTES) as file, closing(scanner.databases(file)) as databases:
             database = next(databases, None)
             if database is None:
-                return contents.scan_error()
+                return scanner.scan_error()
             if database is file:
                 check_size(snapshot.size)
     except (DamagedError, InvalidInputError) as error:

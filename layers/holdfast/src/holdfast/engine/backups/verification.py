@@ -58,7 +58,7 @@ def _verify_doubtful(services: Services, cluster_id: str, work_dir: Path, until:
     for backup in doubtful_backups(services.reader, cluster_id):
         if services.clock() >= until:
             return
-        with suppress(PermanentError):  # damage is recorded; `holdfast backup verify` shows other errors
+        with suppress(PermanentError):  # damage is already recorded; `holdfast backup verify` shows other errors
             verify_and_record(services, cluster_id, backup, work_dir=work_dir, index_until=until)
 
 

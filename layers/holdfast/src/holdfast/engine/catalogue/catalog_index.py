@@ -106,7 +106,7 @@ def _damaged_if_unsealed(entry: BackupEntry) -> BackupEntry:
 
 
 def _stale_keys(keys: Iterable[str], actual: BackupEntry) -> Iterator[str]:
-    """Yield the catalogue keys that the entry `actual` replaces.
+    """Yield the catalogue keys that `actual` replaces.
 
     `keys` was listed before the rebuild began, so a key that a concurrent verification has written since is kept.
     """

@@ -49,7 +49,10 @@ def doubtful_damage(reader: ObjectReader, cluster_id: str, backup: str) -> Damag
 
 
 def withdraw_damage(services: Services, damage: DamageReport) -> None:
-    """Withdraw a report. Call this last: as long as the report exists, the next run retries the verification."""
+    """Withdraw a report.
+
+    Call this last. If an earlier step fails, the report still exists, so the next run retries the verification.
+    """
     services.writer.put(backup_key(damage.cluster_id, damage.backup_id, DAMAGED), b"")
 
 

@@ -25,7 +25,7 @@ class HoldResult:
     """The result of placing or releasing a hold.
 
     `objects` lists the objects whose legal hold was set or cleared, and `without_lock` lists the buckets without Object
-    Lock. If the backup was already on hold, `existing_hold` is the existing hold, which stays in effect.
+    Lock. `existing_hold` is set if the backup was already on hold; that hold stays in effect.
     """
 
     objects: tuple[tuple[Bucket, str], ...]

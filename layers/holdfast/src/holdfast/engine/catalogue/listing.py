@@ -15,7 +15,7 @@ _THREADS = 16
 
 @dataclass(frozen=True)
 class Listing:
-    """Backups, newest first. `empty_message` is the message to show if there are none."""
+    """Backups, newest first. `empty_message` is shown if there are none."""
 
     entries: Sequence[BackupEntry]
     notes: Sequence[str]
@@ -35,7 +35,7 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
         empty = f"no backup objects found under {cluster}/"
     else:
         catalog = read_catalog(reader, cluster)
-        entries, notes = list(catalog.entries), _foreign_key_notes(catalog.unrecognized)
+        entries, notes = list(catalog.entries), _unrecognized_key_notes(catalog.unrecognized)
         unindexed = [] if entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
         empty = f"the catalogue has no backups of {cluster}" if unindexed else f"cluster {cluster} has no backups yet"
         notes += unindexed
@@ -77,7 +77,7 @@ def _unindexed_notes(cluster: str, count: int) -> list[str]:
     return [f"the catalogue is missing {backups}. {hint}"]
 
 
-def _foreign_key_notes(keys: Sequence[str]) -> list[str]:
+def _unrecognized_key_notes(keys: Sequence[str]) -> list[str]:
     """Return a note on unrecognized keys in the catalogue. The note shows the first key, escaped and truncated."""
     if not keys:
         return []

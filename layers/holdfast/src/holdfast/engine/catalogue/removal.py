@@ -27,7 +27,7 @@ from holdfast.planning.lifecycle.retention import Lock, lock_reason
 from holdfast.planning.naming import FILES, VERIFIED, backup_key, backup_prefix
 from holdfast.storage.base import LockState, ObjectLocks
 
-# A backup is kept if its state has improved since the plan was made. Maps each planned state to the better ones.
+# A backup is kept if its state has improved since the plan was made. For each state, these are the better states.
 _IMPROVEMENTS: dict[State, tuple[State, ...]] = {
     "unsealed": ("sealed", "verified"),
     "sealed": ("verified",),
@@ -65,19 +65,19 @@ def _existing_keys(services: Services, cluster_id: str, backup: str) -> list[str
 def remove_if_still_eligible(
     services: Services, cluster_id: str, verdict: Verdict, now: datetime, *, by: str = ""
 ) -> str:
-    """Remove a backup on behalf of `by`. Return the reason if it was kept instead, or "" if it was removed."""
+    """Remove a backup. Return why it was kept, or "" if it was removed. `by` names the actor in the audit trail."""
     reason = _change_since_plan(services, cluster_id, verdict)
     if reason:
         return reason
     locks = [*_locks(services, cluster_id, verdict.backup_id)]
     reason = next((reason for lock in locks if (reason := lock_reason(lock, now))), "")
-    once_locked = any(lock.until for lock in locks)
+    was_locked = any(lock.until for lock in locks)
     if not reason:
         _record_removal(services, cluster_id, verdict, locks, by)
     # Check again: a hold may have been placed during the calls above.
     reason = reason or _hold_reason(services, cluster_id, verdict.backup_id)
     return reason or _remove_unless_locked(
-        partial(remove_backup, was_locked=once_locked), services, cluster_id, verdict.backup_id
+        partial(remove_backup, was_locked=was_locked), services, cluster_id, verdict.backup_id
     )
 
 

@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
 # Add rke's state file to the bundle. A restore onto new hosts needs its CAs, Secret encryption keys and cluster
-# configuration. No host has the file, but rke keeps a copy in the cluster and in each of its snapshots. Load between
-# common.sh and bundle.sh.
+# configuration. No host has the file, but rke keeps a copy in the cluster and in each of its snapshots. This script
+# is loaded between common.sh and bundle.sh.
 #
 # Variables: api_url, api_ca, api_cert, api_key, snapshots (rke's snapshot folder), own_snapshot (the name of the rke
 # snapshot being backed up, or empty).
@@ -27,7 +27,7 @@ is_state() { # FILE
 	grep -q '"desiredState"' "$1" && grep -q '"certificatesBundle"' "$1"
 }
 
-find_state() { # FILE: older rke releases use a ConfigMap instead of a Secret
+find_state() { # FILE: write the state to FILE. Older rke releases keep it in a ConfigMap instead of a Secret
 	if [ -n "$own_snapshot" ]; then
 		from_snapshot "$snapshots/$own_snapshot.zip" >"$1" && is_state "$1" && return
 		warn "$own_snapshot.zip has no readable state file: the bundle has the cluster's current state file instead"

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Remove the downloaded snapshot and archive, which contain every Secret. If the operators have replaced a manifest that
-# was moved to $aside, store it with the old data. Other manifests stay in $aside, where the next restore detects them.
+# Remove the downloaded snapshot and archive, which contain every Secret. Move a manifest from $aside to $keep, next to
+# the old data, if the operators have written a new one. The others stay in $aside, where the next restore detects them.
 # Variables: stage (or empty), aside, keep.
 removed=false
 for each in ${stage:+"$stage" "$stage.part"}; do
