@@ -83,8 +83,8 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     locks = locks_of(services, cluster_id, plan.removals)
     if locks:
         plan = plan.model_copy(update={"verdicts": decide_verdicts(locks=locks)})
-    dirty = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
-    return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, dirty)
+    forced = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
+    return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, forced)
 
 
 def _suspicions(entries: Sequence[BackupEntry], current: str, now: datetime) -> tuple[Finding, ...]:
@@ -161,8 +161,8 @@ def apply_on_request(services: Services, request: RetentionRequest) -> Applied:
 def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
     """Run the Retain state: remove up to `MAX_REMOVALS` expired backups, oldest first.
 
-    Nothing is removed after a forced backup. (A forced backup reaches this state only in executions started by the
-    first release.)
+    Nothing is removed after a forced backup. (Only executions started by Holdfast's first release reach this state
+    with a forced backup.)
     """
     enter_phase(services, run, "Retain")
     until = services.clock() + TIME_LIMIT

@@ -70,41 +70,41 @@ def signature_state(
     """
     if not signing.is_required:
         return "unchecked"
-    key = backup_key(cluster_id, backup, SIGNATURE)
-    stored = _read_signature(reader, key)
+    object_key = backup_key(cluster_id, backup, SIGNATURE)
+    stored = _read_signature(reader, object_key)
     if stored is None:
         return "missing"
-    digest, signature = hashlib.sha256(body), _parse_signature(key, stored)
+    digest, signature = hashlib.sha256(body), _parse_signature(object_key, stored)
     if signature.manifest_sha256 != digest.hexdigest():
-        raise _invalid(key, "it belongs to another manifest")
-    if not _is_trusted(signing, digest.digest(), _decode_signature(key, signature.signature)):
-        raise _invalid(key, f"it was not made with a trusted key; it names the key {signature.key[:200]!r}")
+        raise _invalid(object_key, "it belongs to another manifest")
+    if not _is_trusted(signing, digest.digest(), _decode_signature(object_key, signature.signature)):
+        raise _invalid(object_key, f"it was not made with a trusted key; it names the key {signature.key[:200]!r}")
     return "valid"
 
 
-def _read_signature(reader: ObjectReader, key: str) -> bytes | None:
-    stored = none_on("object_not_found", lambda: reader.head(key))
+def _read_signature(reader: ObjectReader, object_key: str) -> bytes | None:
+    stored = none_on("object_not_found", lambda: reader.head(object_key))
     if stored is None:
         return None
     if stored.size > MAX_SIGNATURE_BYTES:
-        raise _invalid(key, f"it is too large ({stored.size} bytes)")
-    return none_on("object_not_found", lambda: reader.read(key))
+        raise _invalid(object_key, f"it is too large ({stored.size} bytes)")
+    return none_on("object_not_found", lambda: reader.read(object_key))
 
 
-def _parse_signature(key: str, stored: bytes) -> ManifestSignature:
+def _parse_signature(object_key: str, stored: bytes) -> ManifestSignature:
     try:
         return ManifestSignature.model_validate_json(stored)
     except ValidationError as error:
         first = error.errors(include_input=False, include_url=False)[0]
         field = ".".join(map(str, first["loc"])) or "document"
-        raise _invalid(key, f"it cannot be read: {field}: {first['msg']}") from error
+        raise _invalid(object_key, f"it cannot be read: {field}: {first['msg']}") from error
 
 
-def _decode_signature(key: str, text: str) -> bytes:
+def _decode_signature(object_key: str, text: str) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except binascii.Error as error:
-        raise _invalid(key, "it is not valid base64") from error
+        raise _invalid(object_key, "it is not valid base64") from error
 
 
 def _is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
@@ -114,10 +114,10 @@ def _is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
     return signing.key is not None and is_valid_signature(signing.key.public_key(), digest, signature)
 
 
-def _invalid(key: str, reason: str) -> RefusedError:
+def _invalid(object_key: str, reason: str) -> RefusedError:
     return RefusedError(
         "manifest_signature_invalid",
-        f"{key} is not a valid signature of its manifest: {reason}",
+        f"{object_key} is not a valid signature of its manifest: {reason}",
         hint="Use another backup, and find out who wrote to the bucket. If you changed the signing key, add the old "
         "one to TrustedKeys (docs/reference/signing.md).",
     )

@@ -18,7 +18,7 @@ def verify_origin(services: Services, event: ChatEvent, secret: str) -> None:
     if not is_from_endpoint(event.signature, event.request.signed_fields, signing_secrets):
         raise RefusedError(
             "request_refused",
-            "the request does not come from the function chat-endpoint: its signature does not match the app's signing "
+            "the request does not come from the chat-endpoint function: its signature does not match the app's signing "
             "secret",
             hint="If the secret was just rotated, retry. Otherwise check in CloudTrail who invoked the function.",
         )

@@ -66,7 +66,7 @@ def _handle_request(services: Services, request: ChatRequest, sleep: Sleep) -> N
         _reply(services, request, error_message(error, _command_line(request), request.caller))
         return
     except Exception:
-        text = format_markup("Unexpected error. See the log of the function chat-worker.")
+        text = format_markup("Unexpected error. See the log of the chat-worker function.")
         _reply(services, request, message(text, [text], command="holdfast status"))
         raise
     if result.answer is not None:
@@ -193,7 +193,7 @@ def _show_steps(services: Services, request: ChatRequest, target: ApprovalTarget
 
 
 def _fill_dialog(services: Services, request: ChatRequest, target: ApprovalTarget) -> RequestResult:
-    """Fill the open dialog with the plan's facts, or with the reason why the user may not approve."""
+    """Fill the open dialog with the plan's impact, or with the reason why the user may not approve."""
     if request.view:
         try:
             services.chat.update_view(request.view, approval_dialog(services, request.caller, target))

@@ -50,7 +50,7 @@ def run_message(services: Services, cluster_id: str, run_id: str) -> tuple[Messa
 
 
 def brief_status(services: Services, record: RunRecord) -> ChangeStatus:
-    """Return `change_status` without the step records, which are too many to read every few seconds."""
+    """Like `change_status`, but omit the step records, because there are too many to read every few seconds."""
     run = run_of(record)
     pin_run_storage(services, record)
     return ChangeStatus(
@@ -156,8 +156,8 @@ def _progress_message(status: ChangeStatus, marks: frozenset[Mark], display_name
     for state in states:
         active_nodes = state.nodes_in("at work", "failed", "going back", "not taken back")
         nodes = format_markup(" on {}", ", ".join(active_nodes)) if active_nodes else Markup()
-        no_return_step = Markup(" (point of no return)") if state.step.no_return else Markup()
-        lines.append(format_markup("{} {}{}{}", _SYMBOLS[state.state], state.step.name, nodes, no_return_step))
+        no_return_note = Markup(" (point of no return)") if state.step.no_return else Markup()
+        lines.append(format_markup("{} {}{}{}", _SYMBOLS[state.state], state.step.name, nodes, no_return_note))
     lines += [format_markup("{}: {}", node, text) for node, text in record.progress.said.items()]
     lines += [format_markup("*{}*", line) for line in describe_unreachable(record.progress.away)]
     return message(format_markup("{}{}", headline, completed), lines, command=f"holdfast run watch {record.run_id}")

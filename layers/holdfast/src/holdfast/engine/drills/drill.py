@@ -58,7 +58,7 @@ class Runner:
     timeout_s: float = 3600
     max_size: int | None = None  # the largest database to accept, in bytes
     attempt: int = 1
-    will_retry: bool = False  # raise a TransientError instead of recording it
+    will_retry: bool = False  # if true, a TransientError is raised instead of being recorded
     on_step: Callable[[str], object] | None = None
 
 
@@ -209,7 +209,10 @@ class _Drill:
         )
 
     def _verify(self, signed: SignedManifest, snapshot: Path) -> DatabaseSummary:
-        """Return the database summary from the verification report. If it is missing or incomplete, read every page."""
+        """Return the database summary from the verification report.
+
+        If the report is missing or incomplete, compute the summary by reading every page of the snapshot.
+        """
         manifest, stored = signed.manifest, signed.manifest.snapshot
         report = find_report(self._services.reader, manifest.cluster_id, manifest.backup_id)
         if report and report.database.hash_kv and report.database.living_crc is not None:

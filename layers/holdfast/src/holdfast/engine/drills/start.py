@@ -1,4 +1,4 @@
-"""Start a drill in the installation."""
+"""Start a drill through the installation's drill state machine."""
 
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.services import Services

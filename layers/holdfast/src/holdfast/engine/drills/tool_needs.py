@@ -47,13 +47,13 @@ def missing_tools(services: Services, stored: Sequence[StoredTool]) -> tuple[lis
             available = [tool.version for tool in stored if (tool.name, tool.arch) == (name, FUNCTION_ARCH)]
             if version and not best_version(available, version):
                 by_minor[name, version_order(version)[:2]][cluster] = version
-    needs = [
+    missing = [
         MissingTool(
             name=name, version=max(version_by_cluster.values(), key=version_order), clusters=tuple(version_by_cluster)
         )
         for (name, _), version_by_cluster in sorted(by_minor.items())
     ]
-    return needs, notes
+    return missing, notes
 
 
 def _required_versions(services: Services, cluster_id: str) -> dict[ToolName, str]:

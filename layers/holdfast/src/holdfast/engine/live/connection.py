@@ -16,7 +16,7 @@ from holdfast.transports.node_api import NodeApi, ProgramRunner
 def connect(services: Services, spec: ClusterSpec) -> Iterator[LiveCluster]:
     """Connect through the first SSH node that reaches the API server, or directly with the stored kubeconfig.
 
-    Raises RefusedError `cluster_api_unknown` if neither route exists, or else an error from the routes that were tried.
+    Raises RefusedError `cluster_api_unknown` if there is no route. If every route fails, raises their combined error.
     """
     with ExitStack() as stack:
         yield _first_working(spec, _routes(services, spec, stack))

@@ -22,7 +22,10 @@ def query_host(
     clock: Callable[[], datetime],
     wait: Callable[[Pending], None],
 ) -> CommandResult:
-    """Run a command on a host, calling `wait` between polls. `name` and `number` must be unique within `look_id`."""
+    """Run a command on a host, calling `wait` between polls.
+
+    Queries with the same `look_id` must differ in `name` or `number`.
+    """
     since = clock()
     steps: tuple[NodeStep, ...] = (new_step(host, look_id, name, "list", since, attempt=number),)
     while True:

@@ -39,7 +39,7 @@ def _stop(services: Services, transport: Transport, step_prefix: str) -> tuple[s
     for number, node in enumerate(transport.nodes):
         if services.clock() - started > TIME_LIMIT:
             rest = ", ".join(transport.nodes[number:])
-            warnings.append(f"ran out of time to stop the steps on {rest}")
+            warnings.append(f"ran out of time before stopping the steps on {rest}")
             break
         try:
             transport.cancel(node, step_prefix)

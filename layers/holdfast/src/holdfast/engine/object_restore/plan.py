@@ -45,7 +45,7 @@ def plan_objects(
     keys = {key for bundle in manifest.bundles for key in bundle.encryption_keys}
     with connect(services, spec) as cluster:
         writer = LiveWriter(cluster, candidates, manifest.backup_id, strict=not objects.allow_unknown_fields)
-        # Not every distribution lists the encryption keys that its bundles contain.
+        # Some distributions do not list the encryption keys in their bundles. In that case, the keys are unknown.
         items = decide(candidates, writer.lookup, objects, None if manifest.bundles and not keys else keys)
         items = tuple(_dry_run(services, writer, candidates, items, deadline))
     warnings = selection_warnings(spec.id, candidates, selected.hidden)

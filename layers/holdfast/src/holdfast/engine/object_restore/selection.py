@@ -25,7 +25,7 @@ MAX_OBJECTS, MAX_BYTES = 5_000, 50_000_000
 class Selection:
     candidates: tuple[Candidate, ...]  # in the order in which they are written
     sha256: str  # the hash of the candidates' keys and stored values
-    hidden: int  # encrypted objects, which a label selector cannot match
+    hidden: int  # the number of objects that the label selector cannot match because they are encrypted
 
 
 def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_BYTES) -> Selection:
@@ -83,11 +83,11 @@ class _SelectionBuilder:
         return {each.place: replace(each, requested_by_name=True) for each in chosen}.values()
 
     def _single_match(self, candidates: Iterable[Candidate], kind: str, name: str) -> Candidate:
-        fits = KindName(kind).matches
+        matches_kind = KindName(kind).matches
         matches = [
             each
             for each in candidates
-            if each.place.name == name and fits(each.kind, each.place.resource, each.api_version)
+            if each.place.name == name and matches_kind(each.kind, each.place.resource, each.api_version)
         ]
         if not matches:
             raise self._not_found_error(f"{kind}/{name}")

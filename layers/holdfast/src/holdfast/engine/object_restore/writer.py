@@ -1,4 +1,4 @@
-"""The requests that restore one object. Each is safe to repeat: nothing is created or overwritten twice."""
+"""The API requests that restore one object. Each is safe to repeat: nothing is created or overwritten twice."""
 
 from collections.abc import Sequence
 from http import HTTPStatus
@@ -54,8 +54,8 @@ class LiveWriter:
             response = self._post(resource, manifest, candidate.opaque, dry_run=True)
         if response.ok:
             return item.model_copy(update={"dry_run": "passed"})
-        # In the substitute namespace, only a validation error counts. Its quotas, policies and existing objects say
-        # nothing about the real namespace.
+        # In the substitute namespace, only a validation error counts, because that namespace's quotas, policies and
+        # existing objects say nothing about the real one.
         invalid = response.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY)
         if response.status == HTTPStatus.CONFLICT or not (namespace_exists or invalid):
             return item.model_copy(update={"dry_run": "deferred"})
@@ -66,7 +66,7 @@ class LiveWriter:
         """Create, overwrite or rebind an object, as planned."""
         if item.dry_run == "rejected":
             item = item.model_copy(update={"reason": ""})
-        # Planning could not make the next two checks for an object that was still encrypted.
+        # Planning does not decrypt objects, so for an encrypted object the next two checks have to wait until now.
         if candidate.obstacle and item.action != "rebind":
             return result_of(item, "failed", candidate.obstacle.reason, candidate.obstacle.code)
         if candidate.encryption and (reason := self._generated.skip_reason(candidate)):

@@ -80,14 +80,14 @@ def _matches(
     containing = max(*literals, escape((namespace or "").encode(errors="replace")), key=len)
     glob = pattern.replace("[", "[[]")
     for key, points in history.timelines(prefix, containing):
-        place = parse_etcd_key(key)
-        if place is None or namespace not in (None, place.namespace) or not fnmatchcase(place.name, glob):
+        parsed = parse_etcd_key(key)
+        if parsed is None or namespace not in (None, parsed.namespace) or not fnmatchcase(parsed.name, glob):
             continue
-        if (kind is None or kind.matches_key(place.resource)) and (versions := _versions(history, points, backups)):
+        if (kind is None or kind.matches_key(parsed.resource)) and (versions := _versions(history, points, backups)):
             yield FoundObject(
-                kind=kind_of(place.resource),
-                namespace=place.namespace,
-                name=place.name,
+                kind=kind_of(parsed.resource),
+                namespace=parsed.namespace,
+                name=parsed.name,
                 deleted=versions[-1].missing_from is not None,
                 last_backup=versions[-1].last_backup,
                 versions=versions,

@@ -133,14 +133,14 @@ class _Deletions:
 
     def add(self, head: bytes, last: Point) -> None:
         backup, version = last
-        place = None if version else parse_etcd_key(_etcd_key(head))
-        if place is None or place.resource in _SHORT_LIVED_RESOURCES:
+        parsed_key = None if version else parse_etcd_key(_etcd_key(head))
+        if parsed_key is None or parsed_key.resource in _SHORT_LIVED_RESOURCES:
             return
-        is_namespace = place.resource == "namespaces"
-        group = (backup.decode(), place.name if is_namespace else place.namespace)
+        is_namespace = parsed_key.resource == "namespaces"
+        group = (backup.decode(), parsed_key.name if is_namespace else parsed_key.namespace)
         self._counts[group] += 1
         examples = self._examples[group]
-        examples.insert(0 if is_namespace else len(examples), f"{kind_of(place.resource)}/{place.name}")
+        examples.insert(0 if is_namespace else len(examples), f"{kind_of(parsed_key.resource)}/{parsed_key.name}")
         del examples[_MAX_EXAMPLES:]
 
     def latest(self, backups: list[str]) -> tuple[Deletion, ...]:

@@ -76,7 +76,10 @@ def open_index(reader: ObjectReader, manifest: Manifest) -> SortedFile | None:
 
 
 def read_entries(index: SortedFile, name: str | None = None, folder: str | None = None) -> Iterator[Entry]:
-    """Yield the entries with this name. `folder` is the key segment that precedes the name, such as a namespace."""
+    """Yield the entries, optionally filtered by `name` and `folder`.
+
+    `folder` is the key segment that precedes the name, such as a namespace.
+    """
     prefix = escape(name.encode(errors="replace")) + b"\t" if name else b""
     containing = b"/%s/\t" % escape(folder.encode(errors="replace")) if folder else b""
     try:
