@@ -19,8 +19,6 @@ _ERRORS = AwsErrors(
 
 
 class StepFunctionsExecutions:
-    """Executions on Step Functions."""
-
     def __init__(self, client: Any, state_machine_arn: str) -> None:
         self._client = client
         self._state_machine_arn = state_machine_arn

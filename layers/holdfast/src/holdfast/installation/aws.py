@@ -136,7 +136,10 @@ class _Inspection:
         return tuple(reversed(failures))[:_MAX_FAILURES]
 
     def _other_stacks(self) -> dict[str, datetime | None]:
-        """Map the names of Holdfast stacks to their deletion time. CloudFormation lists deleted stacks for 90 days."""
+        """Map each Holdfast stack's name to its deletion time, or to None if it still exists.
+
+        CloudFormation lists deleted stacks for 90 days.
+        """
         statuses = [*_EXISTING_STATES, "DELETE_COMPLETE"]
         pages = self._client("cloudformation").get_paginator("list_stacks").paginate(StackStatusFilter=statuses)
         stacks = [
@@ -149,7 +152,7 @@ class _Inspection:
         return dict(reversed(stacks))
 
     def _inspect_resources(self, stack: StackState) -> dict[str, Any]:
-        """Inspect the stack's resources. The results are keyed by logical id."""
+        """Inspect the stack's resources. Keys, buckets, queues and alarms are named by their logical ids."""
         resources = self._try("stack's resources", "cloudformation:ListStackResources", self._resources) or {}
         keys = dict(resources.get("AWS::KMS::Key", {}))
         if signing := stack.outputs.get("SigningKeyArn"):  # may be an external key

@@ -44,7 +44,7 @@ def etcd_binary(tool: EtcdTool) -> Path:
 
 
 def etcd_folder() -> Path | None:
-    """Return the folder of these programs, or None if they are not installed."""
+    """Return the folder that holds etcd, etcdctl and etcdutl, or None if they are not installed."""
     return none_on("etcd_binaries_missing", lambda: etcd_binary("etcd").parent)
 
 

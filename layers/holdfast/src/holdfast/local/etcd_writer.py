@@ -12,7 +12,7 @@ from holdfast.etcd.connection import open_channel
 from holdfast.etcd.failures import failure_of
 from holdfast.models.credentials import EtcdTls
 
-# etcd's defaults: 128 operations in a transaction, 1.5 MiB in a request.
+# Stay within etcd's default limits of 128 operations per transaction and 1.5 MiB per request.
 MAX_OPERATIONS = 128
 MAX_REQUEST_BYTES = 1_000_000
 _DEADLINE_S = 30.0

@@ -11,8 +11,8 @@ from holdfast.local import project
 class Home:
     """The stack's paths.
 
-    `root` is the project (project.py), and the stack writes all of its files below `path`. `builds_override` overrides
-    the project's folder for built layers.
+    `root` is the project (project.py), and the stack writes all of its files below `path`. Built layers go to
+    `builds_override` if it is set, and otherwise to a folder in the project.
     """
 
     root: Path

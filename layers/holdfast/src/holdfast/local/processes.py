@@ -49,7 +49,10 @@ def kill(stack_id: str) -> int:
 
 
 def _has_ended(pid: int) -> bool:
-    """Return whether the process is gone or a zombie. The marker is no proof: it vanishes before the ports close."""
+    """Return whether the process is gone or a zombie.
+
+    Checking the marker is not enough, because an exiting process loses its environment before its ports close.
+    """
     try:
         text = (PROC / str(pid) / "stat").read_text()
     except OSError:

@@ -36,7 +36,7 @@ def _is_clone(folder: Path) -> bool:
 
 
 def bundled_project_folder(cache: Path) -> Path:
-    """Return the target folder of `ensure_copied`. Each installation of the package has its own."""
+    """Return the folder that the bundled project is copied to. Each installation of the package has its own."""
     try:
         content = distribution("holdfast").read_text("RECORD") or ""
     except PackageNotFoundError:

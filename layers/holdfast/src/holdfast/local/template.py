@@ -18,7 +18,7 @@ PATH_PROPERTIES = {
 
 @dataclass(frozen=True)
 class LocalPath:
-    """A property of a resource that names a folder or file of the project."""
+    """A folder or file in the project that a resource refers to, for example in its CodeUri."""
 
     logical_id: str
     path: Path

@@ -68,7 +68,10 @@ def _state(entries: list[JournalEntry], step: str, node: str) -> State:
 
 
 def _latest_state(entries: list[JournalEntry], states: dict[str, State]) -> State:
-    """Return the state of the last attempt. An earlier "done" may be obsolete because the nodes' reports disagreed."""
+    """Return the state of the last attempt.
+
+    An earlier "done" does not count: if the nodes' reports disagree, every node runs the step again.
+    """
     last = max(each.attempt for each in entries)
     statuses = {each.status for each in entries if each.attempt == last}
     return next(states[status] for status in ("done", "failed", "again", "started") if status in statuses)

@@ -35,7 +35,7 @@ class StreamFormat:
     """A compression format that can be read sequentially.
 
     `recognizes` tests a file's first bytes. `decompressor_factory` is called once per stream and returns a factory that
-    creates one decompressor per frame. `error_type` is the exception that a decompressor raises. `feed` feeds a chunk
+    creates one decompressor per frame. `error_type` is the exception that a decompressor raises. `feed` passes a chunk
     of input to a decompressor and yields all its output.
     """
 

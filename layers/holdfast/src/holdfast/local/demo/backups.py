@@ -67,7 +67,7 @@ def back_up_again(
         node.name: client.hash_kv(endpoint, revision)
         for node, endpoint in zip(scene.nodes, scene.endpoints, strict=True)
     }
-    after = PostRestoreBackup(
+    backup = PostRestoreBackup(
         run_id=run_id,
         backup_id=outcome.backup_id,
         seconds=round((outcome.finished_at - outcome.started_at).total_seconds(), 1),
@@ -75,15 +75,15 @@ def back_up_again(
         hashes=member_hashes,
         keys=database.live_keys,
     )
-    if after.differences:
+    if backup.differences:
         raise DamagedError(
-            "demo_mismatch", "; ".join(after.differences), hint="the backup does not match the members' data"
+            "demo_mismatch", "; ".join(backup.differences), hint="the backup does not match the members' data"
         )
     hashes = ", ".join(f"{node} {each.hash}" for node, each in member_hashes.items())
     view.note(
-        f"verified; HashKV at revision {revision}: {hashes}, and {database.hash_kv.hash} in backup {after.backup_id}"
+        f"verified; HashKV at revision {revision}: {hashes}, and {database.hash_kv.hash} in backup {backup.backup_id}"
     )
-    return after
+    return backup
 
 
 def _follow_scheduled_run(view: DemoView, services: Services, folder: Folder) -> tuple[Observation, Outcome]:
