@@ -122,7 +122,10 @@ def _unreadable_manifest(output: Mapping[str, str]) -> str:
 
 
 def api_layout(node: str, apiserver: StaticPod) -> ApiServerLayout:
-    """Read the API server's layout. A path that is not mounted from the host is kept, and later counts as missing."""
+    """Read the API server's layout, mapping its container paths to host paths.
+
+    A path that is not mounted from the host is left unchanged, and later counts as missing.
+    """
     api_flags = flags(apiserver.arguments)
 
     def on_host(flag: str) -> str | None:
@@ -206,7 +209,7 @@ def read_certificates_dir(source: str, text: str) -> str:
 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:
-    """Check the surveys, and sort the findings by level. A problem is only a warning if another node is usable."""
+    """Check the surveys, and sort the findings by level. If another node is usable, a problem is just a warning."""
     findings = (
         *checks.check_root(surveys),
         *checks.check_disks(surveys, facts),

@@ -88,7 +88,7 @@ class ClusterState:
         return frozenset(address for each in matching for address in each.addresses)
 
     def is_awaited(self, node: str) -> bool:
-        """Return whether a Machine is waiting for this node: it has no node yet, and lists the name as an address."""
+        """Return whether a Machine that has no node yet lists this node's name among its addresses."""
         return any(not each.node and node in each.addresses for each in self.machines or ())
 
 
@@ -287,7 +287,7 @@ def _canonical(address: str) -> str:
 
 
 def _is_reserved(name: str) -> bool:
-    """Return whether an address cannot identify one host, even though a kubelet may claim it."""
+    """Return whether a name or address must be refused even if the node lists it: it identifies no single host."""
     try:
         address = ipaddress.ip_address(name)
     except ValueError:

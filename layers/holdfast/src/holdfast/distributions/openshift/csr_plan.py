@@ -26,7 +26,7 @@ from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 # API_TIMEOUT_S is how long a round waits for the API. A wave ends after QUIET_S without new requests, or after
-# QUIET_UNREADY_S if it is waiting for nodes. WAVE_S is the time limit for a whole wave.
+# QUIET_UNREADY_S if it is waiting for nodes. WAVE_TIMEOUT_S is the time limit for a whole wave.
 API_TIMEOUT_S = 300
 QUIET_S = 60
 QUIET_UNREADY_S = 300

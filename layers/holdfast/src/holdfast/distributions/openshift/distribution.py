@@ -107,7 +107,7 @@ class OpenShift(Distribution):
         return reported_releases(surveys)
 
     def snapshot(self, survey: NodeSurvey, *, member_id: str, expected_bytes: int, part_bytes: int) -> Command:
-        """Run cluster-backup.sh. It has its own timeout, which is shorter than the step's."""
+        """Run cluster-backup.sh under a separate timeout, which is shorter than the step's."""
         vendor_s = vendor_backup_s(expected_bytes)
         values = access(layout_of(survey)) | {
             "member_id": str(int(member_id, 16)),

@@ -143,7 +143,7 @@ def delete_secrets(task: MemberTask) -> RestoreStep:
 
 
 def delete_machine(task: MemberTask) -> RestoreStep | None:
-    """Delete the Machine. With a ControlPlaneMachineSet, deletion may wait for the replacement."""
+    """Delete the Machine. With a ControlPlaneMachineSet, it may remain until its replacement is up."""
     if not task.machine:
         return None
     wait_until_gone = task.procedure == "machine"

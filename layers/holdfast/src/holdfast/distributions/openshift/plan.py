@@ -111,7 +111,7 @@ def plan_openshift_restore(
         generation=generation,
         recovery=task_host(recovery),
         others=tuple(task_host(survey) for survey in hosts(observed) if survey.node != recovery.node),
-        files=_pair(backup),
+        files=_backup_files(backup),
         guarded=_is_guarded(cluster_of(observed.surveys), manifest.source.platform_version, generation),
         old_cluster=observed.etcd.cluster_id if observed.etcd else "",
     )
@@ -166,7 +166,7 @@ def no_usable_host(findings: tuple[Finding, ...]) -> RefusedError:
     return no_plan_error(findings, "layout_unknown", "no usable OpenShift control-plane host found")
 
 
-def _pair(backup: ChosenBackup) -> BackupFiles:
+def _backup_files(backup: ChosenBackup) -> BackupFiles:
     manifest = backup.manifest
     taken_at, _ = parse_backup_id(manifest.backup_id)
     return BackupFiles(

@@ -46,7 +46,7 @@ def _restore_checks(
     yield from host_checks.layout(observed)
     yield from _missing_archive(backup)
     yield from host_checks.versions(observed, backup)
-    # Check only the recovery host. On a host that once rejoined the cluster, archives of its former data are normal.
+    # Check only the recovery host. The others may have archives of old data, left from when they rejoined the cluster.
     recovery = recovery_host(observed, backup)
     yield from host_checks.stray_files((recovery,) if recovery else ())
     yield from host_checks.tools(observed, backup)

@@ -61,8 +61,8 @@ def _stop(task: OpenShiftTask) -> Iterator[RestoreStep]:
 def _start(task: OpenShiftTask) -> Iterator[RestoreStep]:
     if task.generation != "4.18":
         yield restart_kubelets(task.hosts)
-    pair = task.files
-    yield etcd_alone(task.recovery, revision=pair.revision, size=pair.raw_size, old_cluster=task.old_cluster)
+    files = task.files
+    yield etcd_alone(task.recovery, revision=files.revision, size=files.raw_size, old_cluster=task.old_cluster)
     yield api_back(task.recovery, single_member=bool(task.others) and task.generation != "4.18")
     # Approve the kubelets' certificates first, because rollouts skip nodes that are not Ready.
     yield from csr_steps(task.recovery.node, phase="RestartCluster")
@@ -136,8 +136,8 @@ def check_hosts(
 ) -> RestoreStep:
     """Check the hosts. `scripts` maps each node to the vendor scripts that it needs.
 
-    Only the recovery host, `recovery`, is checked for stray files in etcd's data directory. On a host that once
-    rejoined the cluster, archives of its former data are normal.
+    Only the recovery host, `recovery`, is checked for stray files in etcd's data directory. The others may have
+    archives of old data, left from when they rejoined the cluster.
     """
 
     def data_to_check(host: TaskNode) -> dict[str, str]:
@@ -162,8 +162,8 @@ def restore_scripts(task: OpenShiftTask) -> dict[str, tuple[str, ...]]:
 
 
 def fetch(task: OpenShiftTask) -> RestoreStep:
-    pair = task.files
-    values = {"sha256": pair.sha256, "raw_size": str(pair.raw_size), "compression": pair.compression}
+    files = task.files
+    values = {"sha256": files.sha256, "raw_size": str(files.raw_size), "compression": files.compression}
     return RestoreStep(
         name="fetch",
         phase="Shutdown",
@@ -171,7 +171,7 @@ def fetch(task: OpenShiftTask) -> RestoreStep:
         script="openshift/fetch",
         commands=(node_command(task.recovery, task.stage, values),),
         grant="snapshot",
-        timeout_s=snapshot_timeout_s(pair.raw_size),
+        timeout_s=snapshot_timeout_s(files.raw_size),
         done_when="the snapshot's hash matches its trailer and the manifest",
         undo="openshift/forget",
         by_hand=_MANUAL_FETCH,

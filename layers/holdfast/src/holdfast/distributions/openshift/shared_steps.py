@@ -135,7 +135,7 @@ class MemberTask:
         host: The member's own host, for "same-node" only.
         member_id: "" if the member is no longer listed.
         corrupt: The member has a CORRUPT alarm, so it may still respond.
-        known: The names of the existing Machines.
+        existing_machines: The names of the control plane's Machines before the replacement.
         guarded: The release has a quorum guard (4.8 and later).
         voters: The expected number of voters afterwards.
         tallies: The quorum before and after the removal.
@@ -281,7 +281,10 @@ def wait_stable(host: TaskNode, *, phase: ChangePhase = "RestartCluster") -> Res
 
 
 def tidy(run_id: str, hosts: Sequence[TaskNode], *, stage: str = "") -> RestoreStep:
-    """Remove the downloads in `stage`. Also archive stale manifests, or this run would look unfinished."""
+    """Remove the downloads in `stage`, and move superseded manifests from the aside folder to the keep folder.
+
+    If they stayed in the aside folder, the next restore would consider this run unfinished.
+    """
     return RestoreStep(
         name="tidy",
         phase="Finished",

@@ -214,12 +214,14 @@ def _apiserver(
     No client certificate is needed: `oc` uses the host's kubeconfig.
     """
     pod = pod_of(output, "kube-apiserver")
-    keys = (path for path in paths.files if path.endswith(_ENCRYPTION_CONFIG) and "/kube-apiserver-pod-" in path)
+    encryption_configs = (
+        path for path in paths.files if path.endswith(_ENCRYPTION_CONFIG) and "/kube-apiserver-pod-" in path
+    )
     return build_model(
         f"{source}: the API server",
         ApiServerLayout,
         etcd_servers=tuple(url for url in environment.get("ALL_ETCD_ENDPOINTS", "").split(",") if url),
         url=member.url(_API_PORT),
-        encryption_config=next(iter(sorted(keys)), None),
+        encryption_config=next(iter(sorted(encryption_configs)), None),
         version=pod.version if pod else "",
     )

@@ -3,7 +3,7 @@
 # another. The archive is deleted only once it is stored, so a retry sends the same bytes. Needs common.sh,
 # certificates.sh and kept.sh.
 #
-# Variables: kept (the key of the step that kept the archive), snapshot_sha256 (the hash of the archive's database);
+# Variables: kept (the key of the step that kept the archive), snapshot_sha256 (the hash of the matching snapshot);
 # secrets: bundle_url, certificates_url.
 COMPONENTS=/etc/kubernetes
 folder=${PWD%/*}/$kept/kept

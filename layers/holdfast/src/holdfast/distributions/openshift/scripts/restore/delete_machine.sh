@@ -5,9 +5,9 @@
 	give_up openshift_machine_unknown "$keep/machine.json, the manifest of $new_machine, no longer exists: not deleting $machine"
 wait_for oc_tried delete machine "$machine" -n openshift-machine-api --ignore-not-found --wait=false ||
 	stopped_by openshift_api_silent "oc delete machine $machine" "$output"
-holds='{.status.phase}, finalizers {.metadata.finalizers}, hooks {.spec.lifecycleHooks.preDrain[*].name}'
+blockers_path='{.status.phase}, finalizers {.metadata.finalizers}, hooks {.spec.lifecycleHooks.preDrain[*].name}'
 is_gone() {
-	see machine "$machine" -n openshift-machine-api --ignore-not-found -o "jsonpath=$holds" && [ -z "$output" ]
+	see machine "$machine" -n openshift-machine-api --ignore-not-found -o "jsonpath=$blockers_path" && [ -z "$output" ]
 }
 if [ "$gone" = 1 ]; then
 	wait_for is_gone || stopped_by openshift_machine_stays "the Machine $machine still exists after $limit_s s" "$output"

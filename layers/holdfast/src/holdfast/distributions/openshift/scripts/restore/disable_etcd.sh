@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Stop etcd with the vendor's script, with a timeout because it waits forever for the containers.
+# Stop etcd with the vendor's script. The script needs a timeout, because it waits forever for containers to stop.
 # Variables: keep, stopped_dir, node_name, limit_s.
 components=etcd
 need_keep
