@@ -59,7 +59,7 @@ def list_objects(
 
 
 def describe(snapshot: Snapshot, stored: StoredObject) -> ListingEntry | None:
-    """Return `stored.listing_entry()`. An encrypted custom resource gets the kind from its definition."""
+    """Return `stored.listing_entry()`. For an encrypted custom resource, the kind is read from its CRD."""
     listed = stored.listing_entry()
     if listed and listed.encryption and "." in listed.kind:
         return replace(listed, kind=snapshot.custom_kinds.get(listed.kind, listed.kind))

@@ -137,7 +137,10 @@ class Snapshot:
 
     @cached_property
     def custom_kinds(self) -> Mapping[str, str]:
-        """Map resource names, such as moorings.quay.example.com, to kinds, which encrypted objects do not reveal."""
+        """Map the names of custom resources, such as moorings.quay.example.com, to their kinds.
+
+        This is needed for encrypted objects, whose kind cannot be read from their value.
+        """
         kinds: dict[str, str] = {}
         for stored in self.objects(Filter("", KindName(_DEFINITIONS))):
             if stored.parsed_key and stored.parsed_key.resource == _DEFINITIONS:

@@ -36,22 +36,22 @@ def open_backup(
 ) -> Iterator[Snapshot]:
     """Open a backup. The snapshot's compressed frames are fetched on demand.
 
-    Raises the same errors as `load_signed` and `read_back`.
-
     With `full_download`, the snapshot is downloaded to `work_dir` and compared with the signed manifest. Partial reads
     do not allow that comparison. A snapshot without a usable index is also downloaded in full, after a call to
     `on_unindexed`.
+
+    Raises the same errors as `load_signed` and `read_back`.
     """
     manifest = load_signed(services, cluster_id, backup).manifest
-    keyring = (lambda: load_keys(manifest)) if load_keys else None
+    load_keyring = (lambda: load_keys(manifest)) if load_keys else None
     command = f"holdfast object list {cluster_id} {backup}"
     if not full_download:
         if index := none_on("object_index_invalid", lambda: open_index(services.reader, manifest)):
-            yield Snapshot(_frames(services.reader, manifest.snapshot), index, keyring, command)
+            yield Snapshot(_frames(services.reader, manifest.snapshot), index, load_keyring, command)
             return
         on_unindexed(manifest)
     with download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir())) as source:
-        yield Snapshot(source, None, keyring, command)
+        yield Snapshot(source, None, load_keyring, command)
 
 
 @contextmanager

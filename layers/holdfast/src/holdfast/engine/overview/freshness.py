@@ -109,14 +109,14 @@ def _check_cluster(
 
 
 def _suspicions(reader: ObjectReader, present: Sequence[BackupEntry], now: datetime) -> tuple[Finding, ...]:
-    """Check the newest backup's content. If its date is in the future, also check the newest one from the past."""
+    """Check the newest backup's content. If it is dated in the future, also check the newest backup that is not."""
     not_in_future = [entry for entry in present if entry.taken_at <= now + CLOCK_SKEW]
     earlier = find_suspicions(reader, not_in_future) if len(not_in_future) < len(present) else ()
     return tuple(dict.fromkeys((*find_suspicions(reader, present), *earlier)))
 
 
 def _entries(reader: ObjectReader, cluster_id: str) -> tuple[list[BackupEntry], list[Finding]]:
-    """List backups from the catalogue, or from the objects if the catalogue may have been lost."""
+    """List backups from the catalogue, or scan the bucket if the catalogue may have been lost."""
     entries = list_backups(reader, cluster_id)
     if any(entry.state == "verified" for entry in entries):
         return entries, []

@@ -44,7 +44,7 @@ def list_backup_objects(rancher: Rancher, cluster: ManagedCluster) -> list[Objec
 
 
 def last_request(rancher: Rancher, cluster: ManagedCluster, kind: str) -> Operation | None:
-    """Return the unfinished restore, or the newest manually requested snapshot."""
+    """Return the unfinished restore if `kind` is "restore", otherwise the newest manually requested snapshot."""
     if kind == "restore":
         return requested_restore(_cluster_object(rancher, cluster))
     manual = [each for each in list_backup_objects(rancher, cluster) if each.get("manual") is True]

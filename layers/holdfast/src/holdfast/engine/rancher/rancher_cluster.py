@@ -20,7 +20,7 @@ LATEST = "latest"
 
 
 def rancher_access(services: Services, cluster_id: str) -> tuple[KubernetesAccess, str]:
-    """Return the credentials for the Rancher that proxies a registered cluster, and the cluster's Rancher id.
+    """Return Rancher's credentials and the cluster's id in Rancher, given a registered cluster.
 
     Raises RefusedError `rancher_unknown` if the cluster is not reached through Rancher.
     """

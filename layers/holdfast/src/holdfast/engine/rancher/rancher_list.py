@@ -1,4 +1,4 @@
-"""List the clusters of a supported Rancher release."""
+"""List the clusters that a Rancher server manages, and reject Rancher releases that are too old."""
 
 import re
 

@@ -69,7 +69,7 @@ def require_restorable(cluster: ManagedCluster, snapshot: RancherSnapshot, confi
 
 
 def _crosses_1_25(older: str, newer: str) -> bool:
-    """Return whether Kubernetes 1.25 separates two versions. An unknown version never blocks a restore."""
+    """Return whether `older` is below 1.25 and `newer` is 1.25 or later; False if either version is unknown."""
     before, after = (re.match(r"v?1\.(\d{1,3})\.", version) for version in (older, newer))
     return before is not None and after is not None and int(before[1]) < 25 <= int(after[1])
 
@@ -238,10 +238,10 @@ def _stuck_error(rancher: Rancher, cluster: ManagedCluster, work: Operation, pro
     )
     if not progress.phase and cluster.asked_by == "object":
         reason, enable_hint = _disabled_reason(rancher, cluster)
-        text = f"Rancher has not started after {minutes} minutes{f': {reason}' if reason else ''}{detail}"
+        text = f"the Rancher operation has not started after {minutes} minutes{f': {reason}' if reason else ''}{detail}"
         hint = enable_hint or "Check Rancher's agent on the servers: journalctl -u rancher-system-agent"
     elif not progress.phase:
-        text = f"Rancher has not started after {minutes} minutes{detail}"
+        text = f"the Rancher operation has not started after {minutes} minutes{detail}"
         hint = "Wait until the cluster is provisioned. Until then, Rancher silently skips snapshots."
     elif cluster.asked_by == "action":
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"

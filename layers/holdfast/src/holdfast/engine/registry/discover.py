@@ -80,12 +80,14 @@ def discover_rancher(
     in place of those in the registry. New ids are unique across the files and the registry.
     """
     clusters = list_clusters(rancher)
-    registered, broken = services.clusters.readable()
+    specs, broken = services.clusters.readable()
     with ThreadPoolExecutor(_THREADS) as pool:
-        known = tuple(pool.map(lambda spec: _known_cluster(services, spec), registered))
-        existing = known if files is None else tuple(pool.map(lambda spec: _known_cluster(services, spec), files))
+        in_registry = tuple(pool.map(lambda spec: _known_cluster(services, spec), specs))
+        registered = (
+            in_registry if files is None else tuple(pool.map(lambda spec: _known_cluster(services, spec), files))
+        )
         checked = tuple(pool.map(lambda each: _check_reachable(rancher, each), clusters))
-        discovery = _Discovery(services, rancher, settings, checked, known, existing, frozenset(broken))
+        discovery = _Discovery(services, rancher, settings, checked, in_registry, registered, frozenset(broken))
         discovered = tuple(pool.map(discovery.classify, checked))
     return _in_display_order((*discovered, *discovery.vanished()))
 
@@ -131,15 +133,15 @@ def _check_reachable(rancher: Rancher, cluster: ManagedCluster) -> ManagedCluste
 class _Discovery:
     """The state of one discovery.
 
-    `known` are the clusters in the registry. `registered` are the clusters from the user's files if any were given, and
-    otherwise the same as `known`. `unreadable` are the ids of clusters whose spec cannot be read.
+    `registered` are the clusters from the user's files if any were given, and otherwise the same as `in_registry`.
+    `unreadable` are the ids of clusters whose spec cannot be read.
     """
 
     services: Services
     rancher: Rancher
     settings: Mapping[str, object]
     clusters: tuple[ManagedCluster, ...]
-    known: tuple[_KnownCluster, ...]
+    in_registry: tuple[_KnownCluster, ...]
     registered: tuple[_KnownCluster, ...]
     unreadable: frozenset[str]
 
@@ -156,7 +158,7 @@ class _Discovery:
         )
         server = proxy_url(self.rancher.url, cluster.id)
         existing = next(
-            (each for each in (*self.registered, *self.known) if self._rancher_id(each) == cluster.id), None
+            (each for each in (*self.registered, *self.in_registry) if self._rancher_id(each) == cluster.id), None
         )
         if existing is not None:
             same = (existing.server, existing.token) == (server, _token(self.rancher.access(cluster.id)))
@@ -188,7 +190,7 @@ class _Discovery:
         servers.
         """
         ids = {each.id for each in self.clusters if len(each.id) >= _RANDOM_ID_LENGTH}
-        proxies = (split_proxy_url(each.server) for each in (*self.known, *self.registered))
+        proxies = (split_proxy_url(each.server) for each in (*self.in_registry, *self.registered))
         return frozenset({self.rancher.url, *(each[0] for each in proxies if each is not None and each[1] in ids)})
 
     def vanished(self) -> Iterator[DiscoveredCluster]:
@@ -208,12 +210,12 @@ class _Discovery:
     def _derive_id(self, cluster: ManagedCluster, server: str) -> str:
         """Derive an id from the name, with a suffix if it would collide.
 
-        Raises RefusedError `cluster_exists` if every suffix is taken, or if the id belongs to a registered cluster that
-        could be this cluster. That is possible if the registered spec is unreadable, or is not known to connect through
-        Rancher.
+        Raises RefusedError `cluster_exists` if every suffix is taken. Also raises it if the id is already registered
+        with a spec that is unreadable or is not known to connect through Rancher, because that spec may describe this
+        same cluster.
         """
         preferred = _preferred_id(cluster)
-        holder = next((each for each in (*self.known, *self.registered) if each.spec.id == preferred), None)
+        holder = next((each for each in (*self.in_registry, *self.registered) if each.spec.id == preferred), None)
         if preferred in self.unreadable or (holder is not None and not holder.server):
             detail = holder.detail if holder else "by a newer Holdfast"
             text = (
@@ -224,7 +226,7 @@ class _Discovery:
         preferred_ids = Counter(map(_preferred_id, self.clusters))
         if holder is None and preferred_ids[preferred] == 1:
             return preferred
-        taken = {each.spec.id for each in (*self.known, *self.registered)} | set(preferred_ids) | self.unreadable
+        taken = {each.spec.id for each in (*self.in_registry, *self.registered)} | set(preferred_ids) | self.unreadable
         for suffix in (slug(cluster.id), sha256(server.encode()).hexdigest()[:8]):
             candidate = f"{preferred[: _MAX_ID_LENGTH - 1 - len(suffix)].strip('-')}-{suffix}".strip("-")
             if candidate not in taken:

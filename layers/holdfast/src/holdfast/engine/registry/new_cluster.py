@@ -49,8 +49,8 @@ class NewKey:
 
 def read_host(ssh_target: str, run: ScriptRunner) -> Host:
     """Identify a host. Raises PermanentError `node_sudo_refused` or `node_output_unreadable`."""
-    marks = "\n".join(f"{name} {path}" for name, path in MARKER_PATHS)
-    text = _script_output(ssh_target, run(_program(Command(node.script("ssh_host"), {"marks": marks}))))
+    markers = "\n".join(f"{name} {path}" for name, path in MARKER_PATHS)
+    text = _script_output(ssh_target, run(_program(Command(node.script("ssh_host"), {"marks": markers}))))
     fields: dict[str, list[str]] = {}
     for line in text.splitlines():
         name, _, value = line.partition("=")

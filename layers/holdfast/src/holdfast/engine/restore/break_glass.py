@@ -32,7 +32,7 @@ def break_glass_reason(
     """Return the reason for a valid self-approval, or "" if the approver is not the requester.
 
     With `announce`, the first call notifies everyone. Raises RefusedError `approval_own_request`,
-    `approval_requester_unknown`, or `approval_waits` during the waiting period.
+    `approval_requester_unknown` or `approval_approver_unknown`. During the waiting period, raises `approval_waits`.
     """
     access = access_of(services)
     rule = _rule(access, plan, approved_by, reason)

@@ -23,7 +23,7 @@ from holdfast.models.approval import ApprovalRequest
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import RunRecord
 
-# Each poll reads DynamoDB, lists the bucket and queries Step Functions. Steps take seconds.
+# Each poll reads DynamoDB, lists the bucket and queries Step Functions. The steps of a restore take seconds.
 POLL_S = 1.0
 
 

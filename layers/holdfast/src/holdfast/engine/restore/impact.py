@@ -38,7 +38,10 @@ def _downtime(plan: RestorePlan) -> str:
 
 
 def _downtime_steps(plan: RestorePlan) -> tuple[RestoreStep, ...]:
-    """Return the steps from the first shutdown until an API server starts, or until the restart ends."""
+    """Return the steps from the first shutdown until an API server starts.
+
+    If no step starts an API server, the result extends to the end of the RestartCluster phase.
+    """
     steps = tuple(step for step in plan.steps if step.phase in ("Shutdown", "Restore", "RestartCluster"))
     api_start = next(
         (number for number, step in enumerate(steps, start=1) if step.script.endswith("start_api")), len(steps)

@@ -123,7 +123,6 @@ class Journal:
 
     @property
     def rollback_started(self) -> bool:
-        """Whether a rollback has begun."""
         return any(mark.undo for mark in self._marks)
 
     def reports(self, step: RestoreStep) -> dict[str, dict[str, object]]:

@@ -184,7 +184,7 @@ def stop(services: Services, event: StatusChangeEvent) -> Outcome | None:
 
 
 def stop_unreported(services: Services, run: ChangeRun, view: ExecutionView | None) -> Outcome:
-    """Do the work of `stop` after its event was lost or its function failed.
+    """Record the end of an execution if `stop` did not, because the event was lost or the Lambda function failed.
 
     Called before a run is resumed or aborted. `view` is None if the execution has expired from Step Functions.
     """
@@ -228,8 +228,8 @@ def _cluster_id(execution: ExecutionContext) -> str:
 def _report_superseded(services: Services, run: ChangeRun, state: EndedState) -> Outcome:
     """Report the failure of a superseded execution under its own name.
 
-    A run's first execution has the same name as the run. Its failure is not reported, because the execution that now
-    owns the run reports the outcome under that name.
+    The run's first execution is an exception, and reports nothing. It has the same name as the run, and the execution
+    that now owns the run reports the outcome under that name.
     """
     failure = state.decided.told
     outcome = Outcome(

@@ -29,7 +29,7 @@ from holdfast.planning.restores.restore_advice import STEP_LABEL
 from holdfast.state.failures import LeaseHeldError
 from holdfast.transports.base import Transport
 
-# The name of the pending step while the run waits for a backup to release the lease, and the polling interval.
+# The name of the pending step while the run waits for a backup to release the lease.
 WAITING_FOR_BACKUP = "backup-at-work"
 _BACKUP_POLL_S = 15
 
@@ -105,14 +105,14 @@ def _is_backup(services: Services, cluster_id: str, run_id: str) -> bool:
         return True
 
 
-def _wait_for_backup(services: Services, work: PhaseState) -> PhaseState:
+def _wait_for_backup(services: Services, state: PhaseState) -> PhaseState:
     """Wait for a backup that acquired the lease while this run was awaiting approval.
 
     The run never waits for another restore or replacement, because their changes could invalidate the approved plan.
     """
-    since = work.pending.since if work.pending else services.clock()
+    since = state.pending.since if state.pending else services.clock()
     waiting = ChangePending(step=WAITING_FOR_BACKUP, wait_s=_BACKUP_POLL_S, since=since, steps=())
-    return work.model_copy(update={"pending": waiting})
+    return state.model_copy(update={"pending": waiting})
 
 
 def _refuse_past_no_return(plan: RestorePlan, journal: Journal) -> None:
@@ -131,22 +131,22 @@ def _refuse_past_no_return(plan: RestorePlan, journal: Journal) -> None:
 
 class _Phase:
     def __init__(
-        self, services: Services, transport: Transport, work: PhaseState, plan: RestorePlan, journal: Journal
+        self, services: Services, transport: Transport, state: PhaseState, plan: RestorePlan, journal: Journal
     ) -> None:
-        self._services, self._transport, self._work = services, transport, work
+        self._services, self._transport, self._state = services, transport, state
         self._plan, self._journal = plan, journal
         self._wait_until = services.clock() + WAIT_WINDOW
-        self.failed_rollbacks = work.given_up
+        self.failed_rollbacks = state.given_up
 
     def run_steps(self, steps: tuple[RestoreStep, ...]) -> ChangePending | None:
         """Run the steps in order. The first failure ends the phase."""
         for step in steps:
             if is_step_finished(self._journal, step, undo=False):
                 continue
-            step_work = self._step(step)
-            pending = step_work.advance(self._pending(step))
-            if step_work.failed:
-                raise step_error(step, step_work.failed, STEP_LABEL)
+            runner = self._runner(step)
+            pending = runner.advance(self._pending(step))
+            if runner.failed:
+                raise step_error(step, runner.failed, STEP_LABEL)
             if pending:
                 return pending
             self._check_agreement(step)
@@ -155,12 +155,11 @@ class _Phase:
     def roll_back(self, steps: tuple[RestoreStep, ...]) -> ChangePending | None:
         """Roll back each step on as many nodes as possible, then raise if any node failed."""
         for step in steps:
-            step_work = self._step(step, undo=True)
-            step_work.skipped_nodes = self._skipped_nodes(step)
-            pending = step_work.advance(self._pending(step))
+            runner = self._runner(step, undo=True)
+            runner.skipped_nodes = self._skipped_nodes(step)
+            pending = runner.advance(self._pending(step))
             self.failed_rollbacks += tuple(
-                FailedRollback(step=step.name, node=each.node, error=ErrorInfo.of(each.error))
-                for each in step_work.failed
+                FailedRollback(step=step.name, node=each.node, error=ErrorInfo.of(each.error)) for each in runner.failed
             )
             if pending:
                 return pending
@@ -179,21 +178,21 @@ class _Phase:
         unreachable = (each.node for each in self.failed_rollbacks if each.error.code == "node_unreachable")
         return frozenset((*unreachable, *(each.node for each in self.failed_rollbacks if each.step == step.name)))
 
-    def _step(self, step: RestoreStep, *, undo: bool = False) -> StepRunner:
+    def _runner(self, step: RestoreStep, *, undo: bool = False) -> StepRunner:
         return StepRunner(
             self._services,
             self._transport,
-            self._work.run,
+            self._state.run,
             self._plan,
             self._journal,
             step,
             undo=undo,
-            poll_count=self._work.looks,
+            poll_count=self._state.looks,
             wait_until=self._wait_until,
         )
 
     def _pending(self, step: RestoreStep) -> ChangePending | None:
-        pending = self._work.pending
+        pending = self._state.pending
         return pending if pending and pending.step == step.name else None
 
     def _check_agreement(self, step: RestoreStep) -> None:

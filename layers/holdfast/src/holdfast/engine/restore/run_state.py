@@ -29,8 +29,8 @@ from holdfast.planning.restores.restore_advice import start_command
 # Includes the phases of the emergency backup.
 BEFORE_APPROVAL = ("Started", "Snapshot", "Secrets", "Seal", "Approval")
 PLAN, RUNBOOK, APPROVAL, EMERGENCY, REPORT = "plan.json", "runbook.md", "approval.json", "emergency.json", "report.json"
-# Every poll renews the lease. The time between polls is at most a minute plus the duration of one function call. A run
-# that awaits approval holds no lease, so that backups can continue.
+# Every poll renews the lease. The time between polls is at most a minute plus the duration of one Lambda invocation.
+# A run that awaits approval holds no lease, so that backups can continue.
 LEASE_DURATION = timedelta(minutes=20)
 
 
@@ -240,7 +240,7 @@ def refuse_succeeded(record: RunRecord) -> None:
 
 
 def plan_to_resume(services: Services, run: ChangeRun, record: RunRecord | None = None) -> RestorePlan:
-    """Return the plan. Raises RefusedError `nothing_to_resume` if Started never stored one."""
+    """Return the plan. Raises RefusedError `nothing_to_resume` if the Started state never stored one."""
     plan = find_plan(services, run, record)
     if plan is None:
         raise RefusedError(
@@ -273,7 +273,7 @@ def is_approved(services: Services, run: ChangeRun, plan: RestorePlan, record: R
 
 
 class ChangeStatus(Model):
-    """Everything that is known about a run. `plan` is None until Started has stored it.
+    """Everything that is known about a run. `plan` is None until the Started state has stored it.
 
     The record contains the task token, which is enough to approve the run. Show users only `public_status`.
     """
