@@ -230,7 +230,7 @@ class Distribution(ABC):
 
     # The API downtime that was measured in a test restore, as text for the operator.
     api_downtime: str = ""
-    # None if kubelet certificates are approved automatically.
+    # Handles pending kubelet CSRs; None if kubelet certificates are approved automatically.
     csrs: CertificateRequests | None = None
 
     @property
@@ -282,7 +282,7 @@ class Distribution(ABC):
 
     # --- Restores onto new hosts with a vendor tool ---
 
-    # The file in the bundles that the tool needs besides the snapshot, or "" if there is no such tool.
+    # The secrets bundle file that the vendor tool needs in addition to the snapshot, or "" if there is no such tool.
     state_file: str = ""
 
     def new_host_files(self, state: bytes) -> Mapping[str, bytes]:

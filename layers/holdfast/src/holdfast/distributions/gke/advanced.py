@@ -62,7 +62,7 @@ _FAILURES: Mapping[str, FailureInfo] = failures_by_code(
                 "from that time. If it was rotated, add the old key back. Then resume the run."
             ),
             "gkectl_archive_without_etcd": (
-                "Run gkectl backup manually and keep its archive: this release may use a different layout."
+                "Run gkectl backup manually and keep its archive: this release may use a different archive layout."
             ),
         },
     }
@@ -77,7 +77,7 @@ REPORTS: dict[str, type[StoredModel]] = {
 
 @dataclass(frozen=True)
 class GkeAdvanced(Distribution):
-    """The distribution for advanced clusters. `gkectl` holds the settings from the cluster file."""
+    """The distribution for advanced clusters. `for_cluster` sets `gkectl` from the cluster file."""
 
     gkectl: GkectlSpec | None = None
 

@@ -76,7 +76,7 @@ _END_OF_LIFE = info(
 
 @dataclass(frozen=True)
 class GkeKubeception(Distribution):
-    """The distribution for control planes that run as pods. `gkectl` holds the cluster file's gkectl settings."""
+    """The distribution for control planes that run as pods. `for_cluster` sets `gkectl` from the cluster file."""
 
     gkectl: GkectlSpec | None = None
 
@@ -119,7 +119,7 @@ class GkeKubeception(Distribution):
         )
 
     def why_unusable(self, survey: NodeSurvey, expected_bytes: int) -> str:
-        """Skip the etcdctl check: etcdctl runs through kubectl, which must work if the survey found a member."""
+        """Skip the etcdctl check: etcdctl runs through kubectl, which the survey already used to find the member."""
         return node_requirements.why_unusable(
             survey, expected_bytes, etcdctl_check=lambda _survey: "", beside_data=False
         )

@@ -132,8 +132,8 @@ def _find_target(spec: ClusterSpec, observed: ObservedCluster) -> _Target | None
 def _choose_image(plane: ControlPlane, configured_image: str, facts: RestoreFacts) -> tuple[str, RestoreFacts]:
     """Choose the utility pods' image, preferring etcd's own if it includes a restore tool.
 
-    The tool can only be detected in a running member. If no member is running, use the image in the cluster file. If
-    the file names no image, use etcd's image and take the tool's version from the image's tag.
+    Otherwise return `configured_image`, which may be "". The tool can be detected only in a running member, so if none
+    is running and no image is configured, assume that etcd's image has the tool, in the version given by its tag.
     """
     if facts.etcd_tool:
         return plane.image, facts
@@ -154,7 +154,7 @@ def _check_state(plane: ControlPlane) -> Iterator[Finding]:
     if plane.left:
         yield refuse(
             "unfinished_restore",
-            f"pods from {', '.join(plane.left)} still mount the members' volumes",
+            f"utility pods left by run {', '.join(plane.left)} still mount the members' volumes",
             f"Finish that run first: holdfast restore resume {plane.left[0]}, or abort it if it is before its point "
             "of no return. If the run no longer exists, run kubectl delete pod -l "
             "app.kubernetes.io/managed-by=holdfast in the user cluster's namespace.",

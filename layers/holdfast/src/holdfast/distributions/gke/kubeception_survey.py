@@ -75,7 +75,7 @@ class _Object(NamedTuple):
 
 
 class _Placement(NamedTuple):
-    """A row about a node, or about a member's volume and the hosts that can mount it."""
+    """A row for a Node (`host`, `ready`) or a PersistentVolume (its `claim`, and the `hosts` that can mount it)."""
 
     kind: str
     host: str

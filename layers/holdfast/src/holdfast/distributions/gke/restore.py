@@ -70,7 +70,7 @@ def gkectl_findings(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
         yield refuse(
             "gkectl_missing",
             details,
-            "In the cluster file, list the admin workstation under transport.nodes, and its files under `gkectl`.",
+            "In the cluster file, list the admin workstation under transport.nodes, and its file paths under `gkectl`.",
         )
 
 
@@ -171,7 +171,7 @@ def _archive(backup: ChosenBackup) -> SecretsBundle | None:
 
 
 def _machines(backup: ChosenBackup) -> str:
-    """List the machines by their etcd member names."""
+    """Return the backup's etcd member names as a message suffix, such as " (a, b, c)", or "" if there are none."""
     names = backup.manifest.database.members
     return f" ({', '.join(names)})" if names else ""
 

@@ -22,7 +22,7 @@ _UNFINISHED = {
     "PROVISIONING": "PROVISIONING (still being created)",
     "DELETING": "DELETING",
 }
-# `gkectl update` changes nodes, which blocks a restore. Backups taken meanwhile remain usable.
+# `gkectl update` also blocks a restore, because it changes nodes. Backups taken during an update remain usable.
 _CHANGING = _UNFINISHED | {"UPDATING": "UPDATING"}
 _CHECK_EVENTS = "Check the events with `gkectl describe admin` or `gkectl describe clusters`."
 

@@ -28,7 +28,7 @@ from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
 
 _FUNCTIONS = "k3s/functions/k3s"
-_CHECK_SCRIPT = "k3s/k3s_token"
+_TOKEN_SCRIPT = "k3s/k3s_token"  # noqa: S105 - a script name, not a secret
 _SETTINGS = ("k3s/k3s_yaml", "k3s/k3s_service", "k3s/k3s_settings")
 REPORTS: dict[str, type[StoredModel]] = {
     "k3s/check_server": ReadyReport,
@@ -111,7 +111,7 @@ class K3s(Distribution):
             "folder": survey.own.get(SNAPSHOT_DIR, ""),
         }
         return Command(
-            node.program("k3s/k3s_backup", _FUNCTIONS, _CHECK_SCRIPT, "sending"), values, timeout_s=2 * seconds
+            node.program("k3s/k3s_backup", _FUNCTIONS, _TOKEN_SCRIPT, "sending"), values, timeout_s=2 * seconds
         )
 
     def upload_own_snapshot(self, survey: NodeSurvey, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
@@ -119,5 +119,5 @@ class K3s(Distribution):
         command = super().upload_own_snapshot(survey, path, expected_bytes=expected_bytes, part_bytes=part_bytes)
         tokens = [each for each in survey.bundle_paths if each.endswith("/server/token")]
         values = dict(command.values) | {"product": self.name, "data": "", "token_file": tokens[0] if tokens else ""}
-        script = node.program("own_snapshot", _FUNCTIONS, _CHECK_SCRIPT, "sending")
+        script = node.program("own_snapshot", _FUNCTIONS, _TOKEN_SCRIPT, "sending")
         return Command(script, values, timeout_s=command.timeout_s)

@@ -22,8 +22,8 @@ class Roles:
     `first` is None if there are no servers. `standalone` are the servers that do not join another one.
 
     `guessed` means that `first` may be wrong, because the backup was made by an older Holdfast release that did not
-    always detect which servers join. The planner cannot check this, because its IAM role cannot read the secrets
-    bundles. Instead, the new servers check their configuration before anything is changed.
+    always detect which servers join. The planner cannot verify the guess, because its IAM role cannot read the
+    configuration in the secrets bundles. Instead, the new servers check it before anything is changed.
     """
 
     first: NodeSurvey | None

@@ -12,7 +12,7 @@ _FULL_TOKEN = re.compile(r"K10[^:]*::[^:]*:(.+)", re.DOTALL)
 
 
 def token_key(token: str) -> str:
-    """Return the etcd path for this token. Only a database that uses the token has an entry there.
+    """Return the etcd key that exists only in a database that uses this token.
 
     The key's name contains the hash of the token's password. Source: k3s `pkg/cluster/encrypt.go`, unchanged since the
     first release with etcd.

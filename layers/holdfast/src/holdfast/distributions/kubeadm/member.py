@@ -71,7 +71,7 @@ class MemberLookup:
     """The result of `find_member`.
 
     `layout` is None if there is no member, or if it cannot be queried; in the second case, `problem` says why.
-    `files` are the host paths in its configuration.
+    `files` are the host paths of the member's certificates and keys.
     """
 
     layout: EtcdLayout | None = None

@@ -78,7 +78,7 @@ find_database() { # identify the database by its content, because the archive's 
 	rm -rf work/tree work/files
 }
 
-add_hash() { # append the hash that ends a snapshot, if gkectl only copied the member's database file
+add_hash() { # append a snapshot's trailing SHA-256, which is missing if gkectl just copied the member's database file
 	[ $(($(size_of work/snapshot.db) % 512)) -eq 0 ] || return 0
 	warn "the database in gkectl's archive has no hash from etcd, so only damage during or after the upload can be detected"
 	own=$(sha256 <work/snapshot.db)

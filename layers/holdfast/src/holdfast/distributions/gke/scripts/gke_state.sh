@@ -4,7 +4,7 @@
 #
 # Variables: own_kind (onpremadminclusters, or onpremuserclusters).
 
-more_facts() { # keep kubectl from writing a cache to root's home
+more_facts() { # --cache-dir keeps kubectl from writing a cache to root's home
 	within 8 kubectl --kubeconfig "$root/etc/kubernetes/admin.conf" --request-timeout=5s --cache-dir=/dev/null \
 		get "$own_kind" --all-namespaces -o 'jsonpath={range .items[*]}state={.status.clusterState}{"\n"}{end}' \
 		</dev/null 2>/dev/null

@@ -20,7 +20,7 @@ clean() {
 	remove_work
 }
 
-native() { # VERB ARGUMENTS: bypass the server's own S3 settings, which may be broken
+native() { # VERB ARGUMENTS: run etcd-snapshot, ignoring the server's own S3 settings, which may be broken
 	verb=$1
 	shift
 	"$product" etcd-snapshot "$verb" "--data-dir=$data" --etcd-s3=false "$@" </dev/null
@@ -62,7 +62,7 @@ save() {
 	status=$?
 	cat work/native
 	if find_snapshot; then
-		: # regardless of the command's output
+		: # the file exists, so the save succeeded regardless of the command's output
 	elif grep -q 'already in progress' work/native; then
 		give_up native_snapshot_busy "the server is saving another snapshot"
 	elif grep -q 'deadline exceeded' work/native; then

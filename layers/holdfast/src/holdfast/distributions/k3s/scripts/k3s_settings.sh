@@ -50,7 +50,7 @@ file_settings() { # FILE: print the settings in FILE and its drop-ins
 	config_files "$1" | while IFS= read -r each; do awk "$_report$_yaml" "$each"; done
 }
 
-config_file() { # SERVICE-SETTINGS: print the config file's path; here the environment overrides the argument
+config_file() { # SERVICE-SETTINGS: print the config file's path; for this setting, the environment wins over the flag
 	{ printf '%s\n' "$1" | sed -n 's/^env config=//p' && printf '%s\n' "$1" | sed -n 's/^arg config=//p'; } | grep . | head -n 1 |
 		grep . || echo "/etc/rancher/$product/config.yaml"
 }

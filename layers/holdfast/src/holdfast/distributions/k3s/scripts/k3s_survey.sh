@@ -5,7 +5,8 @@
 PATH=$PATH:/opt/rke2/bin
 configuration=/etc/rancher/$product
 
-server_process() { # print its /proc/PID; K3s names the process after its role, and K3s and RKE2 hide arguments
+# Print the server's /proc/PID. K3s names the process after its role, and both K3s and RKE2 hide their arguments.
+server_process() {
 	for name in "$product-server" "$product"; do
 		for each in $(processes "$name"); do
 			if [ "$name" != "$product" ] || tr '\0' ' ' <"$each/cmdline" | grep -qE '(^| )server( |$)'; then

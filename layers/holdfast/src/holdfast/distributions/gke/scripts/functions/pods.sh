@@ -40,7 +40,7 @@ scale_back() {
 	for each in $workloads; do scale "${each%=*}" "${each#*=}"; done
 }
 
-missing_pods() { # FIELD WORD: print the workloads with too few pods that match; FIELD is a column of $pods
+missing_pods() { # FIELD WORD: print the workloads that have too few pods with WORD in column FIELD of $pods
 	find_pods || return 1
 	for each in $workloads; do
 		there=$(printf '%s\n' "$pods" | awk -v workload="${each%=*}" -v field="$1" -v word="$2" '
@@ -62,7 +62,7 @@ volume_is_open() { # MEMBER: whether its utility pod is running; creates the pod
 	template=$template' {.status.containerStatuses[*].state.waiting.reason}'
 	output=$(kube get pod "holdfast-$1" --ignore-not-found -o "jsonpath=$template" 2>&1) || return 1
 	case $output in
-	"Running "*) return 0 ;; # a terminating pod has a timestamp instead of the space
+	"Running "*) return 0 ;; # does not match a terminating pod, whose phase is followed by its deletion timestamp
 	"Failed "* | "Succeeded "*) output=$(kube delete pod "holdfast-$1" 2>&1) ;;
 	"") output=$(printf '%s\n' "$pod" | sed "s/MEMBER/$1/g" | kube create -f - 2>&1) ;;
 	esac

@@ -2,8 +2,8 @@
 # Rebuild every member from $keep/snapshot.db in its own volume, without touching the old data.
 # Variables: kubeconfig, pod_namespace, workloads, pod, volume, aside, keep, sha256, initial_cluster, token, bump (a number, or
 # empty), limit_s.
-is_made='[ "$(cat "$0/new/asked" 2>/dev/null)" = "$1" ] && cat "$0/new/said"'
-make='
+is_rebuilt='[ "$(cat "$0/new/asked" 2>/dev/null)" = "$1" ] && cat "$0/new/said"'
+rebuild_script='
 	umask 077
 	rm -rf "$0"/new "$0"/new.part "$0/snapshot.db"
 	mkdir -p "$0/new.part" && cat >"$0/snapshot.db" && cd "$0/new.part" || exit 1
@@ -26,13 +26,14 @@ for each in $(printf '%s' "$initial_cluster" | tr ',' ' '); do
 	member=${each%%=*}
 	say "rebuilding $member"
 	asked="$sha256 $member $initial_cluster $token $bump"
-	made=$(in_volume "$member" "$is_made" "$asked" 2>&1 </dev/null) || made=$(in_volume "$member" "$make" "$asked" "$volume" \
-		"$member" "${each#*=}" "$initial_cluster" "$token" "$bump" 2>&1 <"$keep/snapshot.db") ||
-		stopped_by restore_rebuild_failed "$member" "$made"
+	rebuild_log=$(in_volume "$member" "$is_rebuilt" "$asked" 2>&1 </dev/null) ||
+		rebuild_log=$(in_volume "$member" "$rebuild_script" "$asked" "$volume" "$member" "${each#*=}" \
+			"$initial_cluster" "$token" "$bump" 2>&1 <"$keep/snapshot.db") ||
+		stopped_by restore_rebuild_failed "$member" "$rebuild_log"
 done
 wait_for no_pod_is_left || stopped_by workload_not_stopped "the workloads were started again" "$output"
-ids=$(printf '%s\n' "$made" | sed -n -e 's/.*"added-peer-id": *"\([0-9a-f]*\)".*/"\1"/p' \
+ids=$(printf '%s\n' "$rebuild_log" | sed -n -e 's/.*"added-peer-id": *"\([0-9a-f]*\)".*/"\1"/p' \
 	-e 's/.*added member \([0-9a-f]*\) .*/"\1"/p' | sort -u | tr '\n' ',')
-about=$(printf '%s\n' "$made" |
+about=$(printf '%s\n' "$rebuild_log" |
 	sed -n 's/^made by: \(etcd[a-z]*\) version: *\(.*\), for \([0-9:]*\) \([0-7]*\)$/"tool":"\1 \2","owner":"\3","mode":"\4"/p')
 result "{\"members\":[${ids%,}],\"bumped\":${bump:-0},$about}"

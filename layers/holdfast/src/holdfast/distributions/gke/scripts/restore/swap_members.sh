@@ -2,7 +2,7 @@
 # Swap every member's data by renaming; the old data goes to $aside/old. Starts only when all members have new data and
 # the old cluster has stopped.
 # Variables: kubeconfig, pod_namespace, workloads, pod, volume, aside, initial_cluster, limit_s.
-is_made='[ -e "$0/new/asked" ]'
+is_rebuilt='[ -e "$0/new/asked" ]'
 exchange='
 	if [ -e "$0/new/member" ]; then
 		if [ -e "$1/member" ]; then
@@ -15,7 +15,7 @@ exchange='
 wait_for no_pod_is_left || stopped_by workload_not_stopped "nothing was swapped" "$output"
 open_volumes
 for member in $(member_names); do
-	output=$(in_volume "$member" "$is_made" 2>&1 </dev/null) ||
+	output=$(in_volume "$member" "$is_rebuilt" 2>&1 </dev/null) ||
 		give_up restore_nothing_rebuilt "the volume of $member has no new data in $aside: $output"
 done
 for member in $(member_names); do

@@ -27,8 +27,8 @@ fi
 service_binary=$(sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$keep/files/tree/etc/systemd/system/$unit.service" 2>/dev/null | tail -n 1)
 [ -z "$new$service_binary" ] || [ -z "$service_binary" ] || [ -x "$service_binary" ] ||
 	give_up server_program_missing "the backed-up service runs $service_binary, which does not exist"
-[ -z "${joins:-}" ] || has_join_url || give_up server_joins "this server's configuration in the backup names no server to join: \
-it initialized the cluster"
+[ -z "${joins:-}" ] || has_join_url || give_up server_joins "this server's configuration in the backup names \
+no server to join, so this server initialized the cluster"
 if [ -f "$keep/snapshot.db" ]; then
 	brought=$(token_hash "$(brought_token)") ||
 		give_up server_token_missing "the secrets bundle has no $data/server/token, so the snapshot cannot be decrypted"
@@ -36,7 +36,8 @@ if [ -f "$keep/snapshot.db" ]; then
 		token_matches_snapshot "$(brought_token)" "$keep/snapshot.db" || give_up snapshot_token_unfit \
 			"the snapshot is not encrypted with the server token in the secrets bundle (hash $brought)"
 		give_up server_token_unfit "$data/server/token has the hash $(token_hash "$(server_token)"), but the snapshot needs $brought, \
-the token from before the rotation: configure it on all servers, write it to this file, and start a new run"
+the hash of the token before it was rotated. Configure the old token on all servers, \
+write it to this file, and start a new run"
 	fi
 fi
 result '{"ready":true}'

@@ -18,8 +18,8 @@ if ! wait_for member_is_ready; then
 	why=$(journalctl -u "$unit" -n 300 --no-pager -o cat 2>/dev/null | last_fatal)
 	stopped_by etcd_not_ready "etcd in $unit is not ready after $limit_s s" "$output${why:+; its log: $why}"
 fi
-# Older etcd releases have no HashKV over HTTP, and a compacted revision has no hash. All three values are then 0, and
-# nothing is compared.
+# Older etcd releases have no HashKV over HTTP, and a compacted revision has no hash. The hash and revisions are then
+# reported as 0, and nothing is compared.
 hash=$(etcd_http maintenance/hashkv "{\"revision\":\"$at\"}" 2>/dev/null) || hash="" at=0
 # shellcheck disable=SC2046 # split into words on purpose
 set -- $(for each in member_id cluster_id leader; do printf '%s' "$status" | number $each; done)
