@@ -1,4 +1,4 @@
-"""notify_amazon_q: reformat the topic's messages and publish them to Amazon Q's topic."""
+"""notify_amazon_q: reformat notifications from the stack's SNS topic and publish them to Amazon Q's topic."""
 
 from holdfast.engine.overview.notices import relay_to_amazon_q
 from holdfast.engine.services import Services

@@ -1,4 +1,4 @@
-"""notify_slack: forward the topic's messages to a Slack incoming webhook."""
+"""notify_slack: forward notifications from the stack's SNS topic to a Slack incoming webhook."""
 
 from holdfast.engine.overview.notices import relay_to_slack
 from holdfast.engine.services import Services

@@ -1,4 +1,4 @@
-"""notify_webhook: forward the topic's messages to a webhook, in a stable JSON format."""
+"""notify_webhook: forward notifications from the stack's SNS topic to a webhook, in a stable JSON format."""
 
 from holdfast.engine.overview.notices import relay_to_webhook
 from holdfast.engine.services import Services

@@ -151,7 +151,7 @@ class AwsErrors:
         except ClientError as error:
             raise self._response_error(error, action) from error
         except BotoCoreError as error:
-            raise self._client_error(error, action) from error
+            raise self._request_error(error, action) from error
 
     def _response_error(self, error: ClientError, action: str) -> HoldfastError:
         code, message = error_code(error), error_text(error)
@@ -164,7 +164,7 @@ class AwsErrors:
             return PermanentError(self.denied, f"could not {action}: {message}", hint=self.denied_hint)
         return PermanentError(self.refused, f"could not {action}: {code}: {message}")
 
-    def _client_error(self, error: BotoCoreError, action: str) -> HoldfastError:
+    def _request_error(self, error: BotoCoreError, action: str) -> HoldfastError:
         """Translate an error for a request that was not sent or got no response."""
         if isinstance(error, _NO_CREDENTIALS):
             return PermanentError(self.denied, f"could not {action}: {error}", hint=_LOG_IN_HINT)

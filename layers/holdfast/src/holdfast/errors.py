@@ -75,8 +75,8 @@ def combine_errors(
     failures have the same code, the result keeps it. Otherwise the result takes the `code` argument, and is transient
     if any of the exceptions is.
     """
-    if len({each for each, _ in failures}) == 1 and errors:
+    if len({failure_code for failure_code, _ in failures}) == 1 and errors:
         first = errors[0]
         return type(first)(first.code, "; ".join(message for _, message in failures), hint=first.hint)
     family = TransientError if any(isinstance(error, TransientError) for error in errors) else PermanentError
-    return family(code, "; ".join(f"{each}: {message}" for each, message in failures), hint=hint)
+    return family(code, "; ".join(f"{failure_code}: {message}" for failure_code, message in failures), hint=hint)

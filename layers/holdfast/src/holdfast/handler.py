@@ -65,7 +65,10 @@ def services() -> AwsServices:
 
 
 def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], Handler]:
-    """Turn `work(event, services)` into the handler for the state `phase`. The event is parsed as `event_type`."""
+    """Turn `work(event, services)` into a Lambda handler that parses its event as `event_type`.
+
+    `phase` is the name of the state, as it appears in logs, metrics and errors.
+    """
 
     def decorate(work: Work[E]) -> Handler:
         @logger.inject_lambda_context(clear_state=True)

@@ -74,8 +74,8 @@ def show_members(cluster: Cluster) -> MemberReport:
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
     check = TimeLimitedCheck(current_request(), f"holdfast member status {cluster}")
-    probe = f"members-{secrets.token_hex(6)}"
-    return inspect_members(check.services, spec, probe, wait=check.wait)
+    look_id = f"members-{secrets.token_hex(6)}"
+    return inspect_members(check.services, spec, look_id, wait=check.wait)
 
 
 @router.get("/clusters/<cluster>/certificate-requests", summary="List pending certificate requests", tags=_CLUSTERS)
@@ -85,8 +85,8 @@ def show_requests(cluster: Cluster, node: Nodes = ()) -> CsrReport:
     current_request().require("view")
     spec = current_request().services.clusters.get(cluster)
     check = TimeLimitedCheck(current_request(), f"holdfast csr list {cluster}")
-    probe = f"csrs-{secrets.token_hex(6)}"
-    report = inspect_csrs(check.services, spec, probe, expected_nodes=frozenset(node), wait=check.wait)
+    look_id = f"csrs-{secrets.token_hex(6)}"
+    report = inspect_csrs(check.services, spec, look_id, expected_nodes=frozenset(node), wait=check.wait)
     return CsrReport(**dict(report), unreachable=check.unreachable)
 
 
@@ -102,9 +102,9 @@ def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Pr
     check = TimeLimitedCheck(current_request(), f"holdfast restore plan {cluster} {body.backup or '--quorum'}")
     services = check.services
     spec = services.clusters.get(cluster)
-    name = run_id(cluster, backup_id(services.clock(), "manual", secrets.token_hex(8)))
+    preview_run_id = run_id(cluster, backup_id(services.clock(), "manual", secrets.token_hex(8)))
     request = request_for(cluster, body)
-    plan = preview(services, spec, request, name, wait=lambda probe: check.wait(probe.pending))
+    plan = preview(services, spec, request, preview_run_id, wait=lambda poll: check.wait(poll.pending))
     refused = any(finding.level == "refuse" for finding in plan.findings)
     return Preview(plan=plan, digest=plan.digest, refused=refused)
 

@@ -61,7 +61,6 @@ set_current_request = _CURRENT.set
 
 
 def current_request() -> RequestContext:
-    """Return the context of the current request."""
     return _CURRENT.get()
 
 

@@ -21,7 +21,7 @@ STEP_TIMEOUT_S = 8.0
 
 
 class OutOfTimeError(Exception):
-    """The request has run out of time. It is not a HoldfastError, because the engine blames those on the node."""
+    """The request has run out of time. This is not a HoldfastError, which the engine would blame on the node."""
 
     def __init__(self, command: str) -> None:
         super().__init__(command)

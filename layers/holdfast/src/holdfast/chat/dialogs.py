@@ -19,7 +19,7 @@ _SELF_APPROVAL_NOTE = Markup(
 
 
 def approval(value: str, facts: Iterable[Markup] = (), *, reason: bool = False) -> Block:
-    """Build the dialog for a button's `value`. With `reason`, also ask for the reason for a self-approval."""
+    """Build the dialog for a button's `value`. If `reason` is true, add a field to justify a self-approval."""
     lines = (*facts, *((_SELF_APPROVAL_NOTE,) if reason else ()), _PROMPT)
     fields = [
         _input(CLUSTER_BLOCK, "Cluster id"),

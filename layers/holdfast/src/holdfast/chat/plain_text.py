@@ -10,7 +10,7 @@ from html import unescape
 from holdfast.chat.blocks import Message
 
 _LOOKALIKES = str.maketrans({"<": "\u2039", ">": "\u203a", "`": "'"})
-# Matches bold text from a `rich` template.
+# Matches bold text from a `format_markup` template.
 _BOLD = re.compile(r"(?<![\w*])\*([^*\n]+)\*(?![\w*])")
 
 

@@ -1,7 +1,7 @@
 """The command table of `holdfast`. It imports each command on first use and adds an example to its help.
 
-`holdfast --help` imports no command: it prints the names and summaries in the table. A test checks that they match the
-commands.
+`holdfast --help` does not import any command: it takes the names and summaries from the table. A test checks that they
+match the commands.
 """
 
 import os
@@ -58,7 +58,7 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
         Entry("access", "admin.access:app", "Control who may use the HTTP API and chat commands."),
         Entry("retention", "backups.retention:app", "Show and remove expired backups."),
         Entry("evidence", "evidence.app:app", "Create and verify signed reports for auditors."),
-        Entry("context", "admin.contexts:app", "Name installations and switch between them."),
+        Entry("context", "admin.contexts:app", "Manage named installations and switch between them."),
     ),
     "Learn": (
         Entry("explain", "learn.explain:explain", "Explain an error code, or show a page of the manual."),

@@ -20,7 +20,7 @@ def resolve_cluster(session: "Session", typed: str) -> str:
 
 
 def resolve_backup(session: "Session", cluster: str, typed: str, *, mutating: bool = False) -> str:
-    """Resolve a backup id. A command that changes something sets `mutating` to print the full id."""
+    """Resolve a backup id. If `mutating` is set and the id was abbreviated, also print the full id."""
     from holdfast.engine.short_ids import resolve_backup_id
 
     def note_newer(newer: str) -> None:
@@ -40,8 +40,8 @@ def resolve_run(
 ) -> tuple[str, str]:
     """Return the cluster and id of a run.
 
-    A command that changes something sets `mutating` to print the full id. With `skip_backups`, `latest` skips backup
-    runs.
+    Commands that change something set `mutating`, which prints the full id if it was abbreviated. If `skip_backups` is
+    set, "latest" ignores backup runs.
     """
     from holdfast.engine.short_ids import resolve_run_id
 

@@ -48,7 +48,7 @@ def move_globals_first(arguments: Sequence[str]) -> list[str]:
 
 
 def wants_json(arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
-    """Return whether errors are printed as JSON, which is valid YAML too.
+    """Return whether to print errors as JSON. This includes `-o yaml`, because JSON is valid YAML.
 
     This is determined before the arguments are parsed, because usage errors must be printed in that format too.
     """

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from holdfast.cli.files.context_file import Contexts
 
-app = typer.Typer(help="Name installations and switch between them.", no_args_is_help=True)
+app = typer.Typer(help="Manage named installations and switch between them.", no_args_is_help=True)
 
 NameArgument = Annotated[str, typer.Argument(metavar="CONTEXT", help="Context name.")]
 # Each of these variables selects an account or stack, and so overrides the current context.
@@ -27,8 +27,10 @@ OVERRIDING_VARIABLES = ("AWS_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_ENDPOINT_URL", 
 def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> GlobalOptions:
     """Apply the selected context to the global options.
 
-    A context applies as a whole, so that one account's stack is never looked up in another. Only explicit options
-    override the context. Raises InvalidInputError `context_unknown`, `contexts_invalid` or `context_contradicted`.
+    A context is applied either in full or not at all, so that its stack is never looked up in the wrong account. Only
+    command-line options override individual fields.
+
+    Raises InvalidInputError `context_unknown`, `contexts_invalid` or `context_contradicted`.
     """
     from holdfast.errors import InvalidInputError
 

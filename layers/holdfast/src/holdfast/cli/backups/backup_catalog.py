@@ -136,7 +136,7 @@ def index_backups(
     session = session_of(context)
     changes = rebuild_catalog(session.services, cluster)
     if not (changes.written or changes.removed or changes.unreadable):
-        session.services.clusters.get(cluster)
+        session.services.clusters.get(cluster)  # raises `cluster_unknown`
     unreadable = [{"backup_id": backup, "code": code} for backup, code in changes.unreadable]
     indexed = indexing.IndexingResult()
     if objects:

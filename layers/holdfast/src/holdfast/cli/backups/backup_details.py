@@ -25,7 +25,7 @@ SIGNATURE_LABELS: dict[SignatureState, str] = {
 }
 
 
-_COPIES: dict[CopyKind, str] = {
+_COPY_LABELS: dict[CopyKind, str] = {
     "none": "none",
     "there": "present",
     "pending": "pending",
@@ -101,7 +101,7 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     yield "backup", f"{manifest.backup_id} ({manifest.kind}) of cluster {manifest.cluster_id}"
     yield "state", _state(backup)
     yield "signature", SIGNATURE_LABELS[backup.signature]
-    yield "copy", f"{_COPIES[backup.copy.kind]}: {backup.copy.reason}"
+    yield "copy", f"{_COPY_LABELS[backup.copy.kind]}: {backup.copy.reason}"
     speed = f"in {human_seconds(seconds)}, {human_speed(snapshot.raw_size, seconds)}"
     if source.own_snapshot:
         yield "taken", f"{moment(parse_backup_id(manifest.backup_id)[0])} by the cluster itself: {source.own_snapshot}"

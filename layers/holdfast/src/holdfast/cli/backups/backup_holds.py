@@ -100,7 +100,7 @@ def _object_count(outcome: "HoldResult") -> str:
 def hold_line(hold: "Hold | None") -> str:
     if hold is None:
         return "no"
-    who = f"by {hold.held_by}" if hold.held_by else "by a hold marker that was not written by holdfast backup hold"
+    who = f"by {hold.held_by}" if hold.held_by else "by a hold marker that was not written by `holdfast backup hold`"
     when = f" since {moment(hold.held_at)}" if hold.held_at else ""
     return f"{who}{when}{f': {hold.reason}' if hold.reason else ''}"
 

@@ -52,7 +52,7 @@ def list_runs(
     cluster = resolve_cluster(session, cluster)
     records = session.services.runs.list(cluster, limit)
     if not records:
-        session.services.clusters.get(cluster)
+        session.services.clusters.get(cluster)  # raises `cluster_unknown`
     print_result(
         {"runs": [public_record(record) for record in records]},
         lambda: [run_table(records) if records else f"cluster {cluster} has no runs yet"],

@@ -25,7 +25,7 @@ app = typer.Typer(help="Register clusters and their schedules.", no_args_is_help
 ClusterArgument = Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")]
 AbandonOption = Annotated[
     str,
-    typer.Option("--abandon", metavar="RUN", help="Failed restore to abandon, if it blocks this command."),
+    typer.Option("--abandon", metavar="RUN", help="Abandon this failed restore if it blocks the command."),
 ]
 
 

@@ -30,7 +30,7 @@ class TransportChoice(StrEnum):
 
 @dataclass(frozen=True)
 class _SurveyedHost:
-    """One host. `name` is what the operator typed."""
+    """A control-plane node. `name` is the host as the operator typed it."""
 
     name: str
     address: "Destination"
