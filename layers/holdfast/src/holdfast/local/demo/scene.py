@@ -32,7 +32,7 @@ class Scene(ABC):
     driver: ClassVar[Driver]
     node_term: ClassVar[str]  # the term for its nodes, such as "control-plane nodes"
     node_description: ClassVar[str]  # what is real on each node, and what is simulated
-    stand_in: ClassVar[str] = ""  # the note about a simulated program, for the demo's summary
+    stand_in: ClassVar[str] = ""  # a note for the demo's summary about which program is simulated
     mode: ClassVar[RestoreMode] = "etcd"
     deleted: ClassVar[ConfigMapName]  # the ConfigMap that is deleted after the backup
 

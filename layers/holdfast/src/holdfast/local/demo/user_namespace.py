@@ -18,7 +18,7 @@ def become_root() -> None:
 
     Does nothing if the user is already root, or if user namespaces are unavailable (`why_no_nodes` gives the reason).
     """
-    if os.geteuid() != 0 and not _why_not_root():
+    if os.geteuid() != 0 and not _user_namespace_error():
         sys.stdout.flush()
         sys.stderr.flush()
         os.execvp(_BECOME_ROOT[0], [*_BECOME_ROOT, sys.executable, *sys.orig_argv[1:]])  # noqa: S606 - our own command line
@@ -27,11 +27,11 @@ def become_root() -> None:
 def why_no_nodes() -> str:
     """Return why nodes cannot be created on this machine, or ""."""
     if os.geteuid() != 0:
-        return f"this user is not root and cannot become root in a user namespace: {_why_not_root()}"
+        return f"this user is not root and cannot become root in a user namespace: {_user_namespace_error()}"
     return why_no_machines(ssh=False)
 
 
-def _why_not_root() -> str:
+def _user_namespace_error() -> str:
     if shutil.which(_BECOME_ROOT[0]) is None:
         return "unshare is not installed (package util-linux)"
     command = [*_BECOME_ROOT, *_PROBE]

@@ -59,8 +59,9 @@ class Folder:
 
 
 def prepare(progress: Callable[[str], None]) -> Folder:
-    """Check the prerequisites and choose a separate home, so that a `holdfast local up` stack is unaffected.
+    """Check the prerequisites and return the demo's folders.
 
+    The demo has its own home folder, so it does not affect a stack started with `holdfast local up`.
     Raises `template_missing`, `python_missing`, `etcd_binaries_missing` or `demo_data_missing`.
     """
     default_home = find()
@@ -110,7 +111,7 @@ def give_access(folder: Folder, stack: StackInfo, source: Source) -> str:
 
 
 def _store_credentials(stack: StackInfo, source: LocalEtcd) -> None:
-    """Store the client certificate, encrypted with the key that the functions can use."""
+    """Store the client certificate, encrypted with the KMS key that the Lambda functions can use."""
     secret = {
         "ca": source.tls.ca.get_secret_value(),
         "cert": source.tls.cert.get_secret_value(),

@@ -40,7 +40,7 @@ _SHARED_NAME = "api.cluster.example"  # the load balancer's name
 _ENCRYPTION = (
     '{"kind":"EncryptionConfiguration","resources":[{"providers":[{"aescbc":{"keys":[{"name":"aescbckey"}]}}]}]}'
 )
-# The two settings used in environment files; the program supports more.
+# Settings that go in environment files, and the suffixes of their variables (K3S_URL). The program supports more.
 _VARIABLES = {"server": "URL", "token": "TOKEN"}
 _SERVICE = """[Unit]
 Description={product} server
@@ -102,8 +102,9 @@ class Server(Machine):
         self.write("/etc/hosts", f"127.0.0.1 localhost {self.name}\n{first} {_SHARED_NAME}\n")
 
     def install(self, authority: CertificateAuthority, release: str = "") -> None:
-        """Install the program, its unit, and the certificates that a server would derive from the database's CAs.
+        """Install the program, its systemd unit and etcd's certificates.
 
+        A real server would issue these certificates itself, from the CAs in the database.
         K3s's installer enables the service at boot; RKE2's does not.
         """
         server, client = authority.issue_member(self.name, address=self.address), authority.issue_client()
@@ -171,7 +172,7 @@ class Server(Machine):
             self.write(path, text, mode=0o600)
 
     def _settings_files(self, settings: dict[str, str], form: ConfigStyle) -> dict[str, str]:
-        """Return the files that hold the settings in this form."""
+        """Return the files that hold `settings`, in the configuration style `form`."""
         folder = f"/etc/rancher/{self.product}"
         if form == "rancher":
             return {f"{folder}/config.yaml.d/50-rancher.yaml": json.dumps(settings, indent=2)}

@@ -1,7 +1,7 @@
 """IAM authorization for API Gateway. LocalStack 4.14.0 neither enforces it nor passes the caller to the function.
 
-As in the template, every request must be signed by a role with `execute-api:Invoke`, and the function receives the
-caller's ARN.
+As the SAM template specifies, every request must be signed by a role with `execute-api:Invoke`, and the Lambda function
+receives the caller's ARN.
 """
 
 from typing import Any

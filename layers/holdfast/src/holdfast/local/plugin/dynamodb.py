@@ -1,4 +1,4 @@
-"""DynamoDB on moto: LocalStack's own provider downloads a Java program at its first use."""
+"""Serve DynamoDB with moto, because LocalStack's own provider downloads a Java program on first use."""
 
 from typing import Any
 

@@ -137,5 +137,5 @@ def install(mode: str, record: Path, nodes: Path) -> None:
 
 
 def allows(session: Session, check: Check) -> bool:
-    """Check a request that bypasses LocalStack's handler chain for AWS services."""
+    """Check a request that bypasses the AWS service handler chain, such as a call through API Gateway."""
     return _installed[0].allows(session, check)

@@ -15,7 +15,7 @@ from typing import Any, Literal
 Decision = Literal["allowed", "implicitDeny", "explicitDeny"]
 Statements = Iterable[Mapping[str, Any]]
 
-# Condition keys that iam_gate.py sets. If one is missing from a request, it would be missing on AWS too.
+# Condition keys that iam_gate.py emulates. If one is missing from a request, it would be missing on AWS too.
 POPULATED_KEYS = re.compile(
     r"(aws:(SecureTransport|PrincipalArn|PrincipalAccount|PrincipalOrgID|PrincipalIsAWSService|CalledVia)"
     r"|s3:.*|kms:.*|ssm:resourceTag/.*|events:.*|iam:PassedToService)"
@@ -126,9 +126,9 @@ def _conditions_hold(
 ) -> bool:
     for operator, keys in conditions.items():
         for key, expected in keys.items():
-            strict = if_unknown and not POPULATED_KEYS.fullmatch(key)
+            if_absent = if_unknown and not POPULATED_KEYS.fullmatch(key)
             texts = [_text(value) for value in as_list(expected)]
-            if not _condition_holds(operator, context.get(key), texts, if_unknown=if_unknown, if_absent=strict):
+            if not _condition_holds(operator, context.get(key), texts, if_unknown=if_unknown, if_absent=if_absent):
                 return False
     return True
 
@@ -143,19 +143,20 @@ def _condition_holds(
 ) -> bool:
     """Evaluate one condition.
 
-    Returns `if_unknown` if the operator is unsupported, and `if_absent` if the key is never set. Keys have at most one
-    value here, so ForAnyValue and ForAllValues differ only for a missing key.
+    Returns `if_unknown` if the operator is unsupported. With `if_absent`, a missing key satisfies even a plain operator
+    such as StringEquals. Keys have at most one value here, so ForAnyValue and ForAllValues differ only for a missing
+    key.
     """
     if operator == "Null":
         return (actual is None) == (expected == ["true"])
-    quantifier, _, plain = operator.rpartition(":")
-    name = plain.removesuffix("IfExists")
+    quantifier, _, base_operator = operator.rpartition(":")
+    name = base_operator.removesuffix("IfExists")
     negated = name.startswith(("StringNot", "ArnNot", "NumericNot"))
     test = OPERATORS.get(name.replace("Not", "", 1) if negated else name)
     if test is None or quantifier not in ("", "ForAllValues", "ForAnyValue"):
         return if_unknown
     if actual is None:
         if quantifier:
-            return quantifier == "ForAllValues" or name != plain
-        return negated or name != plain or if_absent
+            return quantifier == "ForAllValues" or name != base_operator
+        return negated or name != base_operator or if_absent
     return any(test(value, actual) for value in expected) is not negated

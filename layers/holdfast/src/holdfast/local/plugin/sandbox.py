@@ -10,7 +10,7 @@ import queue
 import select
 import shutil
 import signal
-import subprocess  # the point of this module: a sandbox is a process
+import subprocess
 import tempfile
 import threading
 import time

@@ -23,7 +23,7 @@ _LEASES = kind_at("coordination.k8s.io", "v1", "leases")
 
 
 class Resources:
-    """The stored resources. `prefix` starts every key; `grace_s` is the maximum age of a node's lease."""
+    """The resources stored under the etcd key `prefix`. A node is Ready while its lease is at most `grace_s` old."""
 
     def __init__(self, store: Store, prefix: str, grace_s: float) -> None:
         self._store, self._prefix, self._grace_s = store, prefix, grace_s

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154 # the script appended to this one sets api, api_ca, api_cert, api_key and ip
-# The kubelet's node registration and heartbeat. See renew.
+# The kubelet's node registration and heartbeat. The entry point is the function `renew`.
 
 api_request() { # METHOD PATH, with the object on stdin: prints the HTTP status
 	curl -s -o /dev/null -w '%{http_code}' --max-time 3 --cacert "$api_ca" \
@@ -40,7 +40,7 @@ renew() { # renews the lease for as long as this kubelet runs
 			[ "$(store lease /apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases)" = 200 ] || node_status=""
 		if [ "$node_status" != 200 ]; then
 			beats=0 && sleep 2
-		elif [ $((beats += 1)) -le 8 ]; then # a restore waits for the first heartbeats
+		elif [ $((beats += 1)) -le 8 ]; then # send the first heartbeats quickly, because a restore waits for them
 			sleep 2
 		else
 			sleep 10

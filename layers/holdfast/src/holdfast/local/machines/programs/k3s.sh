@@ -23,7 +23,8 @@ read_bootstrap_keys() { # URL TOKEN: prints the cluster's keys, which only this 
 	etcdctl_at "$1" get "/bootstrap/$(hash_of "$2")" --print-value-only
 }
 
-reconcile() { # KEYS [reset]: the first line of KEYS is the time they were stored; the rest is the file's content
+# Writes encryption-config.json from KEYS: the first line is the time they were stored, and the rest is the content.
+reconcile() { # KEYS [reset]
 	file=$server/cred/encryption-config.json
 	if [ -d "$server/tls" ] && [ -f "$file" ] && [ "$(cat "$file")" != "$(printf '%s\n' "$1" | tail -n +2)" ]; then
 		[ -n "${2:-}" ] || [ "$(stat -c %Y "$file")" -lt $(($(printf '%s\n' "$1" | head -n 1) + 3)) ] || fatal "$file newer than \
@@ -60,7 +61,7 @@ to validate server configuration: critical configuration value mismatch between 
 	(until etcdctl_at "$first" member promote "$id"; do sleep 0.3; done) >/dev/null 2>&1 &
 }
 
-not_a_member() { # the server retries forever
+not_a_member() { # logs the error and keeps running without etcd, because a real server retries forever
 	log info "Failed to test data store connection: this server is a not a member of the etcd cluster. Found \
 [$(etcd_setting name)=https://$(cat "$etcd/node-ip"):2380], expect: $(etcd_setting name)=https://$(setting node-ip):2380"
 	without_etcd "$server/token"
@@ -153,7 +154,7 @@ reset() {
 	/opt/etcd/etcd --config-file="$etcd/config" >/dev/null 2>&1 &
 	until local_etcdctl endpoint health >/dev/null 2>&1; do sleep 0.1; done
 	keys=$(read_bootstrap_keys "$(etcd_setting listen-client-urls)" "$token")
-	[ "$product" = rke2 ] || { kill $! && wait $!; } # a static pod keeps running
+	[ "$product" = rke2 ] || { kill $! && wait $!; } # RKE2's etcd is a static pod, so it keeps running
 	[ -n "$keys" ] || panic "bootstrap data already found and encrypted with different token"
 	reconcile "$keys" reset
 	printf 'K10%064d::server:%s\n' 0 "$(password_of "$token")" >"$server/token"

@@ -2,9 +2,13 @@
 # etcd-snapshot save, ls and delete, across releases. From 1.30, the command calls the server. Earlier releases do the
 # work in the command itself, and do not report what they saved. Up to 1.21, some options are missing.
 #
-# /run/server.fault injects real failure modes. For saves: "learner" and "failed" (no output, exit 0), "busy", "refused"
-# (a server error), "late" (the command times out, the server continues), "silent" (output, but no file). "s3": the
-# configured snapshot bucket is unreachable.
+# /run/server.fault injects one of the real program's failure modes:
+#   learner, failed   a save prints nothing and exits with 0
+#   busy              another save is in progress
+#   refused           a save fails with a server error
+#   late              a save times out, but the server continues it
+#   silent            a save prints its usual output, but writes no file
+#   s3                the configured snapshot bucket is unreachable
 save_as() { # NAME
 	mkdir -p "$snapshots"
 	local_etcdctl snapshot save "$snapshots/$1" >/dev/null 2>&1

@@ -1,8 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # runtime.sh sets pid, id and attempt; heartbeat.sh uses the api variables
 # A stand-in for the kubelet: runs each static pod's container while its manifest exists, and restarts it (three times
 # immediately, then once a second). etcd's root directory has only its mounts and binaries; the API server is our
-# stand-in, and every other program sleeps. With --register-node, it writes its Node and Lease every two seconds at first
-# and after a failure, then every ten seconds like a real kubelet.
+# stand-in, and every other container only sleeps.
+# With --register-node, the kubelet writes its Node and Lease. It renews the Lease every two seconds after a start or a
+# failure, and later every ten seconds, like a real kubelet.
 # Not simulated: sandboxes, probes, pods with several containers, and pod status.
 # usage: kubelet --version | kubelet --config=FILE --node-ip=ADDRESS [--register-node] [other kubelet flags]
 [ "${1:-}" != --version ] || { echo "Kubernetes v1.20.2" && exit; }

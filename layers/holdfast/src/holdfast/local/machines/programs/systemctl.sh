@@ -56,7 +56,7 @@ start() { # UNIT: like systemd, waits for a pending stop, even if the systemctl 
 	fi
 	setsid "$program" </dev/null >>"/var/log/$1.log" 2>&1 9>&- &
 	echo $! >"/run/units/$1"
-	# Until the service has left the caller's session, it would be killed when the caller's step ends.
+	# Wait for the service to leave the caller's session, or it would be killed when the caller's step ends.
 	while { read -r _ _ _ _ _ session _ <"/proc/$!/stat"; } 2>/dev/null && [ "$session" != $! ]; do sleep 0.01; done
 }
 
