@@ -40,7 +40,7 @@ class Rancher(Protocol):
         """List the objects that match `fields` in the older `/v3` API, the only source of kinds like "etcdbackups"."""
 
     def v3_act(self, kind: str, name: str, action: str, told: Object) -> Object:
-        """Invoke an action on a `/v3` object. The response is often empty."""
+        """Invoke an action on a `/v3` object, with `told` as the request body. The response is often empty."""
 
     def token_expires(self) -> datetime | None:
         """Return the token's expiry time, or None if it never expires or Rancher does not report it."""

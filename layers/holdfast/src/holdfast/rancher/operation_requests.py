@@ -48,7 +48,7 @@ def requested_operation(cluster: Object, kind: str) -> Operation | None:
 
 
 def with_operation(cluster: Object, work: Operation) -> Object:
-    """Return a copy of the configuration that requests `work`."""
+    """Return a copy of the cluster's configuration that requests the operation."""
     request: Object = {"generation": work.number}
     if work.kind == "restore":
         request |= {"name": work.snapshot, "restoreRKEConfig": work.config}
@@ -57,7 +57,7 @@ def with_operation(cluster: Object, work: Operation) -> Object:
 
 
 def progress_of(control_plane: Object, work: Operation) -> Progress:
-    """Return the progress of `work`. If the status still shows another request, ours has not started."""
+    """Return the operation's progress. If the status still shows another request, ours has not started."""
     section = SECTIONS[work.kind]
     current = section_at(control_plane, "status", section)
     phase = text_at(control_plane, "status", f"{section}Phase")
@@ -79,7 +79,10 @@ def _status_message(resource: Object) -> str:
 
 
 def operation_resource(cluster: ManagedCluster, work: Operation) -> Object:
-    """Build the object that requests `work`. Rancher keeps it for a day after completion, so we can read the result."""
+    """Build the object that requests the operation.
+
+    Rancher keeps the object for a day after completion, so we can read the result.
+    """
     kind = "ETCDSnapshotRestore" if work.kind == "restore" else "ETCDSnapshotSave"
     reference = {"apiVersion": "management.cattle.io/v3", "kind": "Cluster", "name": cluster.id}
     arguments = {"args": {"name": work.snapshot}} if work.snapshot else {}

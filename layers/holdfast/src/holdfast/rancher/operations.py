@@ -18,7 +18,7 @@ def disabled_reason(
 ) -> tuple[str, str]:
     """Return why operations are disabled and how to enable them, or two empty strings.
 
-    Pass None for an object that cannot be read.
+    `managed` is the cluster's management object. Pass None for an object that cannot be read.
     """
     states = (
         value_at(feature, *path) for path in (("status", "lockedValue"), ("spec", "value"), ("status", "default"))

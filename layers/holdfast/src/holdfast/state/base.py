@@ -100,10 +100,10 @@ class Runs(Protocol):
         """Create a run's record. An existing record is kept, so that Step Functions can retry the call."""
 
     def reopen(self, record: RunRecord, *, was: RunRecord) -> bool:
-        """Resume a run: replace the record `was`, clearing its outcome and pending approval.
+        """Resume a run: replace its record, clearing the outcome and the pending approval.
 
-        Returns False without writing if the stored record has changed since `was` was read: it belongs to another
-        execution, or it has gained or lost an outcome.
+        `was` is the record as the caller last read it. Returns False without writing if the stored record has changed
+        since then: it belongs to another execution, or it has gained or lost an outcome.
         """
 
     def ask(self, cluster_id: str, run_id: str, question: ApprovalRequest | None) -> None:

@@ -48,7 +48,7 @@ class _Table:
                 raise PermanentError(
                     "state_table_missing",
                     f"could not {action}: there is no table {self._table} with the index {items.BY_START}",
-                    hint="check the region and the stack output Table; Holdfast does not create the table",
+                    hint="check the region and the stack's `Table` output; Holdfast does not create the table",
                 ) from error
 
     def _ignore_failed_condition(self) -> AbstractContextManager[None]:

@@ -210,7 +210,7 @@ def _client_error(error: BotoCoreError, where: str) -> HoldfastError:
     if isinstance(error, NoRegionError):
         return PermanentError("storage_wrong_region", f"{where}: no region is set", hint="set AWS_REGION")
     if isinstance(error, SSLError):
-        hint = "if the store uses a private CA, set ca in the storage settings (docs/reference/storage.md)"
+        hint = "if the store uses a private CA, set `ca` in the storage settings (docs/reference/storage.md)"
         return PermanentError("storage_tls", f"{where}: cannot verify the store's certificate: {error}", hint=hint)
     if isinstance(error, EndpointConnectionError) and _is_unresolvable(error):
         hint = "check the host name (the storage's endpoint, AWS_ENDPOINT_URL or --endpoint-url) and the region"

@@ -71,7 +71,11 @@ def reset() -> TransientError:
 
 @dataclass(frozen=True)
 class Fault:
-    """An injected error. `call` counts from 1 per operation; `error` creates the exception for each failing call."""
+    """An injected error.
+
+    `times` consecutive calls of `operation` fail, starting with call number `call` (the first call is 1). `error`
+    creates the exception for each failing call.
+    """
 
     operation: Operation
     error: Callable[[], BaseException]

@@ -20,11 +20,11 @@ class TaskNode:
     Attributes:
         name: Its name in Kubernetes.
         data_dir: etcd's data directory on the host.
-        manifests: The static pod folder, or "".
+        static_pod_dir: The static pod folder, or "".
         unit: etcd's systemd unit, or "" for a static pod.
-        running: The control plane's current static pods.
-        wanted: The static pods to run afterwards, including those from a bundle.
-        odd_name: `name` if it differs from the hostname, else "".
+        current_pods: The control plane's current static pods.
+        desired_pods: The static pods to run afterwards, including those from a bundle.
+        name_override: `name` if it differs from the hostname, else "".
         boot_units: The kubelet and runtime units that systemd started at boot.
     """
 

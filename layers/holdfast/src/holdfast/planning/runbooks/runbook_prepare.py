@@ -101,7 +101,7 @@ def _signature(plan: RestorePlan) -> Iterator[str]:
     hashes too. The public key must therefore come from elsewhere, and the signed hash is compared with the downloaded
     file.
     """
-    key = shlex.quote(plan.snapshot_key.rpartition("/")[0])
+    prefix = shlex.quote(plan.snapshot_key.rpartition("/")[0])
     yield (
         f"Verify the signature. First save the installation's public key as `{_WORK_DIR}/signing-key.pem`. Use a copy "
         "that you keep outside the bucket (from `holdfast backup signing-key` or `aws kms get-public-key`)."
@@ -109,8 +109,8 @@ def _signature(plan: RestorePlan) -> Iterator[str]:
     yield command_group(
         [
             "if [ -f signing-key.pem ]; then",
-            f'aws s3 cp "s3://$SNAPSHOTS/"{key}/{MANIFEST} {MANIFEST} &&',
-            f'aws s3 cp "s3://$SNAPSHOTS/"{key}/{SIGNATURE} {SIGNATURE} &&',
+            f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{MANIFEST} {MANIFEST} &&',
+            f'aws s3 cp "s3://$SNAPSHOTS/"{prefix}/{SIGNATURE} {SIGNATURE} &&',
             rf"""sed -n 's/.*"signature": *"\([^"]*\)".*/\1/p' {SIGNATURE} | openssl base64 -d -A >manifest.der &&""",
             f"openssl dgst -sha256 -verify signing-key.pem -signature manifest.der {MANIFEST} &&",
             f"""grep -F "$(head -c -32 snapshot.db | sha256sum | cut -d ' ' -f 1)" {MANIFEST}""",

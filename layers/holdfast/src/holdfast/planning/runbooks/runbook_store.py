@@ -7,7 +7,7 @@ from holdfast.models.storage import StorageSpec
 
 
 def store_lines(spec: StorageSpec) -> tuple[str, ...]:
-    """Return the shell lines, or none if `aws` needs no settings."""
+    """Return the shell lines, or an empty tuple if `aws` needs no settings."""
     return tuple(_lines(spec))
 
 

@@ -56,7 +56,7 @@ def to_eventbridge_cron(text: str) -> str:
             hint=f'add the year: "{text[:100]} *"; or replace ? with *',
         )
     months = MONTH.values(month)
-    relative = _days_in_month(text, day, weekday)
+    relative = _relative_days(text, day, weekday)
     days, weekdays = relative or _days(text, day, weekday)
     if (
         not relative
@@ -68,7 +68,7 @@ def to_eventbridge_cron(text: str) -> str:
     return f"cron({' '.join(fields)})"
 
 
-def _days_in_month(text: str, day: str, weekday: str) -> tuple[str, str] | None:
+def _relative_days(text: str, day: str, weekday: str) -> tuple[str, str] | None:
     """Return EventBridge's day fields if one is relative to the month, such as `L` or `SUNL`; else None."""
     relative = weekday_in_month(weekday, crontab=True)
     if is_day_in_month(day):

@@ -15,9 +15,9 @@ _ITEM = re.compile(r"(\*|[0-9A-Z]+)(?:-([0-9A-Z]+))?(?:/([0-9]{1,4}))?")
 class Field:
     """The syntax of a field.
 
-    `names` stand for consecutive values, starting at the value `first_named_value`. If ranges may wrap around (Friday
-    to Monday), `wrap_modulus` is the number of distinct values; otherwise it is 0. `open_steps` allows a step without a
-    range, such as "5/15", which only EventBridge defines.
+    `names` stand for consecutive values, starting at `first_named_value`. If ranges may wrap around (Friday to Monday),
+    `wrap_modulus` is the number of distinct values; otherwise it is 0. `open_steps` allows a step without a range,
+    such as "5/15", which only EventBridge defines.
     """
 
     label: str
@@ -108,7 +108,6 @@ class EventBridgeFields(NamedTuple):
     year: Field
 
 
-# The fields as EventBridge defines them.
 EVENTBRIDGE_FIELDS = EventBridgeFields(
     minute=replace(MINUTE, open_steps=True),
     hour=replace(HOUR, open_steps=True),

@@ -40,7 +40,10 @@ def normalize_six_fields(text: str) -> str:
 
 
 def _days(day: str) -> frozenset[int]:
-    """Return the days of the month on which the schedule can fire. L and LW occur in every month."""
+    """Return the days of the month on which the schedule can fire.
+
+    `L` and `LW` occur in every month, so they are represented by day 1, which does too.
+    """
     if is_day_in_month(day):
         return EVENTBRIDGE_FIELDS.day.values(day.removesuffix("W")) if day[0] != "L" else frozenset({1})
     return EVENTBRIDGE_FIELDS.day.values(day)

@@ -142,7 +142,7 @@ def _clock_findings(
         return []
     backup = future_dated[0]
     text = f"{backup.backup_id} reached the store at {backup.stored_at:%Y-%m-%d %H:%M}, before the time in its id"
-    hint = f"Check whether a wrong clock makes it look newer than it is: holdfast backup list {spec.id}"
+    hint = f"Check whether a wrong clock makes this backup look newer than it is: holdfast backup list {spec.id}"
     return [_finding("warn", "clock_suspect", text, hint)]
 
 

@@ -54,11 +54,11 @@ def _frequency_warnings(spec: ClusterSpec, request: ScheduleRequest) -> tuple[st
     return (text + _suggestion(spec, firings),)
 
 
-def _calendar_retention(rule: RetentionSpec) -> timedelta:
+def _calendar_retention(retention: RetentionSpec) -> timedelta:
     """Return how far back the time-based rules keep backups."""
-    numbers = rule.active_rules
-    spans = [period * (numbers.get(name, 1) - 1) for name, period in _PERIODS.items()]
-    return max(timedelta(days=rule.keep_days), *spans)
+    keep_counts = retention.active_rules
+    spans = [period * (keep_counts.get(name, 1) - 1) for name, period in _PERIODS.items()]
+    return max(timedelta(days=retention.keep_days), *spans)
 
 
 def _describe(span: timedelta) -> str:

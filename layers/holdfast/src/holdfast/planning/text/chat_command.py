@@ -59,19 +59,19 @@ class ChatCommand:
     @property
     def command_line(self) -> str:
         """The equivalent command line."""
-        words = " ".join(self.args)
+        args = " ".join(self.args)
         options = "".join(f" --allow {code}" for code in self.allow)
         options += f" --mode {self.mode}" if self.mode != "etcd" else ""
         if self.name == "restore":
-            return f"holdfast restore run {words}{'' if self.args[1:] else ' latest'}{options}"
+            return f"holdfast restore run {args}{'' if self.args[1:] else ' latest'}{options}"
         return {
             "help": "holdfast --help",
-            "backups": f"holdfast backup list {words}",
-            "backup": f"holdfast backup run {words} --wait",
-            "drills": f"holdfast drill list {words}",
-            "drill": f"holdfast drill run {words} --wait",
+            "backups": f"holdfast backup list {args}",
+            "backup": f"holdfast backup run {args} --wait",
+            "drills": f"holdfast drill list {args}",
+            "drill": f"holdfast drill run {args} --wait",
             "run": f"holdfast run show {' --cluster '.join(self.args)}",
-        }.get(self.name, f"holdfast status {words}".strip())
+        }.get(self.name, f"holdfast status {args}".strip())
 
 
 def clean(word: str) -> str:

@@ -122,22 +122,22 @@ def obstacle(cluster: ClusterReport) -> Obstacle | None:
         return _no_recent_backup(status)
     if refusal is None:
         return None
-    short = _REFUSAL_LABELS.get(refusal.code, refusal.code.replace("_", " "))
-    return Obstacle(short, refusal.message, refusal.hint)
+    label = _REFUSAL_LABELS.get(refusal.code, refusal.code.replace("_", " "))
+    return Obstacle(label, refusal.message, refusal.hint)
 
 
 def _no_recent_backup(status: ClusterStatus) -> Obstacle:
     hint = f"holdfast backup run {status.cluster_id} --wait"
-    short, text = "no backup", "there is no verified backup"
+    label, text = "no backup", "there is no verified backup"
     if status.age_s is not None:
-        short, text = "backup too old", f"the last verified backup is {age(status.age_s)} old"
+        label, text = "backup too old", f"the last verified backup is {age(status.age_s)} old"
     if status.state == "paused":
         return Obstacle(
-            short, f"{text}, and the schedule is paused", f"{hint}; or resume the schedule in the cluster file"
+            label, f"{text}, and the schedule is paused", f"{hint}; or resume the schedule in the cluster file"
         )
     if status.state == "unscheduled":
-        return Obstacle(short, f"{text}, and there is no schedule", f"{hint}; or add a schedule to the cluster file")
-    return Obstacle(short, text, hint)
+        return Obstacle(label, f"{text}, and there is no schedule", f"{hint}; or add a schedule to the cluster file")
+    return Obstacle(label, text, hint)
 
 
 def _next_backup(cluster: ClusterStatus) -> str:
