@@ -88,103 +88,103 @@ def cluster_of(key: str) -> str:
 
 class _Routed[Adapter]:
     def __init__(self, place_of: Callable[[str], StorageLocation[Adapter]]) -> None:
-        self._place_of = place_of
+        self._location_of = place_of
 
     def _route(self, key: str) -> StorageLocation[Adapter]:
-        return self._place_of(cluster_of(key))
+        return self._location_of(cluster_of(key))
 
 
 class RoutedBucket(_Routed[Bucket]):
     """Routes reads, writes and removals to the bucket of the key's cluster."""
 
     def head(self, key: str) -> ObjectInfo:
-        place = self._route(key)
-        return place.info(place.adapter.head(place.key(key)))
+        location = self._route(key)
+        return location.info(location.adapter.head(location.key(key)))
 
     def read(self, key: str, *, start: int = 0, end: int | None = None) -> bytes:
-        place = self._route(key)
-        return place.adapter.read(place.key(key), start=start, end=end)
+        location = self._route(key)
+        return location.adapter.read(location.key(key), start=start, end=end)
 
     def list(self, prefix: str) -> Iterator[ObjectInfo]:
-        place = self._route(prefix)
-        return (place.info(info) for info in place.adapter.list(place.key(prefix)))
+        location = self._route(prefix)
+        return (location.info(info) for info in location.adapter.list(location.key(prefix)))
 
     def folders(self, prefix: str) -> Iterator[str]:
-        place = self._route(prefix)
-        return (place.strip_folder(folder) for folder in place.adapter.folders(place.key(prefix)))
+        location = self._route(prefix)
+        return (location.strip_folder(folder) for folder in location.adapter.folders(location.key(prefix)))
 
     def put_if_absent(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        place = self._route(key)
-        return place.adapter.put_if_absent(place.key(key), body, content_type=content_type)
+        location = self._route(key)
+        return location.adapter.put_if_absent(location.key(key), body, content_type=content_type)
 
     def put(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
-        place = self._route(key)
-        return place.adapter.put(place.key(key), body, content_type=content_type)
+        location = self._route(key)
+        return location.adapter.put(location.key(key), body, content_type=content_type)
 
     def start_upload(self, key: str) -> Upload:
-        place = self._route(key)
-        return place.adapter.start_upload(place.key(key))
+        location = self._route(key)
+        return location.adapter.start_upload(location.key(key))
 
     def abort_uploads(self, prefix: str) -> int:
-        place = self._route(prefix)
-        return place.adapter.abort_uploads(place.key(prefix))
+        location = self._route(prefix)
+        return location.adapter.abort_uploads(location.key(prefix))
 
     def remove(self, keys: Iterable[str]) -> int:
         groups = groupby(((self._route(key), key) for key in keys), key=lambda pair: pair[0])
-        return sum(place.adapter.remove([place.key(key) for _, key in group]) for place, group in groups)
+        return sum(location.adapter.remove([location.key(key) for _, key in group]) for location, group in groups)
 
 
 class RoutedLocks(_Routed[ObjectLocks]):
     """Routes Object Lock calls to the bucket of the key's cluster."""
 
     def lock(self, key: str, mode: LockMode, until: datetime) -> None:
-        place = self._route(key)
-        place.adapter.lock(place.key(key), mode, until)
+        location = self._route(key)
+        location.adapter.lock(location.key(key), mode, until)
 
     def hold(self, key: str) -> None:
-        place = self._route(key)
-        place.adapter.hold(place.key(key))
+        location = self._route(key)
+        location.adapter.hold(location.key(key))
 
     def release(self, key: str) -> None:
-        place = self._route(key)
-        place.adapter.release(place.key(key))
+        location = self._route(key)
+        location.adapter.release(location.key(key))
 
     def lock_state(self, key: str) -> LockState:
-        place = self._route(key)
-        return place.adapter.lock_state(place.key(key))
+        location = self._route(key)
+        return location.adapter.lock_state(location.key(key))
 
 
 class RoutedGrants(_Routed[UploadGrants]):
     """Presigns URLs for the bucket of the key's cluster."""
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
-        place = self._route(key)
-        return place.adapter.begin_upload(place.key(key), content_type=content_type)
+        location = self._route(key)
+        return location.adapter.begin_upload(location.key(key), content_type=content_type)
 
     def part_urls(self, key: str, upload_id: str, count: int, *, expires_s: int) -> list[SecretStr]:
-        place = self._route(key)
-        return place.adapter.part_urls(place.key(key), upload_id, count, expires_s=expires_s)
+        location = self._route(key)
+        return location.adapter.part_urls(location.key(key), upload_id, count, expires_s=expires_s)
 
     def sent_parts(self, key: str, upload_id: str) -> tuple[SentPart, ...]:
-        place = self._route(key)
-        return place.adapter.sent_parts(place.key(key), upload_id)
+        location = self._route(key)
+        return location.adapter.sent_parts(location.key(key), upload_id)
 
     def complete_upload(self, key: str, upload_id: str, parts: Sequence[SentPart]) -> CompletedUpload:
-        place = self._route(key)
-        return place.adapter.complete_upload(place.key(key), upload_id, parts)
+        location = self._route(key)
+        return location.adapter.complete_upload(location.key(key), upload_id, parts)
 
     def abort_upload(self, key: str, upload_id: str) -> None:
-        place = self._route(key)
-        place.adapter.abort_upload(place.key(key), upload_id)
+        location = self._route(key)
+        location.adapter.abort_upload(location.key(key), upload_id)
 
     def put_url(self, key: str, *, expires_s: int) -> SecretStr:
-        place = self._route(key)
-        return place.adapter.put_url(place.key(key), expires_s=expires_s)
+        location = self._route(key)
+        return location.adapter.put_url(location.key(key), expires_s=expires_s)
 
     def read_url(self, key: str, *, expires_s: int) -> SecretStr:
-        place = self._route(key)
-        return place.adapter.read_url(place.key(key), expires_s=expires_s)
+        location = self._route(key)
+        return location.adapter.read_url(location.key(key), expires_s=expires_s)
 
     def url_use(self, key: str, /) -> UrlSettings:
-        place = self._route(key)
-        return place.adapter.url_use(place.key(key))
+        location = self._route(key)
+        return location.adapter.url_use(location.key(key))

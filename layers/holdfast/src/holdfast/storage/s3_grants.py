@@ -23,8 +23,8 @@ class S3Grants:
     part. AWS then stores a CRC64NVME of the whole object, which we do not use.
 
     Without `encryption`, S3 applies the bucket's default encryption, using the permissions of the role that signed the
-    URL. With `encryption`, multipart uploads start with those settings, and a single PUT must send the signed headers
-    (`url_use`).
+    URL. With `encryption`, multipart uploads start with those settings, and a single PUT must send the signed headers,
+    which `url_use` returns.
     """
 
     def __init__(
@@ -41,18 +41,18 @@ class S3Grants:
         self._reader = S3Bucket(client, bucket, checksums=checksums)
         headers = encryption or {}
         self._encryption = encryption_parameters(headers)
-        self._url_use = replace(
+        self._url_settings = replace(
             use or UrlSettings(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items())
         )
 
     def begin_upload(self, key: str, *, content_type: str) -> str:
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             response = self._client.create_multipart_upload(
                 Bucket=self._bucket, Key=key, ContentType=content_type, **self._encryption
             )
         upload_id = str(response["UploadId"])
         try:
-            require_encryption(self._encryption, response, self._where(key))
+            require_encryption(self._encryption, response, self._uri(key))
         except PermanentError:
             self.abort_upload(key, upload_id)
             raise
@@ -65,13 +65,13 @@ class S3Grants:
         ]
 
     def sent_parts(self, key: str, upload_id: str) -> tuple[SentPart, ...]:
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             pages = self._client.get_paginator("list_parts").paginate(Bucket=self._bucket, Key=key, UploadId=upload_id)
             try:
                 parts = [part for page in pages for part in page.get("Parts", ())]
             except ClientError as error:
                 if error_code(error) == "NoSuchUpload":
-                    raise upload_gone(self._where(key)) from error
+                    raise upload_gone(self._uri(key)) from error
                 raise
         return tuple(SentPart(part["PartNumber"], part["Size"], part["ETag"].strip('"')) for part in parts)
 
@@ -83,7 +83,7 @@ class S3Grants:
         """
         part_list = [{"PartNumber": part.number, "ETag": f'"{part.etag}"'} for part in parts]
         size = sum(part.size for part in parts)
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             try:
                 response = self._client.complete_multipart_upload(
                     Bucket=self._bucket, Key=key, UploadId=upload_id, MultipartUpload={"Parts": part_list}
@@ -95,7 +95,7 @@ class S3Grants:
         stored = self._reader.head(key)
         if stored.size != size:
             raise DamagedError(
-                "object_size_mismatch", f"{self._where(key)} has {stored.size} bytes, but its parts total {size}"
+                "object_size_mismatch", f"{self._uri(key)} has {stored.size} bytes, but its parts total {size}"
             )
         return CompletedUpload(checksum=stored.checksum, version_id=version_of(response) or stored.version_id)
 
@@ -106,13 +106,13 @@ class S3Grants:
         except PermanentError as error:
             if error.code != "object_not_found":
                 raise
-            raise upload_gone(self._where(key)) from error
+            raise upload_gone(self._uri(key)) from error
         if stored.size != size:
-            raise upload_gone(self._where(key))
+            raise upload_gone(self._uri(key))
         return CompletedUpload(checksum=stored.checksum, version_id=stored.version_id)
 
     def abort_upload(self, key: str, upload_id: str) -> None:
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             try:
                 self._client.abort_multipart_upload(Bucket=self._bucket, Key=key, UploadId=upload_id)
             except ClientError as error:
@@ -126,16 +126,16 @@ class S3Grants:
         return self._url("get_object", key, expires_s)
 
     def url_use(self, _key: str, /) -> UrlSettings:
-        return self._url_use
+        return self._url_settings
 
     def _url(self, operation: str, key: str, expires_s: int, **parameters: Any) -> SecretStr:
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             url = self._client.generate_presigned_url(
                 operation, Params={"Bucket": self._bucket, "Key": key, **parameters}, ExpiresIn=expires_s
             )
         return SecretStr(url)
 
-    def _where(self, key: str) -> str:
+    def _uri(self, key: str) -> str:
         return f"s3://{self._bucket}/{key}"
 
 

@@ -33,7 +33,7 @@ class S3Locks:
         """Set the retention. If two callers race, the store rejects the second request if it is weaker."""
         until = whole_second(until)
         current = self._retention(key, required=True)
-        if needs_lock(current, mode, until, self._where(key)):
+        if needs_lock(current, mode, until, self._uri(key)):
             self._put("put_object_retention", key, Retention={"Mode": mode.upper(), "RetainUntilDate": until})
 
     def hold(self, key: str) -> None:
@@ -55,7 +55,7 @@ class S3Locks:
 
     def _get(self, operation: str, key: str, field: str, *, required: bool = False) -> dict[str, Any]:
         """Return the lock setting, or {} if unset. A bucket without Object Lock is an error only if `required`."""
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             try:
                 response = getattr(self._client, operation)(Bucket=self._bucket, Key=key)
             except ClientError as error:
@@ -64,22 +64,22 @@ class S3Locks:
                 if error_code(error) not in _UNSUPPORTED:
                     raise
                 if required:
-                    raise unsupported(self._where(key), error_message(error)) from error
+                    raise unsupported(self._uri(key), error_message(error)) from error
                 return {}
         return dict(response.get(field, {}))
 
     def _put(self, operation: str, key: str, **parameters: Any) -> None:
-        with storage_errors(self._where(key)):
+        with storage_errors(self._uri(key)):
             try:
                 getattr(self._client, operation)(Bucket=self._bucket, Key=key, **parameters)
             except ClientError as error:
                 if is_lock_error(error):
-                    raise locked(self._where(key), error_message(error)) from error
+                    raise locked(self._uri(key), error_message(error)) from error
                 if error_code(error) not in _UNSUPPORTED:
                     raise
-                raise unsupported(self._where(key), error_message(error)) from error
+                raise unsupported(self._uri(key), error_message(error)) from error
 
-    def _where(self, key: str) -> str:
+    def _uri(self, key: str) -> str:
         return f"s3://{self._bucket}/{key}"
 
 

@@ -29,15 +29,15 @@ _NOT_CONFIGURED = frozenset(
 
 
 class S3Probe:
-    """The StoreProbe for S3. `default_buckets` are the stack's own; `kms` creates a KMS client."""
+    """The StoreProbe for S3. `default_buckets` are the stack's own buckets; `kms` creates a KMS client."""
 
     def __init__(
         self, stores: S3Stores, default_buckets: dict[Side, str], kms: Callable[[StorageSpec, Side], Any]
     ) -> None:
-        self._stores, self._own_buckets, self._kms = stores, default_buckets, kms
+        self._stores, self._default_buckets, self._kms = stores, default_buckets, kms
 
     def look(self, cluster_id: str, spec: StorageSpec, side: Side, check_id: str) -> StoreFacts:
-        bucket = spec.bucket_of(side) or self._own_buckets[side]
+        bucket = spec.bucket_of(side) or self._default_buckets[side]
         folder = f"{spec.folder}/" if spec.folder else ""
         check = _BucketCheck(
             self._stores.client(spec, side), bucket, spec, side, f"{folder}{cluster_id}/check/{check_id}"

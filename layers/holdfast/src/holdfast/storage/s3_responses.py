@@ -37,8 +37,8 @@ class NotS3ResponseError(BotoCoreError):  # type: ignore[misc]  # botocore has n
 def reject_non_s3_responses(client: Any) -> None:
     """Make `client` raise NotS3ResponseError, without retrying, for any non-S3 response.
 
-    botocore calls handlers with more wildcards first. This handler must run before botocore's own, which turns a 200
-    with HTML into a 500.
+    This handler must run before botocore's own, which turns a 200 with HTML into a 500. It is registered with two
+    wildcards, because botocore calls the handlers with more wildcards first.
     """
     client.meta.events.register("before-parse.*.*", _check_response)
 

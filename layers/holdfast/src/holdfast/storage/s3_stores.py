@@ -87,7 +87,10 @@ class S3Stores:
         return self._session_as(spec.role_of(side), spec.credentials_of(side))
 
     def _session_as(self, role: RoleSpec | None, secret: str | None) -> AwsSession:
-        """Choose the identity for a store. A self-hosted store never receives the installation's credentials."""
+        """Choose the identity for a store: its role, its access keys, or else the installation's credentials.
+
+        A self-hosted store never receives the installation's credentials, because its spec must set a role or keys.
+        """
         if role is not None:
             return assumed_session(self._session, role, endpoint_url=self._endpoint_url)
         return access_key_session(self._session, lambda: self._keys(secret)) if secret else self._session

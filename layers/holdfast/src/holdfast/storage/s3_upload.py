@@ -19,7 +19,7 @@ class S3Upload:
         self._client = client
         self._checksums = checksums
         self._target = {"Bucket": bucket, "Key": key, "UploadId": upload_id}
-        self._where = f"s3://{bucket}/{key}"
+        self._uri = f"s3://{bucket}/{key}"
         self._lock = threading.Lock()
         self._digests: dict[int, bytes] = {}
         self._etags: dict[int, str] = {}
@@ -28,7 +28,7 @@ class S3Upload:
     def part(self, number: int, data: bytes | bytearray) -> None:
         digest = sha256_digest(data) if self._checksums == "sha256" else md5_digest(data)
         header = "ChecksumSHA256" if self._checksums == "sha256" else "ContentMD5"
-        with storage_errors(self._where):
+        with storage_errors(self._uri):
             response = self._client.upload_part(
                 **self._target, PartNumber=number, Body=data, ContentLength=len(data), **{header: base64_text(digest)}
             )
@@ -40,13 +40,13 @@ class S3Upload:
     def _check_part(self, number: int, digest: bytes, response: dict[str, Any]) -> None:
         if self._checksums == "sha256":
             if response.get("ChecksumSHA256", base64_text(digest)) != base64_text(digest):
-                raise bytes_changed(self._where, f"checksum mismatch in part {number}")
+                raise bytes_changed(self._uri, f"checksum mismatch in part {number}")
         elif "SSEKMSKeyId" in response or response.get("ServerSideEncryption", "AES256") != "AES256":
             # With KMS encryption the ETag is not an MD5, but the store has still verified Content-MD5.
             with self._lock:
                 self._etags_are_md5 = False
         elif response["ETag"].strip('"') != digest.hex():
-            raise bytes_changed(self._where, f"MD5 mismatch in part {number}")
+            raise bytes_changed(self._uri, f"MD5 mismatch in part {number}")
 
     def complete(self) -> CompletedUpload:
         numbers = sorted(self._digests)
@@ -54,7 +54,7 @@ class S3Upload:
         if self._checksums == "sha256":
             for part in parts:
                 part["ChecksumSHA256"] = base64_text(self._digests[part["PartNumber"]])
-        with storage_errors(self._where):
+        with storage_errors(self._uri):
             response = self._complete_once(parts)
         return CompletedUpload(checksum=self._verify_checksum(response, numbers), version_id=version_of(response))
 
@@ -95,13 +95,13 @@ class S3Upload:
             stored = "etag:" + str(response["ETag"]).strip('"')
             sent = composite_etag(digests) if self._etags_are_md5 else stored
         if stored != sent:
-            message = f"{self._where}: checksum mismatch: sent {sent}, but the store has {stored}"
+            message = f"{self._uri}: checksum mismatch: sent {sent}, but the store has {stored}"
             raise DamagedError("object_checksum_mismatch", message, hint="do not use this object; take a new backup")
         return sent
 
     def abort(self) -> None:
         """Abort the upload. No part may be in flight, or S3 might keep that part."""
-        with storage_errors(self._where):
+        with storage_errors(self._uri):
             try:
                 self._client.abort_multipart_upload(**self._target)
             except ClientError as error:

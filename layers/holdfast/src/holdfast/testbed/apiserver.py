@@ -89,7 +89,7 @@ class ApiServerClient:
         try:
             status, body = self._request(path)
         except (OSError, HTTPException) as error:
-            self._deadline.seconds_left()
+            self._deadline.seconds_left()  # raises `drill_timeout` if the deadline has passed
             reason = f"kube-apiserver: {error}" if self._process.wait(1) is None else self._process.exit_reason()
             raise PermanentError("drill_apiserver_failed", reason) from error
         if status in _OVERLOADED:

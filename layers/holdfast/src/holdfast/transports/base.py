@@ -2,9 +2,9 @@
 
 Requirements for every implementation, enforced by tests/contract/test_transport_contract.py:
 
-- `run` starts or polls a step, and waits at most `Command.stay_s` for it to finish. A step's state is in a directory on
-  the node, named after its key (node/step.sh). So a second `run` with the same key finds the step, running or finished,
-  even if the first caller has exited.
+- `run` starts or polls a step, and waits at most `Command.poll_wait_s` for it to finish. A step's state is in a
+  directory on the node, named after its key (node/step.sh). So a second `run` with the same key finds the step, running
+  or finished, even if the first caller has exited.
 - No value of `Command.secrets` ever appears in a process's arguments, a log, an error, a handle, or anything that
   a service stores.
 - A `node` that is not in `nodes` raises InvalidInputError `node_unknown`.

@@ -44,7 +44,7 @@ class _Response(StoredModel):
     exit_code: int = 0
     done: Annotated[int, Field(ge=0)] = 0
     total: Annotated[int, Field(ge=0)] = 0
-    said: SafeText = ""
+    said: SafeText = ""  # the step's latest progress message
     stdout_bytes: Annotated[int, Field(ge=0)] = 0
     stderr_bytes: Annotated[int, Field(ge=0)] = 0
     public_key: str = ""

@@ -61,7 +61,9 @@ class WiredStores:
 
         return S3Stores(self._session, self._keys, endpoint_url=self._endpoint_url)
 
-    def _places[Part](self, side: Side, part: Callable[[OpenStore], Part]) -> Callable[[str], StorageLocation[Part]]:
+    def _locator[Adapter](
+        self, side: Side, adapter_of: Callable[[OpenStore], Adapter]
+    ) -> Callable[[str], StorageLocation[Adapter]]:
         """Return a function that maps a cluster id to its `StorageLocation`.
 
         The settings are read now, so that a missing setting fails early.
@@ -71,17 +73,17 @@ class WiredStores:
         default_bucket = self._settings.require(f"{side}_bucket")
         self._settings.require("table")
 
-        def place_of(cluster_id: str) -> StorageLocation[Part]:
+        def location_of(cluster_id: str) -> StorageLocation[Adapter]:
             store = self._s3_stores.open(self.storage_of(cluster_id), side, default_bucket)
-            return StorageLocation(part(store), store.folder)
+            return StorageLocation(adapter_of(store), store.folder)
 
-        return place_of
+        return location_of
 
     def bucket(self, side: Side) -> RoutedBucket:
         from holdfast.storage.routing import RoutedBucket
 
-        places: Callable[[str], StorageLocation[Any]] = self._places(side, lambda store: store.bucket)
-        return RoutedBucket(places)
+        location_of: Callable[[str], StorageLocation[Any]] = self._locator(side, lambda store: store.bucket)
+        return RoutedBucket(location_of)
 
     def installation_bucket(self) -> Bucket:
         """Return the stack's own snapshots bucket, regardless of where clusters keep their backups."""
@@ -92,12 +94,12 @@ class WiredStores:
     def grants(self, side: Side) -> UploadGrants:
         from holdfast.storage.routing import RoutedGrants
 
-        return RoutedGrants(self._places(side, lambda store: store.grants))
+        return RoutedGrants(self._locator(side, lambda store: store.grants))
 
     def locks(self, side: Side) -> ObjectLocks:
         from holdfast.storage.routing import RoutedLocks
 
-        return RoutedLocks(self._places(side, lambda store: store.locks))
+        return RoutedLocks(self._locator(side, lambda store: store.locks))
 
     def probe(self) -> StoreProbe:
         from holdfast.storage.s3_probing import S3Probe

@@ -23,9 +23,10 @@ def kubernetes_etcd(
     *,
     deadlines: EtcdDeadlines | None = None,
 ) -> GrpcEtcdCluster:
-    """Connect to the client URLs that the etcd pods advertise. Each call looks up its endpoint's pod again.
+    """Connect to the client URLs that the etcd pods advertise.
 
-    Pods without a client URL are skipped. Raises PermanentError `kubernetes_no_etcd_pods` if no pod has a URL.
+    An endpoint's pod is looked up again for every etcd operation. Pods without a client URL are skipped. Raises
+    PermanentError `kubernetes_no_etcd_pods` if no pod has a URL.
     """
 
     def find_pods(api: KubernetesApi) -> tuple[EtcdPod, ...]:

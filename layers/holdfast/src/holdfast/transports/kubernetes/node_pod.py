@@ -1,9 +1,11 @@
 """The privileged pod that provides root access to a node, and the meaning of its states.
 
-The pod shares the host's PID namespace, network and files. A step runs in a chroot at /host. It must find its process
-in the host's /proc (node/step.sh), reach etcd on 127.0.0.1 and upload from the host's network. The pod requests no CPU
-or memory, so a node under pressure evicts it first. It holds no secret or token: steps and their secrets arrive later,
-through exec's stdin.
+The pod shares the host's files, PID namespace and network, because a step needs all three. The step runs in a chroot at
+/host, finds its process in the host's /proc (node/step.sh), reaches etcd on 127.0.0.1 and uploads from the host's
+network.
+
+The pod requests no CPU or memory, so a node under pressure evicts it first. It holds no secret or token: steps and
+their secrets arrive later, through exec's stdin.
 """
 
 import hashlib

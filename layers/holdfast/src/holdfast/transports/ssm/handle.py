@@ -15,8 +15,8 @@ Phase = Literal["key", "step"]
 class Handle(StoredModel):
     """The last command sent for a step.
 
-    `sent` and `away_since` are Unix times; `away_since` is when delivery started failing, or 0. `failures` counts
-    consecutive commands that the agent could not run.
+    `command` is its id, and `sent` is when it was sent. `away_since` is when delivery started failing, or 0. Both times
+    are Unix timestamps. `failures` counts consecutive commands that the agent could not run.
     """
 
     phase: Phase
