@@ -85,7 +85,10 @@ def backup_to_keep(results: DrillResults, backups: Sequence[BackupEntry]) -> str
 
 
 def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> Iterator[Finding]:
-    """Yield the findings about a cluster's drills. Only a full `DrillRecord` supplies the error and its hint."""
+    """Yield the findings about a cluster's drills.
+
+    A finding includes the drill's error and hint only if the drill is a full `DrillRecord`, not just a `DrillEntry`.
+    """
     latest, restored, target = results.latest, results.restored, spec.drill.target_seconds
     if results.newest_failure:
         finding = failure_finding(results.newest_failure)

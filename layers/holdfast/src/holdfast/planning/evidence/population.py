@@ -135,7 +135,8 @@ class Population:
     def _anchor(self, span: ScheduleSpan, last_due: datetime | None) -> datetime | None:
         """Return the time of the span's first scheduled run.
 
-        A rate schedule fires as soon as it is created, which is just before the audit trail records the change.
+        A rate schedule fires as soon as it is created, which is just before the audit trail records the change. The
+        search therefore starts slightly before the span.
         """
         start = max(span.start - _TOLERANCE, last_due + _TOLERANCE) if last_due else span.start - _TOLERANCE
         return next((each.at for each in self._between(start, span.end) if each.scheduled), None)

@@ -10,7 +10,7 @@ STACK_SPECIFIC = "own"
 
 @dataclass(frozen=True)
 class DenyStatement:
-    """A Deny statement of the template. `description` describes it in messages."""
+    """A Deny statement of the template. `description` says what it denies, for use in messages."""
 
     description: str
     actions: tuple[str, ...]
@@ -88,7 +88,7 @@ def policy_weaknesses(
 ) -> tuple[str, ...]:
     """Describe each way in which the policy is weaker than the template's.
 
-    `exempt` are the ARN prefixes of the stack's own roles, which statements may exclude.
+    `exempt` lists the ARN prefixes of the stack's own roles. A Deny statement may exempt only those roles.
     """
     return tuple(_weaknesses(_as_list(policy.get("Statement")), bucket, secrets=secrets, exempt=exempt))
 

@@ -35,8 +35,10 @@ def storage_locations(spec: ClusterSpec) -> tuple[StorageLocation, ...]:
 
 def overlapping_cluster(spec: ClusterSpec, others: Iterable[ClusterSpec]) -> ClusterSpec | None:
     """Return another cluster with overlapping storage. Either cluster could list or remove the other's objects."""
-    places = storage_locations(spec)
+    locations = storage_locations(spec)
     for other in others:
-        if other.id != spec.id and any(mine.overlaps(theirs) for mine in places for theirs in storage_locations(other)):
+        if other.id != spec.id and any(
+            mine.overlaps(theirs) for mine in locations for theirs in storage_locations(other)
+        ):
             return other
     return None

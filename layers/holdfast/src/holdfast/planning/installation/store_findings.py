@@ -182,7 +182,7 @@ def _encryption(spec: StorageSpec, facts: StoreFacts) -> Iterator[Finding]:
     if spec.encryption.kind == "bucket" and facts.encryption == "":
         yield warn(
             "store_encryption_none",
-            f"{_location(facts)} has no default encryption, and uploads request none",
+            f"{_location(facts)} has no default encryption, and uploads do not request encryption",
             f"Enable default encryption on the bucket, or set `encryption` under storage ({_DOCS_PAGE}).",
         )
     if facts.key_state not in ("", "Enabled"):

@@ -27,14 +27,14 @@ def backup_days(
 ) -> tuple[Day, ...]:
     """Return the last 30 days in UTC, oldest first, including today.
 
-    All days are judged by the current schedule. `runs_complete` means that `runs` is complete for the period.
+    All days are judged by the current schedule. `runs_complete` means that `runs` includes every run in the period.
     """
     verified = {each.taken_at.date() for each in backups if each.state == "verified"}
     damaged = {each.taken_at.date() for each in backups if each.state == "damaged"}
     verified_by_runs = {moment.date() for moment in _verified_by_runs(runs)}
     backup_times = sorted({*(each.taken_at for each in backups if each.state == "verified"), *_verified_by_runs(runs)})
     window = timedelta(minutes=schedule.flexible_minutes if schedule else 0)
-    known_since = _known_since(backups, runs, now, window, all_runs=runs_complete)
+    known_since = _known_since(backups, runs, now, window, runs_complete=runs_complete)
     firings = parse_expression(schedule.expression, schedule.timezone) if schedule and schedule.enabled else None
     cutoff = now - GRACE - window
 
@@ -64,7 +64,7 @@ def _verified_by_runs(runs: Sequence[RunRecord]) -> list[datetime]:
 
 
 def _known_since(
-    backups: Sequence[BackupEntry], runs: Sequence[RunRecord], now: datetime, window: timedelta, *, all_runs: bool
+    backups: Sequence[BackupEntry], runs: Sequence[RunRecord], now: datetime, window: timedelta, *, runs_complete: bool
 ) -> datetime:
     """Return the time from which a day without a backup counts as a gap.
 
@@ -72,7 +72,7 @@ def _known_since(
     be new, so it has no gaps.
     """
     start_times = [run.started_at for run in runs]
-    if all_runs:
+    if runs_complete:
         start_times += [each.taken_at for each in backups]
     first = min(start_times, default=None)
     if first is None:

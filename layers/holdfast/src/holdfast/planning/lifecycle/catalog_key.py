@@ -68,7 +68,7 @@ def catalog_key(entry: BackupEntry) -> str:
 
 
 def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
-    """Parse arbitrary keys in any order."""
+    """Parse catalogue keys. They may be in any order, and may include keys that Holdfast did not write."""
     best: dict[str, tuple[int, str, BackupEntry]] = {}
     marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set()}
     superseded: list[str] = []

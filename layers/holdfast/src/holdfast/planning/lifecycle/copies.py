@@ -64,7 +64,8 @@ def _comparable(expected: str, actual: str) -> bool:
 def _missing_reason(replication: str) -> str:
     if replication == "FAILED":
         return (
-            "because S3 could not copy it (ReplicationStatus FAILED): check the role, the bucket's policy and both keys"
+            "because S3 could not copy it (ReplicationStatus FAILED): check the role, the bucket's policy and both "
+            "KMS keys"
         )
     if replication == "":
         return "because it is older than the replication rule"

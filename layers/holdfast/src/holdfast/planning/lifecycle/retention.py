@@ -200,8 +200,8 @@ def _kept_by_rule(name: RuleName, number: int, verified: Sequence[BackupEntry], 
     if name == "last":
         return verified[:number]
     if name == "days":
-        since = age_reference_time(verified, number, at_least=at_least)
-        return [] if since is None else [entry for entry in verified if not is_older_than(entry, since, number)]
+        reference = age_reference_time(verified, number, at_least=at_least)
+        return [] if reference is None else [entry for entry in verified if not is_older_than(entry, reference, number)]
     return _newest_per_period(_PERIODS[name], number, verified)
 
 
@@ -228,11 +228,11 @@ def age_reference_time(verified: Sequence[BackupEntry], days: int, *, at_least: 
     After a gap longer than `days`, the reference time advances only once `at_least` new backups exist. Otherwise a
     resumed schedule, or a single run whose clock is a year ahead, would expire all older backups at once.
     """
-    since = verified[0].taken_at if verified else None
+    reference = verified[0].taken_at if verified else None
     for after, before in pairwise(verified[:at_least]):
         if after.taken_at - before.taken_at > timedelta(days=days):
-            since = before.taken_at
-    return since
+            reference = before.taken_at
+    return reference
 
 
 def describe_rule(rule: RetentionRule) -> str:

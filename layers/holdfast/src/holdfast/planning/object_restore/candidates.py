@@ -89,9 +89,9 @@ def restore_order(candidate: Candidate) -> tuple[int, ParsedKey]:
     return _ORDER.index(resource if resource in _ORDER else _OTHER), candidate.place
 
 
-def _decode(value: StoredObject, place: ParsedKey, allow_unknown_fields: bool) -> Candidate:
+def _decode(value: StoredObject, key: ParsedKey, allow_unknown_fields: bool) -> Candidate:
     stored, unknown = value.decoded()
-    if (stored["metadata"].get("namespace", ""), stored["metadata"]["name"]) != (place.namespace, place.name):
+    if (stored["metadata"].get("namespace", ""), stored["metadata"]["name"]) != (key.namespace, key.name):
         raise DamagedError("object_damaged", "the value belongs to another key")
     unknown = [path for path in dict.fromkeys(unknown) if not path.startswith(("status.", "metadata."))]
     for path in unknown:
@@ -105,7 +105,7 @@ def _decode(value: StoredObject, place: ParsedKey, allow_unknown_fields: bool) -
     references = stored["metadata"].get("ownerReferences") or ()
     owners = tuple(each | {name: str(each[name]) for name in _OWNER_FIELDS} for each in references)
     return Candidate(
-        place, stored["kind"], stored["apiVersion"], stored, manifest_of(stored), owners, opaque, obstacle=obstacle
+        key, stored["kind"], stored["apiVersion"], stored, manifest_of(stored), owners, opaque, obstacle=obstacle
     )
 
 

@@ -51,11 +51,11 @@ def export(
 
 def _file_name(candidate: Candidate) -> str:
     """Return a name that is safe on every file system. Sorting by name gives the order for `kubectl apply`."""
-    rank, place = restore_order(candidate)
-    parts = [each for each in place if each]
+    rank, key = restore_order(candidate)
+    parts = [each for each in key if each]
     stem = "_".join(re.sub(r"[^a-z0-9.-]", "-", each) for each in parts)[:_MAX_STEM]
     if stem != "_".join(parts):
-        stem += f"_{hashlib.sha256('/'.join(place).encode()).hexdigest()[:8]}"
+        stem += f"_{hashlib.sha256('/'.join(key).encode()).hexdigest()[:8]}"
     return f"{rank:02}_{stem}.yaml"
 
 

@@ -59,12 +59,8 @@ def snapshot_variables(task: RestoreTask) -> dict[str, str]:
 
 
 def bundle_variables(node: TaskNode) -> dict[str, str]:
-    secrets_bundle = node.bundle
-    return (
-        {"bundle_sha256": secrets_bundle.object_sha256, "compression": secrets_bundle.compression}
-        if secrets_bundle
-        else {}
-    )
+    bundle = node.bundle
+    return {"bundle_sha256": bundle.object_sha256, "compression": bundle.compression} if bundle else {}
 
 
 def fetch(task: RestoreTask, nodes: Nodes, *, phase: ChangePhase = "Restore") -> RestoreStep | None:

@@ -121,7 +121,11 @@ def _problem(observed: ObservedCluster, member: Member, node: str) -> str:
 
 
 def _replacements(
-    planner: Planner, spec: ClusterSpec, observed: ObservedCluster, now: datetime, files: Mapping[str, ChosenBackup]
+    planner: Planner,
+    spec: ClusterSpec,
+    observed: ObservedCluster,
+    now: datetime,
+    file_backups: Mapping[str, ChosenBackup],
 ) -> Iterator[Replacement]:
     """Yield a replacement for each node whose member is unhealthy or missing from the member list."""
     healthy = healthy_voters(observed.etcd) if observed.etcd else frozenset[str]()
@@ -133,7 +137,7 @@ def _replacements(
         if outgoing and (outgoing.member_id in healthy or _is_healthy_learner(observed, outgoing)):
             continue
         request = ChangeRequest(cluster=spec.id, replace=node)
-        findings = planner.findings(spec, observed, files.get(node), request, now)
+        findings = planner.findings(spec, observed, file_backups.get(node), request, now)
         cause = planner.failure_cause(spec, observed, node, now)
         yield Replacement(
             node=node,

@@ -17,8 +17,8 @@ from holdfast.planning.restores.quorum import Tally, tally
 class ChosenBackup:
     """The backup to restore.
 
-    `state` comes from the listing. `plan` is the backup's plan, which has the node surveys if the backup was taken
-    through nodes. `signature` and `manifest_sha256` describe the manifest.
+    `state` is the state shown in the backup listing. `plan` is the backup's plan, which includes the node surveys if
+    the backup used a node transport. `signature` and `manifest_sha256` describe the manifest.
     """
 
     state: State
@@ -90,7 +90,7 @@ def survey_after_restore(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBa
 
 
 def with_restored_layout(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
-    """Return the current survey with the layout of `before`."""
+    """Return the current survey with the layout from `before`, the node's survey at the time of the backup."""
     return survey.model_copy(
         update={
             "topology": before.topology,

@@ -63,9 +63,8 @@ def with_advice(
 ) -> ErrorInfo:
     """Add the cluster's current state and the next command to the error's hint.
 
-    `started` means that a step has started, `past_no_return` means that the run is past its point of no return, and
-    `rolled_back` means that it was rolled back. `rollback_started` means that a rollback has started, so the run cannot
-    be resumed. `retry_command` is the command that starts an equivalent run.
+    `started` is true once any step has started. If `rollback_started` is true, the run can no longer be resumed.
+    `retry_command` starts an equivalent run.
     """
     start_again = (
         f"start a new one: {retry_command}" if retry_command else f"start {_ANOTHER_RUN_BY_JOB.get(job, 'another run')}"

@@ -92,11 +92,11 @@ def check_bundles(
     if request.mode not in FILE_RESTORING_MODES:
         return
     nodes = [node for node in node_names(spec, observed) if not backup.was_worker(node)]
-    incomplete = [node for node in nodes if backup.bundle_of(node) is None]
-    if incomplete:
+    without_bundle = [node for node in nodes if backup.bundle_of(node) is None]
+    if without_bundle:
         yield refuse(
             "bundle_missing",
-            f"the backup has no secrets bundle for {', '.join(incomplete)}",
+            f"the backup has no secrets bundle for {', '.join(without_bundle)}",
             "Choose a backup that has a bundle. If the nodes still have their files, use `--mode etcd` instead.",
         )
     lost = {node: paths for node in nodes if (paths := _missing_kubelet_files(observed, backup, node))}
@@ -125,7 +125,7 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
     if backup.verified is None:
         return
     needed = {_key_name(label) for label in backup.verified.database.encryption_keys}
-    incomplete: dict[str, list[str]] = {}
+    missing_by_node: dict[str, list[str]] = {}
     for survey in observed.surveys:
         if survey_after_restore(request.mode, survey, backup).apiserver is None:
             continue
@@ -133,9 +133,9 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
         facts = observed.facts.get(survey.node)
         available = bundle.encryption_keys if bundle else facts.encryption_keys if facts else ()
         if missing := sorted(needed - set(available)):
-            incomplete[survey.node] = missing
-    if incomplete:
-        details = "; ".join(f"{node}: {', '.join(keys)}" for node, keys in incomplete.items())
+            missing_by_node[survey.node] = missing
+    if missing_by_node:
+        details = "; ".join(f"{node}: {', '.join(keys)}" for node, keys in missing_by_node.items())
         yield refuse(
             "encryption_key_missing",
             f"the backup's Secrets are encrypted with keys that these nodes would lack: {details}",

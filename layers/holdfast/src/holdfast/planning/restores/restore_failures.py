@@ -6,7 +6,7 @@ See also planning/node_failures.py. A script that fails does no damage, and can 
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
 from holdfast.planning.node_failures import failures_by_code
 
-# `advice` in restore_advice.py appends the next command to these hints.
+# `with_advice` in restore_advice.py appends the next command to these hints.
 _TRANSIENT: dict[str, str] = {
     "download_unreachable": "Check the node's routes, firewall and proxy settings (HTTPS_PROXY, NO_PROXY).",
     "download_url_expired": "The retry uses a new URL. If it also fails, check the node's clock.",

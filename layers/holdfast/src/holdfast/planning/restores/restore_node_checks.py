@@ -98,7 +98,7 @@ def _layout_problem(
     layout, restores_files = survey_after_restore(request.mode, survey, backup), request.mode in FILE_RESTORING_MODES
     pods = None if facts is None or restores_files else {pod.container for pod in facts.pods}
     if facts and facts.unread:
-        return f"{', '.join(facts.unread)}: cannot determine its containers, so they cannot be stopped"
+        return f"{', '.join(facts.unread)}: cannot parse the manifest, so its containers cannot be stopped"
     return _etcd_layout_problem(survey, layout, facts, pods, backup) or _api_layout_problem(layout, pods)
 
 
