@@ -17,7 +17,7 @@ Role = Literal["viewer", "operator", "restorer", "approver", "admin"]
 
 _ROLE = re.compile(r"arn:([a-z-]+):(?:iam::(\d{12}):role/(?:.+/)?|sts::(\d{12}):assumed-role/)([\w+=,.@-]+)")
 _SESSION = re.compile(r"arn:[a-z-]+:sts::\d{12}:assumed-role/[\w+=,.@-]+/[\w+=,.@-]+")
-_OTHER = re.compile(r"arn:[a-z-]+:(iam::\d{12}:(user/[\w+=,.@/-]+|root)|sts::\d{12}:federated-user/[\w+=,.@-]+)")
+_USER_OR_ROOT = re.compile(r"arn:[a-z-]+:(iam::\d{12}:(user/[\w+=,.@/-]+|root)|sts::\d{12}:federated-user/[\w+=,.@-]+)")
 
 
 class Caller(Model):
@@ -34,7 +34,7 @@ class Caller(Model):
 
 def _principal(arn: str) -> str:
     """Normalize an ARN. A role's path is dropped: STS omits it, and the name alone is unique in the account."""
-    if _SESSION.fullmatch(arn) or _OTHER.fullmatch(arn):
+    if _SESSION.fullmatch(arn) or _USER_OR_ROOT.fullmatch(arn):
         return arn
     role = _ROLE.fullmatch(arn)
     if role is None:

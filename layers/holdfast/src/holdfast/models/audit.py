@@ -24,7 +24,8 @@ class Configuration(AuditRecord):
 
     topic = "configuration"
 
-    # Omits default values, and is untyped so that every release can read it. None means that the subject was removed.
+    # Default values are omitted. The field is untyped, so that every release can read it. None means that the subject
+    # was removed.
     settings: dict[str, Any] | None
     created: bool = False  # the cluster was not registered before
     observed: bool = False  # the hourly check detected the change at `at`; the change itself was earlier

@@ -97,8 +97,8 @@ class DamageReport(StoredModel):
     found_at: Utc
     code: str
     message: str
-    # The version of the snapshot reader that found the damage. A revision bump leaves an empty record in the database,
-    # which version 1 wrongly reported as damage.
+    # The version of Holdfast's snapshot reader that found the damage. Version 1 had a false positive: it rejected the
+    # empty record that a revision bump leaves in the database.
     rules: int = 1
 
     @property

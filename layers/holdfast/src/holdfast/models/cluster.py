@@ -223,7 +223,10 @@ class ScheduleSpec(Model):
 
     @model_validator(mode="after")
     def _apply_default_window(self) -> Self:
-        """Set the default window, but keep it out of `model_fields_set`, which engine/registry/clusters.py checks."""
+        """Set the default start window without marking the field as set.
+
+        engine/registry/clusters.py checks `model_fields_set` to tell a default from an explicit value.
+        """
         if "flexible_minutes" not in self.model_fields_set:
             object.__setattr__(self, "flexible_minutes", _default_window(self.cron, self.rate))
         return self
@@ -354,7 +357,7 @@ class ClusterSpec(Model):
 
     @property
     def effective_version_watch(self) -> VersionWatchSpec | None:
-        """The effective version watch, or None.
+        """The configured or default version watch, or None if the cluster cannot be watched.
 
         An OpenShift backup can be restored only into the same version, so OpenShift clusters are watched hourly by
         default.

@@ -37,10 +37,10 @@ class DatabaseSummary(StoredModel):
     other_keys: int  # keys without a known prefix
     leases: int
     encryption_keys: tuple[str, ...]  # "provider:version:name", as encrypted values are labelled; never key material
-    # The HashKV that a live member returns at `head.revision`, given the last scheduled compaction. None only if a
-    # compaction was in progress and there are no live keys.
+    # The HashKV that a live member returns at `head.revision`, assuming that the last scheduled compaction has been
+    # applied. None only if a compaction was in progress and there are no live keys.
     hash_kv: HashKV | None
-    # CRC-32C over the bucket name "key" and the records of the live keys. planning/restores/restored_hash.py uses it to
-    # predict the HashKV after a revision bump. None in reports from older releases, or if a compaction removed the last
-    # record.
+    # CRC-32C over the name of the bbolt bucket `key`, followed by the records of the live keys.
+    # planning/restores/restored_hash.py uses it to predict the HashKV after a revision bump. None in reports from older
+    # releases, or if a compaction removed the last record.
     living_crc: int | None = None

@@ -42,7 +42,7 @@ class DrillEvent(Model):
     execution: ExecutionName
     started_at: Utc
     retries: int = 0  # the number of earlier attempts, not counting throttled calls
-    error: CaughtError | None = None  # set after the last attempt ended without a record
+    error: CaughtError | None = None  # set if the last attempt ended without writing a drill record
 
 
 class DrillCheck(StoredModel):

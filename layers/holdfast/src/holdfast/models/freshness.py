@@ -46,12 +46,12 @@ class Freshness(Model):
 
     @property
     def drill_failure(self) -> Finding | None:
-        """The finding that the newest tested backup failed its drill, or None."""
+        """The `drill_failed` finding if the newest tested backup failed its drill, otherwise None."""
         return next((finding for finding in self.findings if finding.code == "drill_failed"), None)
 
     @property
     def drill_result(self) -> DrillResult | None:
-        """The last drill's result. It is always "failed" while the newest tested backup has a failed drill."""
+        """The last drill's result, or "failed" as long as `drill_failure` is set."""
         if self.drill_failure:
             return "failed"
         return self.last_drill.result if self.last_drill else None

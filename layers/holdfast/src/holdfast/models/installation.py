@@ -38,7 +38,7 @@ class KeyState(Model):
     name: str
     key: str
     state: str
-    deleted_at: Utc | None = None
+    deleted_at: Utc | None = None  # the scheduled deletion date
 
 
 class BucketState(Model):

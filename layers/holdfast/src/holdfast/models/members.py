@@ -19,7 +19,7 @@ class MemberRow(Model):
     is_learner: bool = False
     is_leader: bool = False
     version: str = ""
-    db_size: int | None = None  # None if the member is unreachable, as are `db_size_in_use` and `revision`
+    db_size: int | None = None  # this field and the next two are None if the member is unreachable
     db_size_in_use: int | None = None
     revision: int | None = None
     problem: str = ""  # why the member is unreachable, if known

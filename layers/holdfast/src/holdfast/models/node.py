@@ -57,9 +57,9 @@ class ApiServerLayout(Model):
 
     etcd_servers: tuple[str, ...]
     url: str = ""  # built from its advertised address
-    # The host paths of credentials for calling the API server; None if its flags name no credentials. Holdfast usually
-    # uses the API server's own kubelet client certificate, which is in system:masters. On RKE1, it uses a node's
-    # certificate.
+    # The host paths of the credentials with which Holdfast calls the API server; None if the server's flags name none.
+    # This is usually the client certificate that the API server presents to kubelets, which is in system:masters. On
+    # RKE1, it is a node's certificate.
     ca: NodePath | None = None
     client_cert: NodePath | None = None
     client_key: NodePath | None = None

@@ -60,7 +60,7 @@ class PlannedObject(ObjectEntry):
     action: ObjectAction
     api_version: SafeText = ""  # the API version to write, which may be newer than the one in the backup
     fields: tuple[SafeText, ...] = ()  # paths that differ
-    live_version: SafeText = ""  # the live object's version at planning time; no other version is overwritten
+    live_version: SafeText = ""  # the live object's version when planned; it is overwritten only if this still matches
     new_volume: bool = False  # this is a claim whose volume is gone, so it needs a new one
     dry_run: Literal["", "passed", "rejected", "deferred"] = ""
 

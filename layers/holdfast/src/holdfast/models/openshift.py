@@ -103,8 +103,8 @@ class OpenShiftHost(Model):
     scripts: tuple[SafeText, ...] = ()  # the names of the vendor's scripts in /usr/local/bin
     can_force: bool = False
     has_oc: bool = False
-    etcd_image: SafeText = ""  # by digest; together with `apiserver_image`, it identifies a release
-    apiserver_image: SafeText = ""  # by digest
+    etcd_image: SafeText = ""  # pinned by digest; together with `apiserver_image`, it identifies a release
+    apiserver_image: SafeText = ""  # pinned by digest
     data_entries: tuple[SafeText, ...] = ()  # the names in /var/lib/etcd, including hidden files
     # /var/lib/etcd-backup holds data from an earlier restore, which another restore would delete.
     saved_before: bool = False

@@ -63,7 +63,7 @@ def certificates(text: str) -> str:
 
 
 def private_key(text: str) -> str:
-    """Return the only private key, keeping its block type. It may be encrypted."""
+    """Return the single private key in `text`, normalized but with its original label. The key may be encrypted."""
     all_blocks = blocks(text)
     matching = [each for each in all_blocks if each.label.endswith("PRIVATE KEY") and each.label not in _HINTS]
     if not matching:

@@ -173,7 +173,7 @@ class RestorePlan(Model):
     manifest_sha256: str = ""
     snapshot_key: str = ""
     bundle_keys: dict[str, str] = Field(default_factory=dict)  # the object key of each node's secrets bundle
-    revision: int = 0  # from the backup, like `hash_kv`, `compact_revision` and `counts`
+    revision: int = 0  # this field and the next three come from the backup
     hash_kv: int | None = None
     compact_revision: int | None = None
     counts: dict[str, int] = Field(default_factory=dict)
@@ -323,7 +323,7 @@ class ExecutionContext(StoredModel):
 
 
 class NamedExecution(ExecutionContext):
-    """An execution whose name is a valid run id. The console accepts other names too."""
+    """An execution whose name is a valid run id. Executions started in the AWS console can have other names."""
 
     name: RunId = Field(alias="Name")
 

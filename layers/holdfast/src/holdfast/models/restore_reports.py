@@ -100,8 +100,8 @@ class EtcdReadyReport(StoredModel):
     learners: int
     revision: int  # the member's latest revision at the time of the HashKV query
     at: int = 0  # the revision at which `hash` was computed; if 0, it was computed at `revision`
-    # How many members, including this one, returned the same hash at `revision`. It is 0 if `at` is set, because all
-    # nodes then report the hash at the same revision.
+    # How many members, including this one, returned the same hash at `revision`. It is 0 if `at` is set: every node
+    # then reports its hash at that revision, so the script does not compare them.
     alike: int = 0
     hash: int
     compact_revision: int

@@ -12,7 +12,8 @@ from holdfast.models.text import SafeText
 class RetentionRequest(Model):
     """A request to apply the plan with this digest.
 
-    `seed` is any text that is unique to the request; `by` identifies the caller, as in `Approval.approved_by`.
+    `seed` is any text that is unique to the request; the id of the lease owner is derived from it. `by` identifies the
+    caller, as in `Approval.approved_by`.
     """
 
     cluster: ClusterId

@@ -126,7 +126,7 @@ class BackupState(Model):
     warnings: tuple[str, ...] = ()  # reported only in the outcome
     skipped: SafeText | None = None  # why no backup is due
     verification: Verification | None = None  # None until Verify is done
-    read_again: bool = False  # only verify an existing backup again
+    read_again: bool = False  # the run verifies an existing backup again instead of taking one
 
 
 class StartedEvent(Model):
@@ -305,5 +305,5 @@ class RunRecord(StoredModel):
     bound: dict[str, Sha256Hex] = Field(default_factory=dict)
     outcome: Outcome | None = None
     # The cluster's spec at the start of the run, stored beside the record; "" in records from older releases. It is
-    # text, so that an unreadable spec cannot hide the run.
+    # kept as text, so that the record still loads if the spec cannot be parsed.
     spec: str = Field(default="", exclude=True)

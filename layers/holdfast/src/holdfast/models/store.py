@@ -12,9 +12,9 @@ FeatureState = Literal["on", "off", "unknown"]
 class StoreFacts(Model):
     """One bucket as the caller sees it. `error` is set if it could not be checked at all.
 
-    Each of the four tests (`listing`, `writing`, `uploading`, `reading`) has a field with its error, or None on
-    success. `tried` means that the write tests ran. `denied` lists missing permissions, and `left` lists the test
-    objects that could not be removed. `clock_off_s` is this machine's time minus the store's.
+    `listing`, `writing`, `uploading` (multipart) and `reading` each hold the error of one test, or None if it did not
+    fail. `tried` means that the write tests ran. `denied` lists missing permissions, and `left` lists the test objects
+    that could not be removed. `clock_off_s` is this machine's time minus the store's.
     """
 
     side: Side

@@ -80,7 +80,7 @@ def _add_former_names(module: ModuleType) -> None:
 
 # The finders do not inherit from `importlib.abc`, which takes longer to load than the rest of `import holdfast`.
 class _ChangedModuleFinder:
-    """Adds former names and calls to an existing module as soon as it is loaded."""
+    """Adds aliases and compatibility wrappers to an existing module as soon as it is loaded."""
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None

@@ -54,11 +54,11 @@ def _bundle_arguments(old: Arguments) -> Arguments:
 
 def _script(old: Arguments) -> Arguments:
     name = old["script"].removeprefix("restore/openshift/")
-    folder = "restore/" if name != old["script"] else "functions/" if name in _FUNCTIONS else ""
+    folder = "restore/" if name != old["script"] else "functions/" if name in _FUNCTION_FILES else ""
     return {"name": f"openshift/{folder}{name}"}
 
 
-_FUNCTIONS = ("openshift", "openshift_restore")
+_FUNCTION_FILES = ("openshift", "openshift_restore")
 
 
 def _with_functions(old: Arguments) -> tuple[str, ...]:
@@ -150,12 +150,12 @@ def _has_class(name: str, value: Any) -> bool:
     return any(each.__name__ == name for each in type(value).__mro__)
 
 
-# Predicates that distinguish a former argument from the argument that is now expected in the same position.
+# By former parameter name: whether a value is meant for that parameter rather than for the one now in its position.
 _FORMER_VALUES: Mapping[str, Callable[[Any], bool]] = {
     "buckets": lambda value: value is None or _has_class("Buckets", value),
     "driver": lambda value: _has_class("Distribution", value),
     "layout": lambda value: _has_class("EtcdLayout", value),
-    "script": lambda value: value in _FUNCTIONS or str(value).startswith(("openshift_", "restore/openshift/")),
+    "script": lambda value: value in _FUNCTION_FILES or str(value).startswith(("openshift_", "restore/openshift/")),
     "spec": lambda value: _has_class("ClusterSpec", value),
     "surveys": lambda value: isinstance(value, Sequence) and any(_has_class("NodeSurvey", each) for each in value),
 }
@@ -168,13 +168,15 @@ def accept_former[**P, R](function: Callable[P, R], former: Former) -> Callable[
     code = getattr(function, "__wrapped__", function).__code__  # a cached function wraps another
     current = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
     # The position of the first parameter that changed, and that parameter's former name ("" if it is new).
-    at, former_name = next((at, name) for at, name in enumerate((*names, "")) if name != current[at])
+    position, former_name = next(
+        (position, name) for position, name in enumerate((*names, "")) if name != current[position]
+    )
 
     def former_arguments(args: Sequence[Any], named: Arguments) -> Arguments | None:
         """Return the former arguments by name, or None if the call uses the current signature."""
         given = dict(zip(names, args, strict=False)) | named
-        if at < len(args) or current[at] in named:
-            value = args[at] if at < len(args) else given.pop(current[at])
+        if position < len(args) or current[position] in named:
+            value = args[position] if position < len(args) else given.pop(current[position])
             if not _FORMER_VALUES.get(former_name, lambda _: False)(value):
                 return None
             given[former_name] = value

@@ -12,7 +12,7 @@ from holdfast.moved.parameters import PARAMETERS
 def accept_former_keywords[R](function: Callable[..., R], renamed: Mapping[str, str]) -> Callable[..., R]:
     """Wrap the function so that it also accepts the old names in `renamed`.
 
-    The wrapper's signature keeps the old names, because they are the ones that a release promised.
+    The wrapper's signature shows the old names, because earlier releases published them as part of the API.
     """
     import inspect  # slow to import, and most processes never get here
 

@@ -7,7 +7,7 @@ from holdfast.moved.calls import distribution_on
 
 _DISTRIBUTION = importlib.import_module("holdfast.distributions.openshift.distribution")
 _ETCDCTL = importlib.import_module("holdfast.planning.etcdctl")
-_NEEDS = importlib.import_module("holdfast.planning.backups.node_requirements")
+_NODE_REQUIREMENTS = importlib.import_module("holdfast.planning.backups.node_requirements")
 _RefusedError = importlib.import_module("holdfast.errors").RefusedError
 
 
@@ -24,13 +24,15 @@ def argv(layout: Any, *arguments: str) -> tuple[str, ...]:
 def lacks_room(survey: Any, expected_bytes: int, **requirements: Any) -> str:
     """Check free space. On OpenShift, the vendor's script writes to Holdfast's work directory."""
     return str(
-        _NEEDS.disk_space_problem(survey, expected_bytes, **{"beside_data": survey.openshift is None} | requirements)
+        _NODE_REQUIREMENTS.disk_space_problem(
+            survey, expected_bytes, **{"beside_data": survey.openshift is None} | requirements
+        )
     )
 
 
 def why_unusable(survey: Any, expected_bytes: int, **requirements: Any) -> str:
     """Return why a node is unusable. Distributions pass `requirements` (planning/backups/node_requirements.py)."""
-    why = _NEEDS.why_unusable if requirements else distribution_on(survey).why_unusable
+    why = _NODE_REQUIREMENTS.why_unusable if requirements else distribution_on(survey).why_unusable
     return str(why(survey, expected_bytes, **requirements))
 
 

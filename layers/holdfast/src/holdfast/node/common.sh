@@ -144,7 +144,7 @@ md5_of() { # FILE: print its hash in hex
 	md5sum <"$1" | cut -d ' ' -f 1
 }
 
-from_environment_file() { # NAME NAME: print the last value that the file gives to either variable
+from_environment_file() { # NAME NAME: print the last value that $environment_file assigns to either variable
 	sed -n -e 's/^[[:space:]]*//' -e 's/^export[[:space:]]*//' -e "s/^$1=//p" -e "s/^$2=//p" "$environment_file" |
 		tail -n 1 | sed -e 's/[[:space:]]*$//' -e 's/^"\(.*\)"$/\1/' -e "s/^'\(.*\)'\$/\1/"
 }

@@ -2,8 +2,8 @@
 # Run etcdctl where the etcd member runs: in its container or on the host. crictl may be missing, because kubeadm
 # 1.32 no longer requires it.
 #
-# Optional variables, besides those that each function lists: pod_namespace, and `clients` (the runtime clients to try;
-# kubectl for an etcd pod in another cluster).
+# Optional variables, besides those that each function lists: pod_namespace, and `clients` (the container runtime CLIs
+# to try; set it to kubectl for an etcd pod in another cluster).
 pod_namespace=${pod_namespace:-kube-system}
 
 kube() { # ARGUMENTS; uses kubeconfig and pod_namespace. Bypasses the proxy, which is only for the object store

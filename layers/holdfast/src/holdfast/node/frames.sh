@@ -48,7 +48,7 @@ flag() { # NAME: print its last value among the arguments on standard input
 	[ $# -eq 1 ] || printf '%s\n' "$2"
 }
 
-processes() { # NAME: print /proc/PID for each process of that name, except exited ones, which have no arguments
+processes() { # NAME: print /proc/PID for each process of that name; skip zombies, whose cmdline is empty
 	grep -slx "$1" "${root:-}"/proc/[0-9]*/comm | while IFS= read -r comm; do
 		! grep -qs . "${comm%/comm}/cmdline" || echo "${comm%/comm}"
 	done

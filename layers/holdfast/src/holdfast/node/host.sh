@@ -85,7 +85,7 @@ disks() { # print "PATH DF-LINE" for the work directory and each possible data d
 	printf '%s\n' "$there" | while read -r kind path _; do [ "$kind" != d ] || disk "$path" "$root$path"; done
 }
 
-own_snapshots() { # FOLDER: print "SIZE SECONDS PATH" for the newest files, except partial ones and our own
+own_snapshots() { # FOLDER: print "SIZE MTIME PATH" for the newest files, except partial ones and Holdfast's
 	stat -c '%f %s %Y %n' "$root$1"/* 2>/dev/null | sed -n "s|^8... \([0-9]* [0-9]*\) $root/|\1 /|p" |
 		grep -v -e '\.part$' -e '\.tmp$' -e '/holdfast-[^/]*$' | sort -k 2nr | head -n 20
 }

@@ -1,4 +1,4 @@
-"""A Run Command provider that executes commands. LocalStack's own (moto) reports Success without running anything."""
+"""A Run Command provider that executes commands. LocalStack's default (moto) only reports Success."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -22,8 +22,8 @@ def _service_errors() -> Iterator[None]:
 
     try:
         yield
-    except SsmApiError as refused:
-        raise CommonServiceException(refused.code, refused.message, status_code=400, sender_fault=True) from refused
+    except SsmApiError as error:
+        raise CommonServiceException(error.code, error.message, status_code=400, sender_fault=True) from error
 
 
 @aws_provider(api="ssm", name="nodes")  # type: ignore[untyped-decorator]

@@ -56,8 +56,8 @@ class Invocation:
 class RunCommands:
     """The Run Command service for the nodes registered in the folder `nodes`.
 
-    With `speed` 100, a delivery timeout of 120 s takes 1.2 s. GetCommandInvocation does not find a new invocation
-    for its first `hidden_s` seconds.
+    Timeouts are divided by `speed`: at 100, a delivery timeout of 120 s expires after 1.2 s. A new invocation is
+    invisible to GetCommandInvocation for `hidden_s` seconds.
     """
 
     def __init__(self, nodes: Path, *, speed: float = 1.0, hidden_s: float = 0.3) -> None:

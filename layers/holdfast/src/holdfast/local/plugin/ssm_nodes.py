@@ -24,7 +24,7 @@ class ManagedNode:
 
 
 def managed_node(folder: Path, instance: str) -> ManagedNode | None:
-    """Return the node, or None if it is not registered. Commands never run on the host itself."""
+    """Return the node, or None if it is not registered. There is no fallback to the local machine."""
     if not _INSTANCE.fullmatch(instance):
         return None
     try:

@@ -1,8 +1,11 @@
 """Update roles, managed policies and state machines in place, as CloudFormation does.
 
-LocalStack 4.14.0 ignores changed policy documents. When a role's managed policies change, LocalStack recreates the role
-under a new name, but state machines still refer to the deleted role. An updated state machine loses its `Name`
-attribute.
+This works around three bugs in LocalStack 4.14.0:
+
+- It ignores changed policy documents.
+- When a role's managed policies change, it recreates the role under a new name, but state machines still refer to the
+  deleted role.
+- An updated state machine loses its `Name` attribute.
 """
 
 import json
