@@ -11,7 +11,7 @@ unpack_kept() { # ERROR-CODE: unpack the archive to work/tree for inspection; se
 	[ "$((files))" -ge 1 ] || give_up node_bundle_empty "the archive contains no files"
 }
 
-send_kept() { # FOLDER KEYS: the folder that the archive's files belong in, and its encryption key names as JSON
+send_kept() { # FOLDER KEYS: upload the archive. Its files belong in FOLDER; KEYS names its encryption keys, as JSON
 	certificates work/tree | sed "s|^# work/tree/|# $1/|" >work/certificates.pem ||
 		give_up node_disk_full "cannot write to $PWD"
 	rm -rf work/tree

@@ -12,7 +12,7 @@ give_up() { # CODE MESSAGE
 	exit 1
 }
 
-usual() { # print the kubeconfig from this cluster's latest gkectl restore, or else kubeadm's
+default_kubeconfig() { # print the kubeconfig path from this cluster's latest gkectl restore, or else kubeadm's
 	for folder in "$root/var/lib/holdfast-old/$cluster_id"-[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]T*/gkectl; do
 		[ ! -f "$folder/restored" ] || find "$folder" -type f -name '*kubeconfig*' | head -n 1
 	done | tail -n 1 | grep . || echo "$root/etc/kubernetes/admin.conf"
@@ -21,7 +21,7 @@ usual() { # print the kubeconfig from this cluster's latest gkectl restore, or e
 main() {
 	[ ! -t 1 ] || { echo "Refusing to print a private key to a terminal" >&2 && exit 1; }
 	[ "$(id -u)" -eq 0 ] || give_up node_not_root "only root can read the kubeconfig, but the script runs as $(id -un)"
-	[ -n "$file" ] && file=$root$file || file=$(usual)
+	[ -n "$file" ] && file=$root$file || file=$(default_kubeconfig)
 	[ -f "$file" ] || give_up kubeconfig_missing "$(uname -n) has no ${file#"$root"}"
 	printf '{"source":"%s","kubeconfig":"%s"}\n' "$(printf '%s' "${file#"$root"}" | tr -d '\42\134')" \
 		"$(base64 <"$file" | tr -d '\n')"

@@ -11,7 +11,7 @@ clean() {
 	remove_work
 }
 
-keep() { # link or copy the file to work/snapshot.db, because the server may prune it at any time
+link_snapshot() { # link or copy the file to work/snapshot.db, because the server may prune it at any time
 	ln -- "$file" work/snapshot.db 2>/dev/null && return
 	needed=$(size_of "$file")
 	[ "$(free_bytes .)" -ge $((needed * 2)) ] ||
@@ -27,7 +27,8 @@ unzip_snapshot() { # print the zip's first file, not the keys that RKE1 adds aft
 	fi
 }
 
-unpack() { # The snapshot's hash verifies the result. Leave half the free space, because etcd may share the disk.
+# Use at most half the free space, because etcd may share the disk. The result is verified later, by its hash.
+unpack() {
 	max_unpacked=$(($(free_bytes .) / 2))
 	unzip_snapshot 2>work/tool | head -c $max_unpacked >work/unpacked 2>work/written ||
 		failed $? work/written node_disk_full "unpacking $file"
@@ -47,7 +48,7 @@ need curl sha256sum awk sed od df dd tail head mkfifo mv ln cp tr
 prepare_work_dir
 [ -s "$file" ] || give_up own_snapshot_gone "$file is missing or empty"
 fetch_plan
-keep
+link_snapshot
 ! is_zip || unpack
 [ -z "$token_file" ] || check_token in_snapshot
 send_snapshot

@@ -81,7 +81,7 @@ check_data_layout() { # require the data to be one folder on one file system; a 
 		give_up restore_layout_unsupported "there is a mount point at or below $place"
 }
 
-copy_ownership() { # DIRECTORY: copy the old data's owner, mode and SELinux label; sets owner and mode
+copy_ownership() { # DIRECTORY: give it the old data's owner, mode and SELinux label; sets $owner and $mode
 	# A non-root etcd must own its data, regardless of the previous owner.
 	like=$data_dir/member owner=0:0 mode=700
 	[ -e "$like" ] || like=$data_dir
@@ -99,7 +99,7 @@ body_sha256() { # FILE BYTES: hash the first BYTES bytes
 		sha256sum | cut -d ' ' -f 1
 }
 
-snapshot_is() { # FILE SHA256: whether both its content and its 32-byte trailer match
+snapshot_is() { # FILE SHA256: whether the content hashes to SHA256, and the 32-byte trailer holds the same hash
 	bytes=$(($(wc -c <"$1") - 32))
 	[ $bytes -gt 0 ] && [ $((bytes % 512)) -eq 0 ] && [ "$(body_sha256 "$1" $bytes)" = "$2" ] &&
 		[ "$(tail -c 32 "$1" | od -An -v -t x1 | tr -d ' \n')" = "$2" ]
@@ -162,7 +162,7 @@ move_pods() { # out | back: move the manifests to $aside, or back
 	done || exit 1
 }
 
-answers() { # RUNTIME: whether it is usable; a crictl without --label may miss running containers
+answers() { # RUNTIME: whether it is usable; crictl must support --label, or it may miss running containers
 	case $1 in
 	crictl) crictl ps --help | grep -q -e --label && crictl ps -q ;;
 	ctr) ctr -n k8s.io tasks list ;;
@@ -334,7 +334,7 @@ ask_api() { # METHOD PATH [BODY]: print the response on one line; fails on an HT
 
 # Quorum. A voter is healthy if it serves a linearizable read.
 
-count_voters() { # set members, voters, healthy and healthy_others (excluding member_id); fails if listing fails
+count_voters() { # set $members, $voters, $healthy and $healthy_others (excluding $member_id); fails if listing fails
 	members=$(ask_etcd member list) || return 1
 	health=$(ask_etcd endpoint health --cluster)
 	# shellcheck disable=SC2046 # split into words on purpose

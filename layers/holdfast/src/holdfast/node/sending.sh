@@ -120,14 +120,14 @@ send_part() { # BYTES: upload that much of work/pending in the background, at mo
 	jobs="$jobs $!"
 }
 
-added() { # account for bytes appended to work/pending, and send full parts; sets length
+send_full_parts() { # account for bytes appended to work/pending, and send full parts; sets $length
 	now=$(size_of work/pending)
 	length=$((now - pending_bytes))
 	pending_bytes=$now size=$((size + length))
 	while [ "$pending_bytes" -ge "$part_bytes" ]; do send_part "$part_bytes"; done
 }
 
-octal() { # BYTES NUMBER: little endian, as escapes for printf
+octal() { # BYTES NUMBER: print NUMBER as that many little-endian bytes, in printf's octal escapes
 	left=$1 number=$2
 	while [ "$left" -gt 0 ]; do
 		printf '\\%03o' $((number & 255))
@@ -135,7 +135,7 @@ octal() { # BYTES NUMBER: little endian, as escapes for printf
 	done
 }
 
-table() { # print the seek table (see holdfast/etcd/format): frame sizes and a footer, which decompressors skip
+seek_table() { # print the frame sizes and a footer (see holdfast/etcd/format); decompressors skip this table
 	length=$((frames * 8 + 9))
 	if [ "$compression" = zstd ]; then
 		{ octal 4 407710302 && octal 4 $length; } >work/before # 0x184D2A5E
@@ -168,14 +168,14 @@ compress() { # compress the snapshot, uploading each part as soon as it is full
 		[ $step -le $FRAME ] || step=$FRAME
 		{ dd bs=$BLOCK count=$((FRAME / BLOCK)) 2>/dev/null | compress_stream; } <&3 >>work/pending 2>work/tool ||
 			failed $? work/tool node_tool_failed "$compression"
-		added
+		send_full_parts
 		{ octal 4 "$length" && octal 4 $step && echo; } >>work/entries || give_up node_disk_full "cannot write to $PWD"
 		raw=$((raw + step)) frames=$((frames + 1))
 		[ $((frames % 8)) -ne 0 ] || progress $raw "$raw_size"
 	done
 	[ "$(dd bs=1 count=1 <&3 2>/dev/null | wc -c)" -eq 0 ] || give_up node_tool_failed "dd read fewer bytes than requested"
-	table >>work/pending || give_up node_disk_full "cannot write to $PWD"
-	added
+	seek_table >>work/pending || give_up node_disk_full "cannot write to $PWD"
+	send_full_parts
 	[ "$pending_bytes" -eq 0 ] || send_part "$pending_bytes"
 	exec 3<&- 4>&-
 }
@@ -193,7 +193,7 @@ send_snapshot() { # sets sha256, object_sha256 and size; the database is checked
 	progress "$raw_size" "$raw_size"
 }
 
-report_snapshot() { # MEMBER [MORE JSON]: MEMBER is hexadecimal, or empty
+report_snapshot() { # MEMBER [MORE JSON]: MEMBER is the member id in hexadecimal, or empty
 	result "$(printf '{"member_id":"%s","compression":"%s","raw_size":%s,"sha256":"%s","size":%s,"object_sha256":"%s",' \
 		"$1" "$compression" "$raw_size" "$sha256" "$size" "$object_sha256")$(printf \
 		'"parts":%s,"started":%s,"finished":%s%s,"warnings":[%s]}' \

@@ -3,10 +3,13 @@
 # caller that creates the directory runs the step; later callers only get its state. Prints one line of JSON, then the
 # step's output.
 #
-# Variables: action (start, cancel or key), steps, key. For start also: body (the script), secrets (shell assignments)
-# or `sealed` and `sealed_pass` (the secrets, encrypted with the public key from the action `key`), timeout_s, stay_s
-# (how long to wait for the step before responding), limit and err_limit (bytes of output to return), grace_s (cleanup
-# time after a timeout).
+# Variables: action (start, cancel or key), steps, key. For start also:
+#   body                 the script
+#   secrets              shell assignments
+#   sealed, sealed_pass  instead of secrets: the same, encrypted with the public key that the action `key` returns
+#   timeout_s, grace_s   the step's timeout, and the cleanup time after it
+#   stay_s               how long to wait for the step before responding
+#   limit, err_limit     how many bytes of stdout and stderr to return
 set -u
 umask 077
 LC_ALL=C
@@ -35,13 +38,13 @@ plain() { # replace each byte that a terminal, JSON or Systems Manager would alt
 	tr -c '\11\12\40-\176' '?'
 }
 
-progress_message() { # print the last non-blank line of `saying`, escaped for JSON; progress bars end lines with CR
+progress_message() { # print the last non-blank line of $dir/saying, JSON-escaped; progress bars end lines with CR
 	[ -f "$dir/saying" ] || return 0
 	tail -c 4096 "$dir/saying" | tr '\11\15' ' \12' | plain | grep '[^ ]' | tail -n 1 | cut -c 1-200 | sed 's/["\\]/\\&/g'
 }
 
-# Signal processes that left the step's process group, as timeout(1) does. This is a string, so that the step's shell
-# can define it too.
+# Signal the processes that have left the step's process group; timeout(1), for example, starts its own group. The
+# function is stored in a string, so that the step's shell can define it too.
 # shellcheck disable=SC2016 # expanded by eval
 strays='strays() { # SIGNAL SESSION
 	signal=$1 session=$2

@@ -24,7 +24,7 @@ static_pod_path() { # FILE...: the last setting wins
 	done 2>/dev/null | tail -n 1
 }
 
-kubelet_configuration() { # staticPodURLHeader may contain a token
+kubelet_configuration() { # print the file, or only staticPodPath if it has staticPodURLHeader, which may hold a token
 	if grep -q staticPodURLHeader "$root$kubelet_config"; then
 		grep staticPodPath "$root$kubelet_config"
 	else

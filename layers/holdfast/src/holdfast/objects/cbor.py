@@ -1,6 +1,6 @@
 """Decode custom resources stored as CBOR. (Source: RFC 8949; apimachinery `serializer/cbor`.)
 
-Kubernetes encodes text as byte strings. Binary data has a tag that specifies its JSON encoding.
+Kubernetes encodes text as byte strings. Binary data has a tag that says how to encode it in JSON, such as base64.
 """
 
 import base64

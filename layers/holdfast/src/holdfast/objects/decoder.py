@@ -25,7 +25,7 @@ class Decoder:
         self.unknown: list[str] = []
 
     def decode_object(self, kind: str, data: bytes) -> dict[str, Any]:
-        """Decode a stored object, without apiVersion and kind. For unknown kinds, only metadata fields are named."""
+        """Decode a stored object, without apiVersion and kind. In an unknown kind, only metadata has field names."""
         return self.decode(kind if self._messages.get(kind) else "Object", data)
 
     def decode(

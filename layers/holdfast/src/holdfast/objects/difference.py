@@ -41,7 +41,7 @@ def managers(old: Mapping[str, Any], new: Mapping[str, Any], *, status: bool = F
 
 
 def _managers(obj: Mapping[str, Any], *, status: bool) -> set[Manager]:
-    """Return the object's managers. Field sets are omitted, because they can change without a new timestamp."""
+    """Return the object's managers, without their `fieldsV1`, which can change without a new timestamp."""
     entries = obj.get("metadata", {}).get("managedFields")
     return {
         Manager(

@@ -95,7 +95,7 @@ class KindName:
         self._kind = _KINDS.get(self._name, self._name).lower()
 
     def may_match(self, resource: str) -> bool:
-        """Return False if the key belongs to another built-in kind, in which case its value need not be read."""
+        """Return False if `resource` is a different built-in kind, so that the caller can skip reading the value."""
         kind = _KINDS.get(resource)
         return kind is None or kind.lower() == self._kind
 

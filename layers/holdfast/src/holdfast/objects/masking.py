@@ -24,7 +24,7 @@ def masked(obj: dict[str, Any]) -> dict[str, Any]:
 
 
 def _values(data: Any) -> Iterator[str]:
-    """Collect the Secret's values, both as stored and as text."""
+    """Yield each of the Secret's values, both base64-encoded and decoded."""
     for value in data.values() if isinstance(data, dict) else ():
         if isinstance(value, str) and value:
             yield value

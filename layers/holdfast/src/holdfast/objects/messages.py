@@ -75,7 +75,10 @@ class Messages:
 
 @cache
 def messages_of(api_version: str) -> Messages:
-    """Return the schema. An unknown API group gets only metadata, because its kinds may reuse built-in names."""
+    """Return the schemas of an API version.
+
+    An unknown API group gets only the metadata schemas, because its kinds may have the same names as built-in ones.
+    """
     tables = _TABLES.get(api_version, _TABLES.get(api_version.rpartition("/")[0]))
     return Messages(("meta",) if tables is None else (*tables, *_SHARED))
 

@@ -18,7 +18,7 @@ def damaged(reason: str) -> DamagedError:
 
 
 def read_varint(data: bytes, offset: int) -> tuple[int, int]:
-    """Return the varint at offset `offset`, and the offset after it."""
+    """Return the varint at `offset`, and the offset after it."""
     number = 0
     for shift in range(0, 70, 7):
         if offset >= len(data):

@@ -58,7 +58,7 @@ def _content(report: EvidenceReport, period: str) -> Iterator[Markup]:
     yield _table("Control|Subject|Sections", _CONTROLS)
     sections = {
         "Scope": _scope(facts),
-        "Expected backups": _population(facts),
+        "Expected backups": _expected_backups(facts),
         "Verification": _verification(facts),
         "Restore drills": _drills(facts),
         "Protection": _protection(facts),
@@ -95,7 +95,7 @@ def _scope(facts: Facts) -> Iterator[Markup]:
         yield _table("Unreadable record or store", ((each,) for each in facts.unreadable))
 
 
-def _population(facts: Facts) -> Iterator[Markup]:
+def _expected_backups(facts: Facts) -> Iterator[Markup]:
     def totals(cluster: ClusterEvidence) -> Iterator[Row]:
         total = cluster.coverage
         yield (
@@ -174,7 +174,7 @@ def _drills(facts: Facts) -> Iterator[Markup]:
                 yield drill.started_at, drill.backup_id, _problem(drill.result), cause
 
     yield _note(
-        "A drill restores a backup into a temporary etcd, away from the cluster. Restore time runs from the start of"
+        "A drill restores a backup into a temporary etcd, outside the cluster. Restore time runs from the start of"
         " the download until that etcd is healthy; recovering a whole cluster takes longer."
     )
     yield _by_cluster(facts, "Passed|Failed|Inconclusive|Best|Median|Worst|Target|Next due", totals)

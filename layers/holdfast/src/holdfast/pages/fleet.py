@@ -127,7 +127,7 @@ def _header(report: FleetReport) -> Iterator[Markup]:
     if report.clusters:
         unhealthy = sum(each.status.needs_attention for each in report.clusters)
         summary_line = f"{headline([each.status for each in report.clusters])}."
-        definition = "A cluster is proven restorable if a drill also restored a recent backup in the last 26 hours."
+        definition = "Such a cluster is proven restorable if a drill restored a recent backup in the last 26 hours."
         yield element("p", f"{restorable_summary(report)}. {definition}")
         yield element("p", element("strong", summary_line, class_="bad" if unhealthy else "good"))
         if database_only_line := database_only_summary(report):
@@ -161,7 +161,7 @@ _COLUMNS = {
     "days": "Last 30 days",
     "expected": "Expected",
     "next_backup": "Next backup",
-    "runs_now": "Runs now",
+    "runs_now": "Running now",
 }
 
 

@@ -18,7 +18,7 @@ _UPGRADABLE_FROM: dict[Minor, int] = {(3, 5): 26, (3, 6): 11}
 
 
 class KnownBug(NamedTuple):
-    """A known bug.
+    """A bug in etcd.
 
     `fixed` maps each affected minor version to the first patch release with the fix. `serious` means that the bug can
     occur in normal operation.
@@ -43,7 +43,7 @@ KNOWN_BUGS = (
 
 def known_bugs(version: str) -> tuple[KnownBug, ...]:
     parsed = _parse_version(version)
-    return tuple(flaw for flaw in KNOWN_BUGS if parsed and parsed[2] < flaw.fixed.get(parsed[:2], 0))
+    return tuple(bug for bug in KNOWN_BUGS if parsed and parsed[2] < bug.fixed.get(parsed[:2], 0))
 
 
 def fixed_in(version: str, flaw: KnownBug) -> str:

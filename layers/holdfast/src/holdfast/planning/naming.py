@@ -95,8 +95,8 @@ def scheduled_run_id(cluster_id: str, scheduled_time: datetime, schedule_key: st
 def backup_id_of_run(cluster_id: str, run: str, started_at: datetime, kind: Kind) -> str:
     """Return the backup id in a run id.
 
-    For a run with a custom name, such as one started in the console, derive an id from the start time. A backup id
-    without the cluster prefix counts as a custom name, so that two runs never share a backup.
+    For a run with a custom name, such as one started in the console, derive an id from the start time. A run that is
+    named with a bare backup id (no cluster prefix) gets a derived id too, so that two runs never share a backup.
     """
     candidate = run.removeprefix(f"{cluster_id}-")
     if candidate != run and _is_backup_id(candidate):

@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Wait until etcd is healthy with all its voters, then report its state.
-# Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, voters, asked (the number of members in
-# this step), at (a revision, or 0), limit_s.
+# Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, voters, asked (how many members must
+# report the same hash), at (a revision, or 0), limit_s.
 differs="" alike=0
 hashes_match() { # whether all members have this member's hash at its current revision; checked only if $at is 0
 	[ "$at" = 0 ] || return 0

@@ -32,7 +32,7 @@ pods() {
 		done
 	done
 }
-unread() { # print manifests that look like the control plane's but cannot be parsed
+unparsable_manifests() { # print manifests that look like the control plane's but cannot be parsed
 	for file in "$manifests"/*; do
 		[ -f "$file" ] && ! containers "$file" >/dev/null &&
 			grep -qE "name[\"']?:[[:space:]]*[\"']?(etcd|kube-(apiserver|controller-manager|scheduler))[\"']?([[:space:],}]|\$)" "$file" &&
@@ -44,7 +44,7 @@ unit() { # print the systemd unit that etcd runs in
 		sed -n 's|.*/\([A-Za-z0-9_.@-]*\.service\).*|\1|p' "${process%/comm}/cgroup"
 	done | head -n 1
 }
-words() { # print the lines of standard input as JSON strings
+as_json_strings() { # print the lines of standard input as JSON strings
 	while IFS= read -r each; do
 		[ -z "$each" ] || printf '%s"%s"' "$comma" "$(as_json "$each")"
 		[ -z "$each" ] || comma=,
@@ -82,7 +82,7 @@ unfinished() {
 		[ -z "$(find "$folder" -maxdepth 1 -type f 2>/dev/null | head -n 1)" ] || echo "${folder##*/holdfast-}"
 	done
 }
-etcd_settings() { # print etcd's startup settings, with only two environment variables, because others may be secret
+etcd_settings() { # print etcd's startup settings; omits most of the process's environment, which may hold secrets
 	if [ "$how" = container ]; then
 		cat "$manifests"/*
 		return
@@ -97,7 +97,7 @@ etcd_settings() { # print etcd's startup settings, with only two environment var
 	systemctl cat "$found_unit"
 	systemctl cat "$found_unit" | sed -n 's/^EnvironmentFile=-\{0,1\}//p' | while IFS= read -r file; do cat "$file"; done
 }
-path_of() { # NAME|NAME: print the path assigned to that flag or variable on standard input
+path_of() { # FLAG|VARIABLE: print the path that the settings on standard input assign to either name
 	awk -v names="$1" '
 		/^[ \t]*#/ { next }
 		{ text = text " " $0 }
@@ -136,5 +136,6 @@ keys=""
 result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"data_free":%s,' \
 	"$(pods)" "$found_unit" $data_exists "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
 	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
-	"$(tool_names | words)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf '"unfinished":[%s],"unread":[%s],"wal_dir":"%s"}' \
-	"$(unfinished | words)" "$(unread | words)" "$(as_json "$(wal_dir)")")"
+	"$(tool_names | as_json_strings)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf \
+	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s"}' \
+	"$(unfinished | as_json_strings)" "$(unparsable_manifests | as_json_strings)" "$(as_json "$(wal_dir)")")"

@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Remove an etcd member from the cluster, unless that would lose the quorum.
 # Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, name, member_id (hexadecimal), limit_s.
-# With lost=1, a member that responds again is not removed.
+# With lost=1, the member is expected to be down; if it responds again, the step fails instead of removing it.
 need_voters
 [ -z "${lost:-}" ] || [ "$healthy" -eq "$healthy_others" ] ||
 	give_up member_returned "member $member_id on $name is responding again: $healthy of $voters voters are healthy"

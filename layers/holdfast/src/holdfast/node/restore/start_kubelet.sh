@@ -3,7 +3,7 @@
 # backup. Warn about missing kubelet files, which older Holdfast releases did not back up.
 # Variables: boot_units (lines), limit_s.
 kubelet_dir=${kubelet_dir:-/var/lib/kubelet} warnings=""
-lacks() { # PATH WHAT
+warn_missing() { # PATH DETAILS
 	text=$(printf '%s' "$(uname -n): the backup has no $1: $2" | tr -c '\40-\176' ' ' | sed 's/["\\]/\\&/g')
 	warnings="$warnings${warnings:+,}\"$text\""
 }
@@ -15,13 +15,14 @@ flags=$(kubelet_flags 2>/dev/null | grep -v '^[[:space:]]*#')
 drop_ins=$(printf '%s\n' "$flags" | sed -n "s/.*--config-dir[= ][\"']*\(\/[^\"' ]*\).*/\1/p" | tail -n 1)
 if [ -n "$drop_ins" ] && [ ! -d "$drop_ins" ]; then # kubelet does not start without this folder
 	output=$(mkdir -p "$drop_ins" 2>&1) || stopped_by restore_tool_failed "creating $drop_ins" "$output"
-	lacks "$drop_ins" "kubelet runs without its drop-in files; add them, then run: systemctl restart kubelet"
+	warn_missing "$drop_ins" "kubelet runs without its drop-in files; add them, then run: systemctl restart kubelet"
 fi
 socket=$(sed -n "s/^containerRuntimeEndpoint:[[:space:]]*[\"']*\([^\"'[:space:]]*\).*/\1/p" "$kubelet_dir/config.yaml" 2>/dev/null)
 instance=$kubelet_dir/instance-config.yaml
 case $flags in *--container-runtime-endpoint*) socket="" ;; esac # kubeadm up to 1.33 uses the flag
 [ -z "$socket" ] || [ -e "$instance" ] ||
-	lacks "$instance" "kubeadm cannot upgrade the node without it; to create it: echo 'containerRuntimeEndpoint: $socket' >$instance"
+	warn_missing "$instance" \
+		"kubeadm cannot upgrade the node without it; to create it: echo 'containerRuntimeEndpoint: $socket' >$instance"
 for unit in kubelet $boot_units; do
 	[ "$(systemctl is-enabled "$unit" 2>/dev/null)" != disabled ] || output=$(systemctl enable "$unit" 2>&1) ||
 		stopped_by kubelet_not_active "systemctl enable $unit" "$output"

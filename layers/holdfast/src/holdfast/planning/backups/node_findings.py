@@ -94,8 +94,8 @@ def check_clocks(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
 def check_unsurveyed_members(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> Iterator[Finding]:
     """Warn about members that match no surveyed node by name or client URL.
 
-    An unreachable node has no survey, so it can match only by name. If no member has its name, the node is assumed to
-    host one of the unmatched members.
+    An unreachable node has no survey, so it can be matched only by name. If its name matches no member, it is assumed
+    to host one of the unmatched members.
     """
     known = {survey.etcd.name for survey in surveys if survey.etcd}
     known |= {name for survey in surveys for name in (survey.node, survey.hostname)}

@@ -16,7 +16,7 @@ def check_outdated(surveys: Iterable[NodeSurvey]) -> Iterator[Finding]:
         details = ", ".join(f"{node} runs Kubernetes {release}" for node, release in old.items())
         yield warn(
             "kubernetes_outdated",
-            f"{details}. Such releases use an etcd older than 3.4, the oldest version that Holdfast reads and restores",
+            f"{details}. Such releases use an etcd older than 3.4, but Holdfast reads and restores only 3.4 and later",
             "Upgrade to Kubernetes 1.17 or later. Until then, keep the snapshots that the cluster's own tools make.",
         )
 

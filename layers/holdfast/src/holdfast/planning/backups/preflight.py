@@ -16,7 +16,7 @@ LARGE_DATABASE_BYTES = 8 * 1024**3
 MAX_FREE_FRACTION = 0.5
 # Warn at this fraction of the quota. etcd rejects writes once the quota is reached.
 NEAR_QUOTA = 0.8
-# Free pages are not worth reporting below this size.
+# Free pages are not worth reporting in a database smaller than this.
 SMALL_DATABASE_BYTES = 64 * 1024**2
 
 # Warn this long before Holdfast's client certificate expires, in case the operator is on holiday. Unlike kubeadm's
@@ -36,7 +36,7 @@ def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[F
         _nospace,
         _corrupt,
         _client_certificate,
-        _flawed_versions,
+        _known_bugs,
         _quota,
         _large_database,
         _mixed_versions,
@@ -118,32 +118,32 @@ def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
         )
 
 
-def _flawed_versions(facts: EtcdFacts) -> Iterator[Finding]:
+def _known_bugs(facts: EtcdFacts) -> Iterator[Finding]:
     """Warn about serious etcd bugs. Minor bugs are listed only for members that have no serious one."""
-    flaws = {status.member_id: known_bugs(status.version) for status in facts.statuses}
-    serious = [status for status in facts.statuses if any(flaw.serious for flaw in flaws[status.member_id])]
-    others = [status for status in facts.statuses if flaws[status.member_id] and status not in serious]
+    bugs = {status.member_id: known_bugs(status.version) for status in facts.statuses}
+    serious = [status for status in facts.statuses if any(bug.serious for bug in bugs[status.member_id])]
+    others = [status for status in facts.statuses if bugs[status.member_id] and status not in serious]
     if serious:
         yield warn(
             "etcd_version_flawed",
-            _describe_flaws(facts, serious, serious=True),
+            _describe_bugs(facts, serious, serious=True),
             f"Upgrade etcd. Until then, check that `etcdctl endpoint hashkv --cluster` shows equal hashes."
             f"{_upgrade_prerequisites(serious)}",
         )
     if others:
         yield info(
             "etcd_version_flawed",
-            _describe_flaws(facts, others, serious=False),
+            _describe_bugs(facts, others, serious=False),
             f"Upgrade when you can.{_upgrade_prerequisites(others)}",
         )
 
 
-def _describe_flaws(facts: EtcdFacts, statuses: list[MemberStatus], *, serious: bool) -> str:
+def _describe_bugs(facts: EtcdFacts, statuses: list[MemberStatus], *, serious: bool) -> str:
     descriptions = {
-        f"{flaw.text} (fixed in {fixed_in(status.version, flaw)})": None
+        f"{bug.text} (fixed in {fixed_in(status.version, bug)})": None
         for status in statuses
-        for flaw in known_bugs(status.version)
-        if flaw.serious == serious
+        for bug in known_bugs(status.version)
+        if bug.serious == serious
     }
     return f"etcd {_versions(statuses)} on {_labels(facts, statuses)}: {'; '.join(descriptions)}"
 
