@@ -32,7 +32,7 @@ KUBERNETES := .ci/docker.sh .tools/docker >/dev/null && .ci/newest_etcd.sh .tool
 unexport PYTHONDONTWRITEBYTECODE
 
 PARALLEL := --no-print-directory --jobs 3 --output-sync
-# auto: based on cores and memory (tests/conftest.py).
+# With "auto", tests/conftest.py chooses the number of test processes from the cores and memory.
 PROCESSES ?= auto
 TESTS = $(BIN)/pytest --quiet --numprocesses $(PROCESSES) --no-loadscope-reorder
 # The unit tests, except those that run shells, nodes and stacks.
@@ -118,7 +118,7 @@ test-all: ## like test, with every shell, OpenShift generation, store and benchm
 suite:
 	$(TESTS) $(SELECTION)
 
-# These run alongside the suite, whose tests often wait for nodes. The linters get only the CPU time that it leaves.
+# These run alongside the suite, whose tests often wait for nodes. With `nice`, the linters use only idle CPU time.
 slow-checks:
 	@nice $(MAKE) --no-print-directory lint-types lint-template
 	@$(MAKE) --no-print-directory --output-sync newest-etcd PROCESSES=0
@@ -126,7 +126,7 @@ slow-checks:
 before-tests: SYSTEM += $(CEPH) $(BROWSER) $(NETWORK)
 before-tests: system compile-tests programs lint-quick $(AXE) $(SAM)
 
-# Otherwise every test process compiles the same modules at the same time. The test run reports any errors.
+# Compile the modules once, or all test processes would do so at the same time. The test run reports any errors.
 compile-tests: setup
 	@$(BIN)/pytest --collect-only >/dev/null 2>&1 || true
 
@@ -145,7 +145,7 @@ page-test: SYSTEM = $(BROWSER)
 page-test: setup system $(AXE) ## test the fleet page in a real browser: wide, narrow, light, dark and by keyboard
 	$(BIN)/pytest --quiet tests/page
 
-newest-etcd: setup system ## run the etcd tests against Debian's newest etcd (`make test` already covers its restores)
+newest-etcd: setup system ## run the etcd tests against Debian's newest etcd (`make test` covers restores with it)
 	@if .ci/newest_etcd.sh .tools/etcd; then \
 		HOLDFAST_LOCAL_ETCD="$(CURDIR)/.tools/etcd" $(TESTS) tests/contract/test_etcd_*.py; \
 	else echo "NOT TESTED on the newest etcd, for the reason above" >&2; fi

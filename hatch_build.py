@@ -1,4 +1,4 @@
-"""Add the project files that `holdfast deploy`, `local up`, `demo` and `explain` need to the wheel.
+"""Add project files to the wheel for `holdfast deploy`, `local up`, `demo` and `explain`.
 
 They keep their paths, under `holdfast/project`. holdfast/local/project.py recreates the checkout's layout from them. An
 editable installation uses the checkout instead.

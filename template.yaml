@@ -226,8 +226,8 @@ Parameters:
     Type: String
     Default: ""
     Description: >-
-      ARN of the CloudFormation service role that deploys this stack, which could otherwise create the buckets but never
-      update them. Empty if you deploy with a user's or pipeline's own credentials.
+      ARN of the CloudFormation service role that deploys this stack. A role that is not named here can create the
+      buckets, but cannot update them. Empty if you deploy with a user's or pipeline's own credentials.
 
 Rules:
   AStoreInTheVpcNeedsAVpc:
@@ -235,12 +235,12 @@ Rules:
     Assertions:
       - Assert: !Not [{"Fn::EachMemberEquals": [!Ref SubnetIds, ""]}]
         AssertDescription: StoreInVpc needs SubnetIds and SecurityGroupIds
-  # Copying secrets and snapshots to the same place would let one reader access both.
   CopiesOfSnapshotsHaveAKey:
     RuleCondition: !Not [!Equals [!Ref ReplicaSnapshotsBucketArn, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref ReplicaSnapshotsKeyArn, ""]]
         AssertDescription: ReplicaSnapshotsBucketArn needs ReplicaSnapshotsKeyArn
+  # Copying secrets and snapshots to the same place would let one reader access both.
   CopiesOfSecretsHaveABucketAndAKeyOfTheirOwn:
     RuleCondition: !Not [!Equals [!Ref ReplicaSecretsBucketArn, ""]]
     Assertions:
@@ -316,9 +316,9 @@ Globals:
     Timeout: 120
     MemorySize: 512
     Tracing: Active
-    # Holdfast still logs JSON. With LogFormat JSON, Lambda sets the level instead of POWERTOOLS_LOG_LEVEL. Above INFO
-    # it drops lines without a level in its own format, including all metrics (Lambda developer guide, "Log-level
-    # filtering").
+    # LogFormat is Text, although Holdfast logs JSON. With LogFormat JSON, Lambda's log level would override
+    # POWERTOOLS_LOG_LEVEL. At levels above INFO, Lambda would then drop every line that has no level in Lambda's
+    # format, including all metrics (Lambda developer guide, "Log-level filtering").
     LoggingConfig: {LogFormat: Text, LogGroup: !Ref FunctionLogs}
     Layers:
       - !Ref DependenciesLayer
@@ -523,8 +523,8 @@ Resources:
         - !If [HasWebhook, !Ref NotifyWebhookFunction, ""]
         - !If [SchedulesDrills, !Ref ScheduleDrillsFunction, ""]
 
-  # Created last. A service role other than DeploymentRole cannot delete this policy, so it could not roll back a
-  # deployment that failed later.
+  # Created last, after everything that can fail. A service role other than DeploymentRole cannot delete this policy,
+  # so a rollback would fail once the policy exists.
   SnapshotsBucketPolicy:
     Type: AWS::S3::BucketPolicy
     DependsOn:
@@ -583,7 +583,7 @@ Resources:
             Action: s3:PutObject
             Resource: !Sub ${SnapshotsBucket.Arn}/*
             Condition: {"Null": {s3:x-amz-server-side-encryption-customer-algorithm: "false"}}
-          # This includes administrators: they must assume the break-glass role with MFA, which CloudTrail records.
+          # Even administrators are denied: they must assume the break-glass role with MFA, which CloudTrail records.
           # CloudFormation is exempt, or the first stack update would be locked out. It is identified by aws:CalledVia
           # when it uses the deployer's credentials, and by DeploymentRole when it uses a service role. The root user
           # can always delete a bucket policy (S3 user guide, "Bucket policies"), so no lockout is permanent.
@@ -628,14 +628,14 @@ Resources:
             Action: s3:DeleteObject
             Resource: !Sub ${SnapshotsBucket.Arn}/*
             Condition: {ArnNotLike: {aws:PrincipalArn: !GetAtt BreakGlassRole.Arn}}
-          # Required to shorten a governance lock. A compliance lock cannot be shortened.
+          # Shortening a governance lock requires this action. A compliance lock cannot be shortened.
           - Sid: OnlyBreakGlassGetsAroundLocks
             Effect: Deny
             Principal: "*"
             Action: s3:BypassGovernanceRetention
             Resource: !Sub ${SnapshotsBucket.Arn}/*
             Condition: {ArnNotLike: {aws:PrincipalArn: !GetAtt BreakGlassRole.Arn}}
-          # A hundred-year lock deletes nothing, but it cannot be undone.
+          # Setting locks is restricted too: a hundred-year lock deletes nothing, but it cannot be undone.
           - Sid: OnlyLockSetsLocks
             Effect: Deny
             Principal: "*"
@@ -750,7 +750,7 @@ Resources:
             Action: s3:PutObject
             Resource: !Sub ${SecretsBucket.Arn}/*
             Condition: {"Null": {s3:x-amz-server-side-encryption-customer-algorithm: "false"}}
-          # This includes administrators: they must assume the break-glass role with MFA, which CloudTrail records.
+          # Even administrators are denied: they must assume the break-glass role with MFA, which CloudTrail records.
           # CloudFormation is exempt, or the first stack update would be locked out. It is identified by aws:CalledVia
           # when it uses the deployer's credentials, and by DeploymentRole when it uses a service role. The root user
           # can always delete a bucket policy (S3 user guide, "Bucket policies"), so no lockout is permanent.
@@ -795,14 +795,14 @@ Resources:
             Action: s3:DeleteObject
             Resource: !Sub ${SecretsBucket.Arn}/*
             Condition: {ArnNotLike: {aws:PrincipalArn: !GetAtt BreakGlassRole.Arn}}
-          # Required to shorten a governance lock. A compliance lock cannot be shortened.
+          # Shortening a governance lock requires this action. A compliance lock cannot be shortened.
           - Sid: OnlyBreakGlassGetsAroundLocks
             Effect: Deny
             Principal: "*"
             Action: s3:BypassGovernanceRetention
             Resource: !Sub ${SecretsBucket.Arn}/*
             Condition: {ArnNotLike: {aws:PrincipalArn: !GetAtt BreakGlassRole.Arn}}
-          # A hundred-year lock deletes nothing, but it cannot be undone.
+          # Setting locks is restricted too: a hundred-year lock deletes nothing, but it cannot be undone.
           - Sid: OnlyLockSetsLocks
             Effect: Deny
             Principal: "*"
@@ -819,8 +819,9 @@ Resources:
             Condition:
               StringEquals: {s3:object-lock-legal-hold: "OFF"}
               ArnNotLike: {aws:PrincipalArn: !GetAtt BreakGlassRole.Arn}
-          # Certificates are read for their dates, and restores pass bundles to nodes. Snapshot readers are denied,
-          # whatever their own policies allow. Downloading a bundle manually requires the break-glass role.
+          # Backups read the certificates' dates, restores pass bundles to nodes, and drills read bundles. Roles that
+          # read only snapshots are denied, whatever their own policies allow. Downloading a bundle manually requires
+          # the break-glass role.
           - Sid: NoOtherReader
             Effect: Deny
             Principal: "*"
@@ -845,7 +846,7 @@ Resources:
           - Effect: Allow
             Principal: {Service: s3.amazonaws.com}
             Action: sts:AssumeRole
-            # AWS does not document that S3 passes the source account when replicating, so the key is optional.
+            # AWS does not document that S3 passes the source account when replicating, hence IfExists.
             Condition: {StringEqualsIfExists: {aws:SourceAccount: !Ref AWS::AccountId}}
 
   # Separate from the role to avoid a cycle: the bucket refers to the role, and this policy to the bucket.
@@ -901,7 +902,7 @@ Resources:
           - Effect: Allow
             Principal: {Service: s3.amazonaws.com}
             Action: sts:AssumeRole
-            # AWS does not document that S3 passes the source account when replicating, so the key is optional.
+            # AWS does not document that S3 passes the source account when replicating, hence IfExists.
             Condition: {StringEqualsIfExists: {aws:SourceAccount: !Ref AWS::AccountId}}
 
   # Separate from the role to avoid a cycle: the bucket refers to the role, and this policy to the bucket.
@@ -1126,7 +1127,7 @@ Resources:
               - ec2:UnassignPrivateIpAddresses
             Resource: "*"
 
-  # For the functions that sign manifests: Seal, and the one that takes a restore's emergency backup.
+  # For backup-seal and restore-started (the emergency backup), which sign manifests, and for the evidence function.
   SignPolicy:
     Type: AWS::IAM::ManagedPolicy
     Condition: Signs
@@ -1338,8 +1339,8 @@ Resources:
       Description: "State Snapshot: uploads the database, directly or from a node"
       CodeUri: functions/backup_snapshot
       Role: !GetAtt BackupSnapshotRole.Arn
-      # Sized for CPU, not memory: hashing, compression and upload run in parallel.
       Timeout: 900
+      # Sized for CPU, not memory: hashing, compression and upload run in parallel.
       MemorySize: !Ref LargestMemory
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -1437,10 +1438,10 @@ Resources:
                 Resource:
                   - !Sub ${SecretsBucket.Arn}/*/bundle.tar
                   - !Sub ${SecretsBucket.Arn}/*/certificates.pem
-              # HEAD would need GetObject too, so the size of a bundle comes from a listing.
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SecretsBucket.Arn}/*/certificates.pem
+              # To get the size of a bundle. A HEAD request would require GetObject on the bundle.
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SecretsBucket.Arn
@@ -1514,9 +1515,9 @@ Resources:
       Description: "State Verify: reads the whole backup back"
       CodeUri: functions/backup_verify
       Role: !GetAtt BackupVerifyRole.Arn
-      # /tmp holds the decompressed database, which etcd limits to 8 GiB.
       Timeout: 900
       MemorySize: !Ref LargestMemory
+      # /tmp holds the decompressed database, which etcd limits to 8 GiB.
       EphemeralStorage: {Size: 10240}
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -1568,8 +1569,8 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.*
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
-              # The object index, and the object history, which extends the previous backup's. Large ones are uploaded
-              # in parts.
+              # To write the object index and the object history, which is built from the previous backup's history.
+              # Large files are uploaded in parts.
               - Effect: Allow
                 Action: [s3:AbortMultipartUpload, s3:GetObject, s3:PutObject]
                 Resource:
@@ -2068,7 +2069,7 @@ Resources:
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
-      # An object restore decodes its objects, and downloads a snapshot that has no index.
+      # An object restore decodes its objects, and downloads the snapshot if the backup has no index.
       MemorySize: 1024
       EphemeralStorage: {Size: 10240}
       VpcConfig:
@@ -2357,8 +2358,8 @@ Resources:
       Description: "Checks every cluster's backups and drills, writes metrics and reports changes"
       CodeUri: functions/check_freshness
       Role: !GetAtt CheckFreshnessRole.Arn
-      # Sized for the CPU to parse two LIST responses for each of 1,000 clusters, sixteen at a time.
       Timeout: 300
+      # Sized for CPU: the check parses two LIST responses for each of 1,000 clusters, sixteen at a time.
       MemorySize: 1769
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -2529,8 +2530,9 @@ Resources:
       Description: Serves the HTTP API, without access to clusters or secrets bundles
       CodeUri: functions/api
       Role: !GetAtt ApiRole.Arn
-      # API Gateway times out after 29 seconds. More memory means more CPU: loading Python is half of a cold request.
+      # API Gateway times out after 29 seconds.
       Timeout: 29
+      # More memory means more CPU. On a cold start, loading Python takes half of the response time.
       MemorySize: 1769
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -2944,7 +2946,7 @@ Resources:
       # Follows a run for 13 minutes. The outcome of a longer run arrives through the topic.
       Timeout: 900
       MemorySize: 1024
-      # Repeated requests have no effect, and a notification that Slack rejected is worth retrying.
+      # Retries are safe, because a duplicate request has no effect. They also resend notifications that Slack rejected.
       EventInvokeConfig: {MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 3600}
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -3197,8 +3199,9 @@ Resources:
       Description: Runs Amazon Q commands
       CodeUri: functions/amazon_q_answer
       Role: !GetAtt AmazonQAnswerRole.Arn
-      # Amazon Q times out after 15 seconds. More memory means more CPU: loading Python is half of a cold request.
+      # Amazon Q times out after 15 seconds.
       Timeout: 15
+      # More memory means more CPU. On a cold start, loading Python takes half of the response time.
       MemorySize: 1769
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -3566,7 +3569,7 @@ Resources:
       CodeUri: functions/schedule_drills
       Role: !GetAtt ScheduleDrillsRole.Arn
       Timeout: 240
-      # An older event would compete with the next hourly check of the same clusters.
+      # Drop events after 30 minutes, so that a late one does not overlap the next hourly check of the same clusters.
       EventInvokeConfig: {MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 1800}
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -3917,7 +3920,7 @@ Resources:
           - Effect: Allow
             Action: states:SendTaskFailure
             Resource: "*"
-          # With four-eyes approval, nobody has both permissions, even if both policies are attached.
+          # With FourEyes, nobody can both request and approve a restore, even if ApproverPolicy is attached too.
           - !If
             - HasFourEyes
             - Effect: Deny
@@ -4059,7 +4062,7 @@ Resources:
               - Effect: Allow
                 Action: cloudformation:DescribeStacks
                 Resource: !Sub arn:${AWS::Partition}:cloudformation:${AWS::Region}:${AWS::AccountId}:stack/${AWS::StackName}/*
-              # The cluster, and its lease while retention is applied manually.
+              # To read the cluster's spec, and to hold its lease while applying retention manually.
               - Effect: Allow
                 Action: [dynamodb:DeleteItem, dynamodb:GetItem, dynamodb:PutItem, dynamodb:UpdateItem]
                 Resource: !GetAtt Table.Arn
@@ -4238,7 +4241,9 @@ Resources:
   MembersDifferAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Members of an etcd cluster hold different data. The backup's warning and the log of backup-compare name the cluster. See holdfast explain member-comparison.
+      AlarmDescription: >-
+        Members of an etcd cluster hold different data. To find the cluster, see the backup's warning or the log of
+        backup-compare. See also holdfast explain member-comparison.
       Namespace: Holdfast
       MetricName: MembersDiffer
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4270,7 +4275,9 @@ Resources:
   BackupSuspiciousAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: A cluster's newest backup suggests data loss, so retention is paused until it is accepted. Run holdfast freshness to find the cluster.
+      AlarmDescription: >-
+        A cluster's newest backup suggests data loss, so retention is paused until the backup is accepted. Run holdfast
+        freshness to find the cluster.
       Namespace: Holdfast
       MetricName: SuspiciousBackups
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4302,7 +4309,8 @@ Resources:
   CopyMissingAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: A backup's replica is missing or differs after six hours. Run holdfast freshness to find the cluster.
+      AlarmDescription: >-
+        Six hours after a backup, its copy is missing or has the wrong size. Run holdfast freshness to find the cluster.
       Namespace: Holdfast
       MetricName: CopiesMissing
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4315,11 +4323,11 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
-  # Uses the minimum, to ignore a store that is unreachable for only one check.
   DrillFailedAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: A backup failed its restore drill. Run holdfast freshness for the cluster, the cause and the next step.
+      AlarmDescription: >-
+        A backup failed its restore drill. Run holdfast freshness to see the cluster, the cause and the next step.
       Namespace: Holdfast
       MetricName: DrillsFailed
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4349,10 +4357,13 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  # Uses the minimum, to ignore a store that is unreachable for only one check.
   FreshnessUnknownAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Some clusters' backups could not be checked for 30 minutes, so their age is unknown. Run holdfast freshness for the cause.
+      AlarmDescription: >-
+        Some clusters' backups could not be checked for 30 minutes, so their age is unknown. Run holdfast freshness to
+        see the cause.
       Namespace: Holdfast
       MetricName: FreshnessCheckFailed
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4575,7 +4586,7 @@ Resources:
           ]
         }
 
-# The CLI reads these (settings.py: the same fields, in CamelCase).
+# The CLI reads these outputs. Their names are the field names in settings.py, in CamelCase.
 Outputs:
   Release:
     Description: Version of the package that this template belongs to

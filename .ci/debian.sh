@@ -24,7 +24,7 @@ own_suite() {
 	(. /etc/os-release && echo "${VERSION_CODENAME:-(no release)}")
 }
 
-unpacked() { # PACKAGE...: into $work/root; fails with the reason in $work/said
+unpacked() { # PACKAGE...: downloads and unpacks them into $work/root; on failure, the error is in $work/said
 	rm -rf "$work/root"
 	(cd "$work/packages" && apt-get "${apt[@]}" download -qq "$@") >/dev/null 2>"$work/said" || return 1
 	for package in "$work"/packages/*.deb; do dpkg -x "$package" "$work/root"; done

@@ -24,7 +24,7 @@ if version=$(told "$folder"); then
 fi
 packages_of "unstable testing stable"
 
-# Newest first; one that was built for a newer libc does not run here.
+# Try each version, newest first: a version that was built for a newer libc does not run on this machine.
 versions=$(apt-cache "${apt[@]}" madison etcd-server | awk -F ' *\\| *' '{ print $2 }' | sort -Vru) || versions=""
 [ -n "$versions" ] || cannot "$mirror has no package etcd-server in unstable, testing or stable"
 refused=""
