@@ -42,6 +42,11 @@ def test_truncation_never_splits_an_escape_sequence(text: str, limit: int) -> No
     assert "&" not in rest
 
 
+def test_count_of_omitted_lines_ends_the_message_if_there_is_no_command() -> None:
+    built = message(Markup("text"), [format_markup("{}", "x" * 100)] * 1000)
+    assert limits.read({"blocks": built.blocks}).endswith(" more lines")
+
+
 def test_omitted_lines_are_counted() -> None:
     built = message(Markup("text"), [format_markup("{}", "x" * 100)] * 1000, command="holdfast status")
     text_shown = limits.read({"blocks": built.blocks})

@@ -113,6 +113,8 @@ def test_comments_are_preserved() -> None:
     ("text", "code", "line"),
     [
         ("[prod]\nregoin = eu-west-1\n", "contexts_invalid", "contexts:2: unknown setting regoin"),
+        ("[prod]\nregion = ''\n", "contexts_invalid", "contexts:2: region has no value"),
+        ("region = eu-west-1\n", "contexts_invalid", "contexts:1: region must be in a"),
         ("[prod]\naws_secret_access_key = x\n", "contexts_invalid", "contexts:2"),
         ("[prod]\n[prod]\n", "contexts_invalid", "contexts:2"),
         ("prod\n", "contexts_invalid", "contexts:1"),

@@ -35,6 +35,8 @@ def test_named_node_may_join() -> None:
     assert [each["code"] for each in refused] == ["node_unknown"]
     named = holdfast("csr", "list", "prod-1", "--node", "worker-3", "-o", "json", services=services).value
     assert [each["code"] for each in named["csrs"]["requests"]] == ["named"]
+    listed = holdfast("csr", "list", "prod-1", "--node", "worker-3", services=services)
+    assert "holdfast csr approve prod-1 --node worker-3" in listed.stdout
 
 
 def test_no_pending_requests_is_a_valid_result() -> None:

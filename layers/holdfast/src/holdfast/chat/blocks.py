@@ -95,7 +95,7 @@ def _pack(lines: Sequence[Markup], command: str) -> list[Markup]:
             texts.append(short)
         else:
             more = format_markup("… and {} more lines", len(lines) - number)
-            texts[-1] += f"\n{more}" + (format_markup(": `{}`", command) if len(command) < 100 else "")
+            texts[-1] += f"\n{more}" + (format_markup(": `{}`", command) if 0 < len(command) < 100 else "")
             break
     return [Markup(text or " ") for text in texts]
 

@@ -78,6 +78,9 @@ def parse_contexts(text: str, filename: str = "contexts") -> Contexts:
             current = value
         elif section and key in FIELDS and value:
             sections[section][key] = value
+        elif pair and key in FIELDS:
+            problem = "has no value" if section else "must be in a [NAME] section"
+            raise _invalid(f"{filename}:{number}", f"{pair[1]} {problem}")
         else:
             raise _invalid(
                 f"{filename}:{number}",

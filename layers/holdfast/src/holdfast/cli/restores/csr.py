@@ -39,7 +39,7 @@ def list_(context: typer.Context, cluster: ClusterArgument, node: NodeOption = N
         report = inspect_csrs(
             session.services, spec, f"csrs-{secrets.token_hex(6)}", expected_nodes=new_nodes, wait=wait
         )
-    print_result({"csrs": report}, lambda: csr_view(cluster, report), as_json=session.as_json)
+    print_result({"csrs": report}, lambda: csr_view(cluster, report, new_nodes), as_json=session.as_json)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)

@@ -1,6 +1,7 @@
 """Output of `holdfast csr list`: every request with its verdict and reason."""
 
-from collections.abc import Iterator
+import shlex
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from rich.text import Text
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from holdfast.models.csr import CsrReport, Verdict
 
 
-def csr_view(cluster: str, report: "CsrReport") -> "Iterator[RenderableType]":
+def csr_view(cluster: str, report: "CsrReport", new_nodes: Iterable[str] = ()) -> "Iterator[RenderableType]":
     if report.requests:
         yield table(("VERDICT", "REQUEST", "FOR", "NODE", "WHY"), map(_row, report.requests))
         yield ""
@@ -24,7 +25,8 @@ def csr_view(cluster: str, report: "CsrReport") -> "Iterator[RenderableType]":
         more = report.not_ready_count - len(report.not_ready)
         yield f"not Ready: {', '.join(report.not_ready)}" + (f" and {more} more" if more else "")
     if approvable:
-        yield f"To approve them and any follow-up requests: holdfast csr approve {cluster}"
+        options = "".join(f" --node {shlex.quote(node)}" for node in sorted(new_nodes))
+        yield f"To approve them and any follow-up requests: holdfast csr approve {cluster}{options}"
 
 
 def _row(verdict: "Verdict") -> tuple[str | Text, ...]:

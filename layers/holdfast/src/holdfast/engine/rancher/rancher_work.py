@@ -166,8 +166,8 @@ def _disabled_reason(rancher: Rancher, cluster: ManagedCluster) -> tuple[str, st
 
 def _create_operation(rancher: Rancher, cluster: ManagedCluster, work: Operation) -> Operation:
     reason, enable_hint = _disabled_reason(rancher, cluster)
+    alternative = "holdfast restore plan ID latest" if work.kind == "restore" else "holdfast backup run ID --wait"
     if reason:
-        alternative = "holdfast restore plan ID latest" if work.kind == "restore" else "holdfast backup run ID --wait"
         raise RefusedError(
             "rancher_operations_off",
             f"Rancher would never start this operation: {cluster.name} is an imported cluster, and {reason}",
@@ -177,7 +177,7 @@ def _create_operation(rancher: Rancher, cluster: ManagedCluster, work: Operation
         raise RefusedError(
             "rancher_too_old",
             f"{cluster.name} is an imported cluster, so this operation requires Rancher 2.15 or later",
-            hint="Restore it with Holdfast instead: holdfast restore plan ID latest",
+            hint=f"Without Rancher: {alternative}",
         )
     try:
         resource = rancher.create(OPERATIONS[work.kind], operation_resource(cluster, work))
