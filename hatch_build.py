@@ -8,7 +8,7 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-CARRIED = (
+PROJECT_FILES = (
     "README.md",
     *(f"docs/{each}" for each in ("distributions", "examples", "how-to", "reference", "runbooks")),  # holdfast explain
     *(f"docs/{each}.md" for each in ("architecture", "decisions", "glossary", "guarantees", "install", "tested")),
@@ -24,7 +24,7 @@ CARRIED = (
 )
 
 
-class CarriedProject(BuildHookInterface[Any]):
+class ProjectFilesHook(BuildHookInterface[Any]):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         if version == "standard":
-            build_data["force_include"] |= {path: f"holdfast/project/{path}" for path in CARRIED}
+            build_data["force_include"] |= {path: f"holdfast/project/{path}" for path in PROJECT_FILES}

@@ -6,7 +6,7 @@
 set -euo pipefail
 folder=$1
 
-cannot() {
+fail() {
 	echo "no Docker: $1" >&2
 	exit 1
 }
@@ -14,10 +14,10 @@ cannot() {
 # shellcheck source=/dev/null
 . "$(dirname "$0")/debian.sh"
 if [ ! -x "$folder/ctr" ]; then
-	packages_of "$(own_suite)"
-	unpacked docker.io containerd runc || cannot "cannot download its packages: $(cat "$work/said")"
+	fetch_package_lists "$(own_suite)"
+	unpack docker.io containerd runc || fail "cannot download its packages: $(cat "$work/output")"
 	mkdir -p "$folder"
 	cp "$work"/root/usr/{sbin/runc,bin/containerd,bin/containerd-shim-runc-v2,bin/ctr,bin/docker,sbin/dockerd} "$folder/"
 fi
-for each in dockerd runc; do said=$("$folder/$each" --version 2>&1) || cannot "$said"; done
+for each in dockerd runc; do output=$("$folder/$each" --version 2>&1) || fail "$output"; done
 echo "$("$folder/dockerd" --version) in $folder"

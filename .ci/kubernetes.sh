@@ -5,17 +5,17 @@
 set -euo pipefail
 folder=$1
 
-cannot() {
+fail() {
 	echo "no Kubernetes: $1" >&2
 	exit 1
 }
 
-[ "$(id -u)" -eq 0 ] || cannot "its nodes run in Linux namespaces, which require root"
-[ -w /sys/fs/cgroup/cpu ] || cannot "/sys/fs/cgroup has no writable cgroup v1 hierarchy"
+[ "$(id -u)" -eq 0 ] || fail "its nodes run in Linux namespaces, which require root"
+[ -w /sys/fs/cgroup/cpu ] || fail "/sys/fs/cgroup has no writable cgroup v1 hierarchy"
 if [ ! -x "$folder/bin/kubelet" ]; then
-	command -v micromamba >/dev/null || cannot "micromamba is required to install it, but is not on PATH"
-	said=$(micromamba create --yes --quiet --prefix "$folder" --channel conda-forge kubernetes-{server,node,client}=1.34 2>&1) ||
-		cannot "cannot download its packages: $said"
+	command -v micromamba >/dev/null || fail "micromamba is required to install it, but is not on PATH"
+	output=$(micromamba create --yes --quiet --prefix "$folder" --channel conda-forge kubernetes-{server,node,client}=1.34 2>&1) ||
+		fail "cannot download its packages: $output"
 fi
-said=$("$folder/bin/kubelet" --version 2>&1) || cannot "$said"
-echo "$said in $folder"
+output=$("$folder/bin/kubelet" --version 2>&1) || fail "$output"
+echo "$output in $folder"

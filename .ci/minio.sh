@@ -5,15 +5,15 @@
 set -euo pipefail
 folder=$1
 
-cannot() {
+fail() {
 	echo "no MinIO: $1" >&2
 	exit 1
 }
 
 if [ ! -x "$folder/bin/minio" ]; then
-	command -v micromamba >/dev/null || cannot "micromamba is required to install it, but is not on PATH"
-	said=$(micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge minio-server 2>&1) ||
-		cannot "cannot download minio-server: $said"
+	command -v micromamba >/dev/null || fail "micromamba is required to install it, but is not on PATH"
+	output=$(micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge minio-server 2>&1) ||
+		fail "cannot download minio-server: $output"
 fi
-said=$("$folder/bin/minio" --version 2>&1) || cannot "$said"
-echo "${said%%$'\n'*} in $folder"
+output=$("$folder/bin/minio" --version 2>&1) || fail "$output"
+echo "${output%%$'\n'*} in $folder"

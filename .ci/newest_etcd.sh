@@ -6,7 +6,7 @@
 set -euo pipefail
 folder=$1
 
-cannot() {
+fail() {
 	echo "no newer etcd: $1" >&2
 	exit 1
 }
@@ -14,24 +14,24 @@ cannot() {
 # shellcheck source=/dev/null
 . "$(dirname "$0")/debian.sh"
 
-told() { # FOLDER: prints its etcd version; fails if etcd does not run
+etcd_version() { # FOLDER: prints its etcd version; fails if etcd does not run
 	"$1/etcd" --version 2>/dev/null | sed -n 's/^etcd Version: //p' | grep .
 }
 
-if version=$(told "$folder"); then
+if version=$(etcd_version "$folder"); then
 	echo "etcd $version in $folder"
 	exit
 fi
-packages_of "unstable testing stable"
+fetch_package_lists "unstable testing stable"
 
 # Try each version, newest first: a version that was built for a newer libc does not run on this machine.
 versions=$(apt-cache "${apt[@]}" madison etcd-server | awk -F ' *\\| *' '{ print $2 }' | sort -Vru) || versions=""
-[ -n "$versions" ] || cannot "$mirror has no package etcd-server in unstable, testing or stable"
+[ -n "$versions" ] || fail "$mirror has no package etcd-server in unstable, testing or stable"
 refused=""
 for version in $versions; do
-	unpacked "etcd-server=$version" "etcd-client=$version" ||
-		cannot "cannot download etcd-server $version: $(cat "$work/said")"
-	if found=$(told "$work/root/usr/bin"); then
+	unpack "etcd-server=$version" "etcd-client=$version" ||
+		fail "cannot download etcd-server $version: $(cat "$work/output")"
+	if found=$(etcd_version "$work/root/usr/bin"); then
 		mkdir -p "$folder"
 		cp "$work/root/usr/bin/"etcd{ctl,utl,} "$folder/"
 		echo "etcd $found in $folder, from $mirror"
@@ -39,4 +39,4 @@ for version in $versions; do
 	fi
 	refused="$refused $version"
 done
-cannot "none of the versions in $mirror runs on this machine:$refused"
+fail "none of the versions in $mirror runs on this machine:$refused"

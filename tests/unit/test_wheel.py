@@ -14,7 +14,7 @@ from importlib.metadata import distribution
 from pathlib import Path
 
 import pytest
-from hatch_build import CARRIED
+from hatch_build import PROJECT_FILES
 
 from holdfast.local.commands import uv
 
@@ -87,7 +87,7 @@ def test_the_wheel_contains_unchanged_project_files(built: Path) -> None:
     with zipfile.ZipFile(wheel) as packed:
         carried = {name: packed.read(name) for name in packed.namelist() if name.startswith("holdfast/project/")}
     assert {
-        name for name in CARRIED if (PROJECT / name).is_file() and f"holdfast/project/{name}" not in carried
+        name for name in PROJECT_FILES if (PROJECT / name).is_file() and f"holdfast/project/{name}" not in carried
     } == set()
     for name, content in carried.items():
         assert content == (PROJECT / name.removeprefix("holdfast/project/")).read_bytes(), name

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from hatch_build import CARRIED
+from hatch_build import PROJECT_FILES
 
 from holdfast.errors import InvalidInputError
 from holdfast.local import project
@@ -63,8 +63,8 @@ def test_installation_without_bundled_files_is_an_error(tmp_path: Path) -> None:
 def test_wheel_bundles_every_path_in_the_template() -> None:
     """The exception is the package's own source, which every wheel contains anyway."""
     wanted = [each.path.relative_to(PROJECT) for each in local_paths(read(PROJECT / "template.yaml"), PROJECT)]
-    carried = [Path(each) for each in CARRIED]
+    carried = [Path(each) for each in PROJECT_FILES]
     lacking = {str(path) for path in (*wanted, SNAPSHOT) if not any(path.is_relative_to(each) for each in carried)}
 
     assert lacking == {"layers/holdfast"}
-    assert "layers/holdfast/Makefile" in CARRIED
+    assert "layers/holdfast/Makefile" in PROJECT_FILES

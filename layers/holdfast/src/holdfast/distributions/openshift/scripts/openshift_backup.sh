@@ -102,7 +102,7 @@ run_vendor() { # writes the output to work/vendor
 }
 
 vendor_failed() { # STATUS
-	grep -qiE 'no space left|disk quota' work/vendor || ! without_etcdctl work/vendor ||
+	grep -qiE 'no space left|disk quota' work/vendor || ! etcdctl_extraction_failed work/vendor ||
 		give_up openshift_no_etcdctl "cluster-backup.sh: $output"
 	while IFS='|' read -r code words; do
 		line=$(grep -F -- "$words" work/vendor | tail -n 1)

@@ -17,7 +17,7 @@ is_pacemaker_managed() {
 		grep -qsE '(^|[^[:alnum:]_.-])pcs[[:space:]]' "${root:-}$vendor_bin/cluster-restore.sh" "${root:-}$vendor_bin/disable-etcd.sh"
 }
 
-see() { # ARGUMENTS of oc get: set $output to the result without warnings, or to the error
+oc_get() { # ARGUMENTS of oc get: set $output to the result without warnings, or to the error
 	output=$(ask_oc get "$@" 2>/dev/null </dev/null) && return 0
 	output=$(ask_oc get "$@" 2>&1 >/dev/null </dev/null)
 	return 1
@@ -25,7 +25,7 @@ see() { # ARGUMENTS of oc get: set $output to the result without warnings, or to
 
 # The vendor's scripts copy etcdctl out of etcd's image, and keep going after a podman error until the copy fails. So
 # the cause is in podman's first error, not in the last line.
-without_etcdctl() { # FILE: whether a script failed to extract etcdctl; sets output to the cause
+etcdctl_extraction_failed() { # FILE: whether a script failed to extract etcdctl; sets output to the cause
 	output=$(grep -E '^cp: .*/bin/etcd(ctl|utl)|Could neither pull etcdctl' "$1" | head -n 1)
 	[ -n "$output" ] || return 1
 	cause=$(grep -i '^error' "$1" | head -n 1)
@@ -47,11 +47,11 @@ need_keep() { # create the folder for the run's markers and replaced files
 }
 
 # With the quorum guard off, etcd and the API restart host by host, so retry queries for up to limit_s seconds.
-see_in_time() { # ARGUMENTS of oc get
-	wait_for see "$@" || stopped_by openshift_api_silent "oc get $1 $2 kept failing for $limit_s s" "$output"
+oc_get_with_retry() { # ARGUMENTS of oc get
+	wait_for oc_get "$@" || stopped_by openshift_api_silent "oc get $1 $2 kept failing for $limit_s s" "$output"
 }
 
-oc_tried() { # ARGUMENTS of a command that changes something; sets output
+oc_change() { # ARGUMENTS of a command that changes something; sets output
 	output=$(ask_oc "$@" 2>&1 </dev/null)
 }
 
@@ -60,13 +60,13 @@ every_s=${every_s:-3}
 ready_status='.status.conditions[?(@.type=="Ready")].status'
 
 node_is_ready() { # NAME
-	see node "$1" --ignore-not-found -o "jsonpath={.metadata.name} {$ready_status}" || return 1
+	oc_get node "$1" --ignore-not-found -o "jsonpath={.metadata.name} {$ready_status}" || return 1
 	[ "$output" != "$1 True" ] || return 0
 	output="Ready is '${output#* }'" && return 1
 }
 
 machine_runs() { # NAME: whether it is Running with a Ready node; sets node
-	see machine "$1" -n openshift-machine-api \
+	oc_get machine "$1" -n openshift-machine-api \
 		-o 'jsonpath={.status.phase}/{.status.nodeRef.name}/{.status.errorMessage}' || return 1
 	node=${output#*/} error=${output#*/*/}
 	node=${node%%/*}

@@ -28,7 +28,7 @@ all_stopped() {
 	done
 }
 
-still_there() {
+running_containers() {
 	for each in $components; do running_containers_of "$each" || echo "crictl is not responding"; done | tr '\n' ',' | sed 's/,$//; s/,/, /g'
 }
 
@@ -103,7 +103,7 @@ need_whole_archive() { # sets files to the number of files in the archive
 
 # The vendor's scripts.
 
-need_kubelets_etcd() { # fail if Pacemaker runs etcd: the vendor's scripts would leave it disabled on both nodes
+refuse_pacemaker() { # fail if Pacemaker runs etcd: the vendor's scripts would leave it disabled on both nodes
 	! is_pacemaker_managed || give_up topology_unsupported "Pacemaker runs etcd on this host, as in a two-node cluster with fencing"
 }
 
@@ -127,17 +127,17 @@ run_vendor() { # SCRIPT ARGUMENTS...: run for at most limit_s seconds, showing a
 	script=$1 log=$keep/$1.log
 	shift
 	[ -x "$vendor_bin/$script" ] || give_up openshift_script_missing "$vendor_bin/$script does not exist"
-	need_kubelets_etcd
+	refuse_pacemaker
 	run_with_progress "$log" limited "$limit_s" "$vendor_bin/$script" "$@"
 	ended=$?
 	case $ended in
 	0) return ;;
 	124 | 137 | 143)
 		components="etcd kube-apiserver kube-controller-manager kube-scheduler"
-		give_up openshift_script_hangs "$script timed out after $limit_s s; it may be waiting for: $(still_there); last output: $(tail -n 2 "$log" | tr '\n' ' ')"
+		give_up openshift_script_hangs "$script timed out after $limit_s s; it may be waiting for: $(running_containers); last output: $(tail -n 2 "$log" | tr '\n' ' ')"
 		;;
 	esac
-	! without_etcdctl "$log" || give_up openshift_no_etcdctl "$script: $output"
+	! etcdctl_extraction_failed "$log" || give_up openshift_no_etcdctl "$script: $output"
 	! grep -q 'is not empty, please review' "$log" ||
 		give_up openshift_data_stray "$script: $(grep 'is not empty, please review' "$log" | tail -n 1)"
 	stopped_by openshift_script_failed "$script exited with code $ended" "$(tail -n 3 "$log")"
@@ -148,7 +148,7 @@ run_vendor() { # SCRIPT ARGUMENTS...: run for at most limit_s seconds, showing a
 OVERRIDE=useUnsupportedUnsafeNonHANonProductionUnstableEtcd
 
 guard_state() { # sets guard to on or off
-	see etcd cluster -o "jsonpath={.spec.unsupportedConfigOverrides.$OVERRIDE}" || return 1
+	oc_get etcd cluster -o "jsonpath={.spec.unsupportedConfigOverrides.$OVERRIDE}" || return 1
 	case $output in true) guard=off ;; *) guard=on ;; esac
 }
 
@@ -166,6 +166,6 @@ set_guard() { # on | off: set the guard. Keeps other overrides; if none remain, 
 		guard_state && [ "$guard" = "$1" ] || return 1
 	fi
 	[ "$1" = on ] || return 0
-	see etcd cluster -o 'jsonpath={.spec.unsupportedConfigOverrides}' || return 1
+	oc_get etcd cluster -o 'jsonpath={.spec.unsupportedConfigOverrides}' || return 1
 	case $output in '{}' | 'map[]') patch_etcd '{"spec":{"unsupportedConfigOverrides":null}}' ;; esac
 }

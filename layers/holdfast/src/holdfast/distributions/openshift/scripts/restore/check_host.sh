@@ -4,7 +4,7 @@
 # stopped. Read-only.
 # Variables: data_dir (empty unless cluster-restore.sh will run on this host), scripts (names).
 [ "$(id -u)" = 0 ] || give_up node_not_root "commands do not run as root"
-need_kubelets_etcd
+refuse_pacemaker
 output=$(crictl ps -q 2>&1) || stopped_by restore_runtime_silent "crictl ps" "$output"
 for each in $scripts; do
 	[ -x "$vendor_bin/$each" ] || give_up openshift_script_missing "$vendor_bin/$each does not exist"

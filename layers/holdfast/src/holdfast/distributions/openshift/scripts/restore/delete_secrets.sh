@@ -4,7 +4,7 @@
 # Variables: keep, secrets (names), limit_s.
 need_keep
 uid_of() { # SECRET: sets uid, "" when there is none
-	see_in_time secret "$1" -n openshift-etcd --ignore-not-found -o 'jsonpath={.metadata.uid}'
+	oc_get_with_retry secret "$1" -n openshift-etcd --ignore-not-found -o 'jsonpath={.metadata.uid}'
 	uid=$output
 }
 if [ ! -f "$keep/secrets" ]; then
@@ -22,7 +22,7 @@ while read -r name original_uid; do
 	[ -n "$name" ] || continue
 	uid_of "$name"
 	if [ "$uid" = "$original_uid" ]; then
-		wait_for oc_tried delete secret "$name" -n openshift-etcd --ignore-not-found ||
+		wait_for oc_change delete secret "$name" -n openshift-etcd --ignore-not-found ||
 			stopped_by openshift_api_silent "oc delete secret $name" "$output"
 	fi
 	deleted="$deleted${deleted:+,}\"$name\""

@@ -12,5 +12,5 @@ if [ -e "$manifests/etcd-pod.yaml" ] || ! all_stopped; then
 	fi
 	run_vendor disable-etcd.sh
 fi
-wait_for all_stopped || give_up restore_pod_still_runs "etcd is still running although disable-etcd.sh succeeded: $(still_there)"
+wait_for all_stopped || give_up restore_pod_still_runs "etcd is still running although disable-etcd.sh succeeded: $(running_containers)"
 result '{"stopped":["etcd"]}'

@@ -4,7 +4,7 @@
 # Variables: how, etcd_name, endpoint, ca, cert, key_file, voters, limit_s.
 wanted=$voters
 condition() { # TYPE FIELD: sets output
-	see etcd cluster -o "jsonpath={.status.conditions[?(@.type==\"$1\")].$2}"
+	oc_get etcd cluster -o "jsonpath={.status.conditions[?(@.type==\"$1\")].$2}"
 }
 is_settled() {
 	output=$(etcd_pods) || return 1

@@ -4,9 +4,9 @@
 # Variables: kind (etcd, kubeapiserver, kubecontrollermanager, kubescheduler), reason, keep, limit_s.
 need_keep
 read_rollout() { # set state, message and revisions; more than one revision means that some nodes are behind
-	see "$kind" cluster -o 'jsonpath={.status.conditions[?(@.type=="NodeInstallerProgressing")].reason}' || return 1
+	oc_get "$kind" cluster -o 'jsonpath={.status.conditions[?(@.type=="NodeInstallerProgressing")].reason}' || return 1
 	state=$output
-	see "$kind" cluster -o 'jsonpath={.status.conditions[?(@.type=="NodeInstallerProgressing")].message}' || return 1
+	oc_get "$kind" cluster -o 'jsonpath={.status.conditions[?(@.type=="NodeInstallerProgressing")].message}' || return 1
 	message=$output
 	revisions=$(printf '%s\n' "$message" | grep -o 'revision [0-9][0-9]*' | cut -d ' ' -f 2 | sort -un)
 }

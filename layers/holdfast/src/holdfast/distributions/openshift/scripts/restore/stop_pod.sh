@@ -8,5 +8,5 @@ for each in $components; do
 	# A pod without a manifest in either place counts as stopped once its containers are gone.
 	[ ! -e "$manifests/$each-pod.yaml" ] || put "$manifests/$each-pod.yaml" "$aside/$each-pod.yaml"
 done
-wait_for all_stopped || give_up restore_pod_still_runs "$components still running $limit_s s after the manifests were moved to $aside: $(still_there)"
+wait_for all_stopped || give_up restore_pod_still_runs "$components still running $limit_s s after the manifests were moved to $aside: $(running_containers)"
 result "{\"stopped\":[$(as_strings "$components")]}"
