@@ -34,7 +34,7 @@ Attach these managed policies to users, groups or permission sets:
 | policy | for |
 |---|---|
 | `AuditorPolicy` | read-only access. Anyone with one of the other policies needs this one too |
-| `OperatorPolicy` | starting drills, starting and aborting runs, holding and accepting backups |
+| `OperatorPolicy` | starting drills, starting and aborting runs, holding backups, accepting suspicious backups |
 | `ApproverPolicy` | approving restores |
 | `ReviewerPolicy` | signing off [evidence](evidence.md) and accepting gaps in it |
 | `DrillPolicy` | `holdfast drill run --here` |

@@ -7,6 +7,7 @@ import pytest
 
 from builders import changes
 from builders.command_line import CliResult, holdfast
+from builders.messages import mentions
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
 from builders.stored import Shelf, shelf
@@ -42,7 +43,7 @@ def test_backup_is_selected_by_prefix_last_six_digits_or_latest(site: Shelf) -> 
     assert held(site, first[-6:]).value["held"] == first
     latest = held(site, "latest")
     assert latest.value["held"] == third
-    assert latest.stderr == f"latest of prod-1 is {third}\n"
+    assert mentions(latest.stderr, "latest", third, "prod-1")
     assert "of prod-1 is" not in held(site, first).stderr
 
 

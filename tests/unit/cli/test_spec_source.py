@@ -61,7 +61,7 @@ def test_unreadable_content_is_reported_with_its_position(tmp_path: Path, conten
 
 
 @pytest.mark.parametrize(
-    ("name", "hint"), [("clusters.yaml", "did you mean .*cluster.yaml"), (".", "a single file"), ("x", "-f - reads")]
+    ("name", "hint"), [("clusters.yaml", "did you mean .*cluster.yaml"), (".", "a single file"), ("x", "`-f -`")]
 )
 def test_missing_file_is_reported_with_a_hint(tmp_path: Path, name: str, hint: str) -> None:
     (tmp_path / "cluster.yaml").touch()

@@ -96,7 +96,7 @@ def test_a_backup_has_one_message_that_is_updated_until_it_ends(site: ChatSite) 
     assert mentions(running, "prod-1", "running", "Started")
     assert mentions(ended, "recurring", "prod-1", "succeeded", "stored", "and verified")
     (reply,) = site.slack.read()
-    assert "433.1 MB of database, 47.2 MB stored" in reply
+    assert "size: 433.1 MB, stored size: 47.2 MB" in reply
     assert reply.endswith(f"On the command line: `holdfast run show {run}`")
 
 

@@ -173,7 +173,7 @@ def test_policy_that_requires_encryption_headers_gets_a_hint(s3_url: str, bucket
             with pytest.raises(PermanentError) as error:
                 call()
             assert error.value.code == "storage_access_denied"
-            assert "set encryption in the storage" in error.value.hint
+            assert "`encryption`" in error.value.hint
 
 
 def test_put_url_signs_the_headers_that_it_requires(s3_url: str, bucket: str) -> None:
@@ -252,7 +252,7 @@ def test_bucket_in_another_region_is_reported_with_its_region(
             with pytest.raises(PermanentError, match=named) as error:
                 call()
             assert error.value.code == "storage_wrong_region"
-            assert "set region in the storage" in error.value.hint
+            assert "`region`" in error.value.hint
 
 
 def test_denied_listing_is_an_error_not_an_empty_bucket(s3_url: str, bucket: str) -> None:

@@ -31,7 +31,7 @@ def resolve_backup(session: "Session", cluster: str, typed: str, *, mutating: bo
 
     backup_id = resolve_backup_id(session.services, cluster, typed, on_doubtful=note_newer)
     if mutating and backup_id != typed:
-        echo(console(stderr=True), f"{typed} of {cluster} is {backup_id}")
+        echo(console(stderr=True), f'"{typed}" resolves to backup {backup_id} of {cluster}')
     return backup_id
 
 

@@ -84,7 +84,7 @@ class EventBridgeSchedules:
             description = f"Holdfast: backups of {request.cluster_id} when its version has changed"
         if request.adopt:
             payload["adopt"] = True
-            description = f"Holdfast: takes over the snapshots that {request.cluster_id} makes itself"
+            description = f"Holdfast: adopts the snapshots that {request.cluster_id} takes itself"
         if request.group:
             payload["group"] = True
             description = f"Holdfast: backups of {request.cluster_id} and its group"

@@ -122,7 +122,7 @@ def clock_skew(where: str) -> PermanentError:
 def access_denied(where: str, detail: str = "") -> PermanentError:
     hint = (
         "grant the role the S3 action on this bucket, and kms:GenerateDataKey and kms:Decrypt on its key; if the "
-        "bucket policy requires encryption headers, set encryption in the storage settings "
+        "bucket policy requires encryption headers, set `encryption` in the storage settings "
         "(docs/reference/storage.md)"
     )
     return PermanentError("storage_access_denied", f"{where}: access denied{': ' if detail else ''}{detail}", hint=hint)
@@ -158,9 +158,7 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
 
 def _permanent_error(error: ClientError, code: str, status: int, message: str, where: str) -> HoldfastError:
     if code in _REGION:
-        hint = (
-            "set region in the storage settings (docs/reference/storage.md), or AWS_REGION for the stack's own buckets"
-        )
+        hint = "set `region` in the storage settings (docs/reference/storage.md), or AWS_REGION for the stack's own buckets"
         return PermanentError(
             "storage_wrong_region",
             f"{where}: the bucket is in another region ({redirect_region(error) or message or code})",

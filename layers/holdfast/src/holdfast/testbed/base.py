@@ -2,8 +2,8 @@
 
 There is no test double: the point of a drill is to run the real programs, so its tests run them too.
 
-Every method may raise TransientError `drill_timeout`, `drill_disk_full` or `drill_killed`. DamagedError
-`drill_restore_failed` means that etcd rejected the data.
+Every method may raise TransientError `drill_timeout`, `drill_disk_full`, `drill_killed` or `drill_port_taken`.
+DamagedError `drill_restore_failed` means that etcd rejected the data.
 """
 
 from collections.abc import Iterator, Sequence

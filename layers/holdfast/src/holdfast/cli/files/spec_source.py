@@ -48,7 +48,7 @@ def _path_hint(path: Path, kind: FileKind[Any]) -> str:
     return (
         f"did you mean {path.parent / matches[0]}?"
         if matches
-        else f"{kind.example_hint}; passing -f - reads standard input"
+        else f"{kind.example_hint}; to read standard input, pass `-f -`"
     )
 
 

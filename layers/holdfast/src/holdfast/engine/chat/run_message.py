@@ -183,7 +183,9 @@ def _outcome_message(outcome: Outcome, suggestions: tuple[str, ...]) -> Message:
     if outcome.figures:
         lines.append(
             format_markup(
-                "{} of database, {} stored", human_bytes(outcome.figures.raw_size), human_bytes(outcome.figures.size)
+                "Database size: {}, stored size: {}",
+                human_bytes(outcome.figures.raw_size),
+                human_bytes(outcome.figures.size),
             )
         )
     if outcome.error:

@@ -1,6 +1,6 @@
 """A test machine: Linux namespaces with their own root directory, processes, users, sudo, boot id and a real sshd.
 
-A machine shares only the host's loopback, kernel, clock and read-only /usr, so root inside it cannot touch the host. It
+A machine shares the host's network, kernel, clock, /dev, /sys and read-only /usr; it is not a security boundary. It
 needs root and util-linux, but no container engine. If it runs no sshd, root in a user namespace is enough. A machine
 dies with the thread that started it. `Machine.path` maps its files to the host; `Machine.enter` runs programs in it.
 """

@@ -192,8 +192,8 @@ def _learners(facts: EtcdFacts) -> Iterator[Finding]:
         names = ", ".join(sorted(_member_label(facts, member_id) for member_id in learners))
         yield info(
             "learner_present",
-            f"{names} is a learner and is not used for snapshots",
-            "Promote it when it has caught up, or remove it.",
+            f"learners are not used for snapshots: {names}",
+            "Promote each learner when it has caught up, or remove it.",
         )
 
 
