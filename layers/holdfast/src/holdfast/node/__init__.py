@@ -19,6 +19,12 @@ def script(name: str) -> str:
 
 
 @cache
+def step_runner() -> str:
+    """Return step.sh without its comment lines. Every command includes it, and Systems Manager limits their size."""
+    return "".join(line for line in script("step").splitlines(keepends=True) if not line.lstrip().startswith("#"))
+
+
+@cache
 def function_files(distribution: str) -> tuple[str, ...]:
     """Return the names of the function files that a distribution's restore scripts share."""
     folder = _PACKAGE.joinpath(f"distributions/{distribution}/scripts/functions")

@@ -88,7 +88,7 @@ def _script(action: str, key: str, steps: str, values: Mapping[str, str]) -> str
         "limit": str(STDOUT_LIMIT),
         "err_limit": str(STDERR_LIMIT),
     }
-    return assignments({**fixed, **values}) + node.script("step")
+    return assignments({**fixed, **values}) + node.step_runner()
 
 
 def assignments(values: Mapping[str, str]) -> str:
