@@ -33,7 +33,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 from bench.restore_lab import Backup, Lab, start_lab
 from bench.restore_ways import Timing, restore_with_holdfast, restore_with_script
 from builders.real_cluster import RealCluster
-from builders.real_restore import ALLOWED
+from builders.real_restore import OPT_IN_VARIABLE
 
 # A control plane stays busy for a while after it recovers.
 _SETTLE_S = 30
@@ -54,7 +54,7 @@ def measure_round(lab: Lab, number: int, console: Console) -> Round:
     """Restore one backup with Holdfast and with the script, alternating the order between rounds."""
     backed_up = f"holdfast-kept-{uuid.uuid4().hex[:6]}"
     lab.probe.wait_until_up()
-    lab.restoring.make(backed_up)
+    lab.restoring.create_configmap(backed_up)
     backup = lab.back_up()
     methods: dict[str, Callable[[], Timing]] = {
         "Holdfast": lambda: restore_with_holdfast(lab, backup),
@@ -64,20 +64,20 @@ def measure_round(lab: Lab, number: int, console: Console) -> Round:
     for method in sorted(methods, reverse=number % 2 == 1):
         timings[method] = _restore_and_check(lab, backed_up, methods[method])
         console.print(f"round {number + 1}, {method}: {timings[method].ready_s:.1f} s")
-    lab.restoring.remove(backed_up)
+    lab.restoring.delete_configmap(backed_up)
     return Round(backup, timings["Holdfast"], timings["script"])
 
 
 def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timing]) -> Timing:
     """Check that the restore brings back objects deleted since the backup, and removes those created since."""
     restoring, created = lab.restoring, f"holdfast-made-{uuid.uuid4().hex[:6]}"
-    restoring.remove(backed_up)
-    restoring.make(created)
+    restoring.delete_configmap(backed_up)
+    restoring.create_configmap(created)
     time.sleep(_SETTLE_S)
     os.sync()  # flush the previous restore's writes before timing the next
     timing = method()
     lab.probe.wait_until_up()
-    if not restoring.exists(backed_up) or restoring.exists(created):
+    if not restoring.has_configmap(backed_up) or restoring.has_configmap(created):
         raise BenchError("the cluster's objects do not match the backup after the restore")
     if restoring.ready_nodes() < len(restoring.cluster.nodes):
         raise BenchError("not every node is Ready")
@@ -122,8 +122,10 @@ def _medians(values: list[dict[str, float]]) -> dict[str, float]:
 
 
 def run(rounds: int, console: Console) -> dict[str, object]:
-    if os.environ.get(ALLOWED) != "yes":
-        raise BenchError(f"this benchmark stops and restores the cluster: set {ALLOWED}=yes if that is acceptable")
+    if os.environ.get(OPT_IN_VARIABLE) != "yes":
+        raise BenchError(
+            f"this benchmark stops and restores the cluster: set {OPT_IN_VARIABLE}=yes if that is acceptable"
+        )
     try:
         cluster = RealCluster.from_environment()
         nodes = len(cluster.nodes)

@@ -17,7 +17,7 @@ from bench.restore_probe import Probe
 from builders import embedded
 from builders.product import TEMPLATE, session_of
 from builders.real_cluster import RealCluster
-from builders.real_restore import Restoring
+from builders.real_restore import RestoreDriver
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.registry.clusters import apply_cluster
@@ -41,7 +41,7 @@ class Backup:
 
 @dataclass(frozen=True)
 class Lab:
-    restoring: Restoring
+    restoring: RestoreDriver
     probe: Probe
     step_functions: Any
 
@@ -96,9 +96,9 @@ def start_lab(cluster: RealCluster, folder: Path, console: Console) -> Iterator[
         apply_cluster(services, spec)
         states = session.client("stepfunctions", endpoint_url=info.endpoint)
         with (
-            cluster.reach_back(urlsplit(info.endpoint).port or 80),
+            cluster.reverse_tunnel(urlsplit(info.endpoint).port or 80),
             Probe(cluster.ssh_config, cluster.nodes) as probe,
         ):
-            yield Lab(Restoring(cluster, services, info, CLUSTER), probe, states)
+            yield Lab(RestoreDriver(cluster, services, info, CLUSTER), probe, states)
     finally:
         stack.down(home)

@@ -18,10 +18,10 @@ def aliases(stack: str = "holdfast") -> dict[str, str]:
     }
 
 
-def command_line(alias: str, *typed: str, function: str = "answer", region: str = "eu-west-1") -> list[str]:
+def command_line(alias: str, *values: str, function: str = "answer", region: str = "eu-west-1") -> list[str]:
     """Return the command's arguments.
 
     Values fill the variables in order (see "Creating and using command aliases in chat channels").
     """
     text = aliases()[alias].replace("${AmazonQAnswerFunction}", function).replace("${AWS::Region}", region)
-    return shlex.split(Template(text).substitute(dict(zip(Template(text).get_identifiers(), typed, strict=True))))
+    return shlex.split(Template(text).substitute(dict(zip(Template(text).get_identifiers(), values, strict=True))))

@@ -32,7 +32,7 @@ def delete(main: int, key: bytes, *, sub: int = 0) -> tuple[bytes, bytes]:
     return revision(main, sub, deleted=True), b"\x0a" + varint(len(key)) + key
 
 
-def raised(main: int) -> tuple[bytes, bytes]:
+def revision_bump(main: int) -> tuple[bytes, bytes]:
     """Return the record that `etcdutl snapshot restore --bump-revision` leaves: a revision without a value."""
     return revision(main), b""
 
@@ -157,6 +157,6 @@ def etcd_database(
     return BoltWriter().database(buckets, inline=SMALL_BUCKETS)
 
 
-def signed(database: bytes) -> bytes:
+def with_checksum(database: bytes) -> bytes:
     """Return a snapshot: the database followed by its SHA-256."""
     return database + hashlib.sha256(database).digest()

@@ -24,10 +24,10 @@ from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan, R
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
-type Way = Literal["gives up", "is gone", "is gone for a moment"]
+type FailureMode = Literal["gives up", "is gone", "is gone for a moment"]
 type Case = tuple[str, str]  # a step and a node
 
-WAYS: tuple[Way, ...] = ("gives up", "is gone", "is gone for a moment")
+FAILURE_MODES: tuple[FailureMode, ...] = ("gives up", "is gone", "is gone for a moment")
 _READY = {"cluster_id": "c1", "leader": "a1", "version": "3.5.21", "voters": 3, "learners": 0, "alike": 3}
 # Reports of the scripts that most restores run. `rebuild`, `etcd_ready` and `count_keys` add fields from the plan.
 _REPORTS: dict[str, dict[str, Any]] = {
@@ -41,17 +41,21 @@ _REPORTS: dict[str, dict[str, Any]] = {
 }
 
 
-def planned(spec: ClusterSpec, seen: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> RestorePlan:
-    return planner_of(spec.driver).plan(spec, seen, backup, request, run_id=RUN, emergency=None, findings=(), now=NOW)
+def plan_restore(
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+) -> RestorePlan:
+    return planner_of(spec.driver).plan(
+        spec, observed, backup, request, run_id=RUN, emergency=None, findings=(), now=NOW
+    )
 
 
 @dataclass(frozen=True)
 class FaultInjector:
-    """Injects faults into `plan`. `said` holds the reports of the distribution's own scripts."""
+    """Injects faults into `plan`. `reports` holds the reports of the distribution's own scripts."""
 
     plan: RestorePlan
     spec: ClusterSpec
-    said: Mapping[str, dict[str, Any]]
+    reports: Mapping[str, dict[str, Any]]
 
     @property
     def cases(self) -> list[Case]:
@@ -65,49 +69,49 @@ class FaultInjector:
         scene = phase_scene(self.plan, services_with(self.spec))
         scene.transport = MemoryTransport(self._nodes, scene.nodes.program)
         scene.services.transport = scene.transport
-        for script in (*_REPORTS, *self.said):
-            scene.nodes.said[script] = lambda node, script=script: self._report(script, node)  # type: ignore[misc]
+        for script in (*_REPORTS, *self.reports):
+            scene.nodes.reports[script] = lambda node, script=script: self._report(script, node)  # type: ignore[misc]
         return scene
 
-    def breaks(self, at: str, node: str, way: Way) -> None:
+    def assert_recovers(self, step_name: str, node: str, failure_mode: FailureMode) -> None:
         scene = self.scene()
-        _break_once(scene, self.plan.step(at), node, way)
-        if way == "is gone for a moment":
+        _break_once(scene, self.plan.step(step_name), node, failure_mode)
+        if failure_mode == "is gone for a moment":
             run_all_phases(scene)
-            assert self.done(scene) == set(self.cases)
+            assert self.finished_cases(scene) == set(self.cases)
             return
         with pytest.raises(HoldfastError, match="the test says so"):
             run_all_phases(scene)
-        assert (at, node) not in self.done(scene)
+        assert (step_name, node) not in self.finished_cases(scene)
         scene.nodes.on_start = lambda _script, _node: None
         if past_no_return(self.plan, scene.journal):
             self._assert_resumes(scene)
         else:
             self._assert_rolls_back(scene)
 
-    def done(self, scene: PhaseScene) -> set[Case]:
+    def finished_cases(self, scene: PhaseScene) -> set[Case]:
         """Return the finished (step, node) pairs. Records of agreement between nodes have no node and are skipped."""
         records = [each for each in scene.journal.records() if each.status == "done" and not each.undo]
         return {(each.step, each.node) for each in records if each.node in self._nodes}
 
     def _assert_resumes(self, scene: PhaseScene) -> None:
         with pytest.raises(RefusedError, match="past_no_return"):
-            scene.go_through("Rollback")
-        before, started = self.done(scene), _start_counts(scene)
+            scene.run_phase("Rollback")
+        before, started = self.finished_cases(scene), _start_counts(scene)
         run_all_phases(scene)
-        assert self.done(scene) == set(self.cases)
+        assert self.finished_cases(scene) == set(self.cases)
         assert {each: _start_counts(scene)[each] for each in before} == {each: started[each] for each in before}
 
     def _assert_rolls_back(self, scene: PhaseScene) -> None:
         ran = len(scene.nodes.ran)
-        scene.go_through("Rollback")
+        scene.run_phase("Rollback")
         undone = [script for script, _ in scene.nodes.ran[ran:]]
         started_steps = {each.step for each in scene.journal.records() if each.status == "started" and not each.undo}
         assert set(undone) == {self.plan.step(name).undo for name in started_steps} - {""}
 
     def _report(self, script: str, node: str) -> dict[str, Any]:
         """Return a script's report, with the requested revision bump and the backup's HashKV and key counts."""
-        report = dict((_REPORTS | dict(self.said))[script])
+        report = dict((_REPORTS | dict(self.reports))[script])
         values: dict[str, str] = next((each.values for each in self._commands(script) if each.node == node), {})
         expected = self.plan.expected_hash
         if script == "rebuild":
@@ -127,14 +131,14 @@ class FaultInjector:
 def run_all_phases(scene: PhaseScene) -> None:
     for phase in CHANGE_PHASES:
         if scene.plan.steps_of(phase):
-            scene.go_through(phase)
+            scene.run_phase(phase)
 
 
-def _break_once(scene: PhaseScene, step: RestoreStep, node: str, failure_mode: Way) -> None:
+def _break_once(scene: PhaseScene, step: RestoreStep, node: str, failure_mode: FailureMode) -> None:
     """Make `step` fail on `node`, but not the earlier steps that use the same script."""
     steps = scene.plan.steps[: scene.plan.steps.index(step)]
     earlier = sum(each.script == step.script and node in {one.node for one in each.commands} for each in steps)
-    original, calls, started = scene.nodes.said[step.script], count(), count()
+    original, calls, started = scene.nodes.reports[step.script], count(), count()
 
     def answer(current_node: str) -> dict[str, Any]:
         return failing() if current_node == node and next(calls) == earlier else original(current_node)
@@ -145,7 +149,7 @@ def _break_once(scene: PhaseScene, step: RestoreStep, node: str, failure_mode: W
             raise TransientError("node_unreachable", "the test says so")
 
     if failure_mode == "gives up":
-        scene.nodes.said[step.script] = answer
+        scene.nodes.reports[step.script] = answer
     else:
         scene.nodes.on_start = on_start
 

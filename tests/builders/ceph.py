@@ -23,7 +23,7 @@ from holdfast.testbed.child import kill_with_parent_argv
 
 PACKAGES = "ceph-mon ceph-osd radosgw ceph-common"
 PROGRAMS = ("ceph-mon", "ceph-osd", "radosgw", "radosgw-admin", "ceph-authtool", "monmaptool", "osdmaptool")
-START_S = 60.0
+START_TIMEOUT_S = 60.0
 MB = 1024 * 1024
 # By default the monitor batches changes for a second, so the dozen changes at startup would take 20 s. A gateway
 # notifies all others before it changes a bucket, and by default waits 30 s for one that was killed. Pools have one
@@ -175,7 +175,7 @@ class CephGateway:
             self._run("ceph-authtool", keyring, "--gen-key", "-n", name, *capabilities)
 
     def _run(self, *command: str) -> str:
-        result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=START_S)
+        result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=START_TIMEOUT_S)
         if result.returncode != 0:
             raise CephError(f"{' '.join(command[:3])} failed: {result.stderr.strip()[-600:]}")
         return result.stdout
@@ -201,7 +201,7 @@ class CephGateway:
 
     def _wait_until_ready(self) -> None:
         tls_context = ssl.create_default_context(cadata=self.ca)
-        deadline, last_error = time.monotonic() + START_S, OSError("no request was sent")
+        deadline, last_error = time.monotonic() + START_TIMEOUT_S, OSError("no request was sent")
         while time.monotonic() < deadline:
             for program, daemon in self._daemons.items():
                 if daemon.poll() is not None:
@@ -213,7 +213,7 @@ class CephGateway:
                 time.sleep(0.05)
             else:
                 return
-        raise CephError(f"the gateway at {self.url} was not ready within {START_S:.0f} s: {last_error}")
+        raise CephError(f"the gateway at {self.url} was not ready within {START_TIMEOUT_S:.0f} s: {last_error}")
 
 
 @contextlib.contextmanager

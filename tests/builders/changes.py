@@ -82,17 +82,17 @@ def wait_for_approval(services: MemoryServices) -> None:
     request_approval(services, run_of(services.runs.get("prod-1", RUN)), TOKEN)
 
 
-def approved(services: MemoryServices, by: str = "arn:aws:iam::123456789012:user/ops") -> None:
+def record_approval(services: MemoryServices, by: str = "arn:aws:iam::123456789012:user/ops") -> None:
     approval = Approval(cluster="prod-1", digest=restore_plan().digest, approved_by=by, approved_at=NOON)
     put_bound(services, run_of(services.runs.get("prod-1", RUN)), APPROVAL, approval.model_dump_json().encode())
     services.runs.ask("prod-1", RUN, None)
 
 
-def reach(services: MemoryServices, phase: str, done: int = 0, total: int = 0) -> None:
+def set_progress(services: MemoryServices, phase: str, done: int = 0, total: int = 0) -> None:
     services.runs.progress("prod-1", RUN, Progress(phase=phase, done=done, total=total, unit="steps"))
 
 
-def note(
+def record_step(
     services: MemoryServices, name: str, nodes: tuple[str, ...] = NODES, status: str = "done", **more: Any
 ) -> None:
     """Record in the journal that a step started, and how it ended."""

@@ -49,15 +49,15 @@ def holdfast(
     *arguments: str,
     services: Services | None = None,
     while_waiting: Iterable[Callable[[], object]] = (),
-    person: Callable[[str], str] | None = None,
-    hidden: str = "",
+    on_prompt: Callable[[str], str] | None = None,
+    hidden_input: str = "",
     columns: int = 0,
 ) -> CliResult:
     """Run one command.
 
-    Each sleep calls the next function in `while_waiting` instead, and fails if there is none left.
-    `person` answers prompts, and `hidden` is the input for hidden prompts. Without `person` the command runs
-    unattended. With `columns`, stdout is a terminal of that width, and colours are stripped from the result.
+    Each sleep calls the next function in `while_waiting` instead, and fails if there is none left. `on_prompt` answers
+    prompts, and `hidden_input` is the input for hidden prompts. Without `on_prompt` the command runs unattended. With
+    `columns`, stdout is a terminal of that width, and colours are stripped from the result.
     """
     callbacks = iter(while_waiting)
 
@@ -74,9 +74,9 @@ def holdfast(
         session = Session(
             connect=connect,
             sleep=sleep,
-            is_interactive=lambda: person is not None,
-            ask=person or _unexpected_prompt,
-            ask_hidden=lambda _: hidden,
+            is_interactive=lambda: on_prompt is not None,
+            ask=on_prompt or _unexpected_prompt,
+            ask_hidden=lambda _: hidden_input,
         )
         code = main(arguments, session)
     return CliResult(code, _STYLES.sub("", stdout.getvalue()), stderr.getvalue())

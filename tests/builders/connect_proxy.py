@@ -15,7 +15,7 @@ from builders.fault_proxy import POLL_S
 @dataclass
 class ConnectProxy:
     url: str
-    asked: list[str] = field(default_factory=list)
+    targets: list[str] = field(default_factory=list)
 
 
 @contextlib.contextmanager
@@ -40,7 +40,7 @@ class _Handler(BaseHTTPRequestHandler):
         super().__init__(*request)  # handles the request
 
     def do_CONNECT(self) -> None:
-        self._proxy.asked.append(self.path)
+        self._proxy.targets.append(self.path)
         host, _, port = self.path.rpartition(":")
         with socket.create_connection((host, int(port)), timeout=10) as upstream:
             self.send_response(200)

@@ -13,9 +13,9 @@ from typing import Any
 
 from builders.changes import restore_plan
 from builders.csrs import client, serving
-from builders.openshift_api import OUR_OC, PREFIX, OpenShiftApi
+from builders.openshift_api import FAKE_OC, PREFIX, OpenShiftApi
 from builders.phases import PhaseScene, phase_scene
-from builders.shell import QUICK, NodeProgram, ScriptResult, Shell, toolbox
+from builders.shell import TEST_VALUES, NodeProgram, ScriptResult, Shell, toolbox
 from holdfast import node
 from holdfast.models.command import STDOUT_LIMIT, Command, CommandResult
 from holdfast.models.csr import CsrNode
@@ -30,29 +30,29 @@ exec {oc} --kubeconfig={kubeconfig} "$@"
 class _Round(NodeProgram):
     @property
     def command(self) -> Command:
-        return Command(node.restore_script(self.name), {**QUICK, **self.values})
+        return Command(node.restore_script(self.name), {**TEST_VALUES, **self.values})
 
 
 @dataclass
 class CsrCluster:
     """Runs approval rounds.
 
-    `between` is called before each round, `count` is the number of rounds so far, and `longest` is the length of the
-    longest report.
+    `before_round` is called before each round, `rounds` is the number of rounds so far, and `longest_report` is the
+    length of the longest report.
     """
 
     server: OpenShiftApi
     folder: Path
     shell: Shell = "dash"
-    between: Callable[["CsrCluster"], None] = lambda _cluster: None
+    before_round: Callable[["CsrCluster"], None] = lambda _cluster: None
     stub: str = ""
-    count: int = 0
-    longest: int = 0
-    answers: list[dict[str, Any]] = field(default_factory=list)
+    rounds: int = 0
+    longest_report: int = 0
+    reports: list[dict[str, Any]] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.folder.mkdir(exist_ok=True)
-        oc = _OC.format(oc=shlex.join(OUR_OC), kubeconfig=self.server.kubeconfig)
+        oc = _OC.format(oc=shlex.join(FAKE_OC), kubeconfig=self.server.kubeconfig)
         self._path = toolbox(self.folder / "bin", self.shell, stubs={"oc": self.stub + oc})
 
     def clear(self) -> "CsrCluster":
@@ -74,14 +74,14 @@ class CsrCluster:
 
     def run(self, **values: str) -> ScriptResult:
         """Run one round."""
-        self.count += 1
-        self.between(self)
+        self.rounds += 1
+        self.before_round(self)
         defaults = {"signers": "", "awaited": "", "limit_s": "3"}
         program = _Round(
-            "openshift/csr_round", self.folder / f"{self.count}", self.shell, self._path, defaults | values
+            "openshift/csr_round", self.folder / f"{self.rounds}", self.shell, self._path, defaults | values
         )
         result = program.run()
-        self.answers.append(result.report)
+        self.reports.append(result.report)
         return result
 
     def scene(self, steps: tuple[RestoreStep, ...], **values: str) -> PhaseScene:
@@ -91,7 +91,7 @@ class CsrCluster:
         def program(_node: str, command: Command) -> CommandResult:
             result = self.run(**command.values)
             text = json.dumps(result.report, separators=(",", ":"))
-            self.longest = max(self.longest, len(text))
+            self.longest_report = max(self.longest_report, len(text))
             assert len(assignments(command.values)) < STDOUT_LIMIT
             return CommandResult(result.exit_code, text, result.stderr, truncated=len(text) > STDOUT_LIMIT)
 
@@ -99,7 +99,7 @@ class CsrCluster:
         return scene
 
     def kubelets(self, *nodes: CsrNode) -> Callable[["CsrCluster"], None]:
-        """Return a `between` function that plays kubelets.
+        """Return a `before_round` function that plays kubelets.
 
         Each requests a client certificate. Once that is approved, its node becomes Ready and it requests a serving
         certificate.
@@ -131,16 +131,16 @@ def now() -> datetime:
     return datetime.now(UTC)
 
 
-def node_object(told: CsrNode) -> dict[str, Any]:
+def node_object(csr_node: CsrNode) -> dict[str, Any]:
     addresses = [
-        {"type": "InternalIP" if each[0].isdigit() else "Hostname", "address": each} for each in told.addresses
+        {"type": "InternalIP" if each[0].isdigit() else "Hostname", "address": each} for each in csr_node.addresses
     ]
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": told.name, "uid": f"uid-{told.name}", "creationTimestamp": "2026-01-01T00:00:00Z"},
+        "metadata": {"name": csr_node.name, "uid": f"uid-{csr_node.name}", "creationTimestamp": "2026-01-01T00:00:00Z"},
         "spec": {},
-        "status": {"conditions": [{"type": "Ready", "status": told.ready}], "addresses": addresses},
+        "status": {"conditions": [{"type": "Ready", "status": csr_node.ready}], "addresses": addresses},
     }
 
 

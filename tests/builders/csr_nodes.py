@@ -4,7 +4,7 @@ import json
 from typing import Any
 
 from builders.csrs import client, page, serving
-from builders.doubled_nodes import failure, nodes_spec
+from builders.fake_nodes import failure, nodes_spec
 from builders.services import MemoryServices, services_with
 from holdfast.models.command import Command, CommandResult
 from holdfast.transports.memory import MemoryTransport

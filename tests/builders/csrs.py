@@ -120,7 +120,7 @@ def _is_ip(text: str) -> bool:
     return True
 
 
-def packed(*objects: dict[str, Any]) -> str:
+def encode_page(*objects: dict[str, Any]) -> str:
     """Encode a page of requests as the script does."""
     if not objects:
         return ""
@@ -137,7 +137,7 @@ def page(*objects: dict[str, Any], **changes: Any) -> dict[str, Any]:
     """Return a report of openshift/csr_round."""
     fields = {
         "now": int((NOON + timedelta(minutes=1)).timestamp()),
-        "packed": packed(*objects),
+        "packed": encode_page(*objects),
         "nodes": [W1.model_dump(), W2.model_dump()],
         "not_ready": ["worker-1"],
         "not_ready_count": 1,

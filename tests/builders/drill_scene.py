@@ -10,11 +10,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from builders.backed_up import CLUSTER, only_backup, rewrite_manifest
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts, status
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import CLUSTER, only_backup, rewrite_manifest
 from holdfast.engine.drills.drill import Runner, run_drill
 from holdfast.etcd.memory import FakeEtcdCluster
 from holdfast.local.etcd_binaries import etcd_binary, etcd_version
@@ -63,7 +63,7 @@ def drill_scene(work_dir: Path, snapshot: bytes | None = None, version: str = ""
 
 
 def snapshot_of(values: Mapping[bytes, bytes]) -> bytes:
-    return signed(etcd_database([put(number, *item) for number, item in enumerate(values.items(), start=2)]))
+    return with_checksum(etcd_database([put(number, *item) for number, item in enumerate(values.items(), start=2)]))
 
 
 def etcd_release(version: str, program: bytes | None = None) -> bytes:

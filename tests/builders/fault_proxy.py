@@ -21,24 +21,24 @@ POLL_S = 0.02  # how often the server checks for shutdown; the default of 0.5 s 
 class HttpFault:
     """A fault that applies to the first `times` requests of `method` whose target contains `target`.
 
-    `act` selects the fault. "answer" returns an S3 error with `headers` instead of forwarding the request. "reset"
+    `action` selects the fault. "answer" returns an S3 error with `headers` instead of forwarding the request. "reset"
     resets the connection halfway through the request body. "cut" drops the second half of the response body. "lose"
     forwards the request, then closes the connection without a response. "flip" flips one bit of the request body.
 
-    `unless` is a lowercase header name and a value that exempt a request, as a bucket policy might require. `having` is
-    a header that a request must have for the fault to apply.
+    `exempt_header` is a lowercase header name and a value that exempt a request, as a bucket policy might require.
+    `required_header` is a header that a request must have for the fault to apply.
     """
 
     method: str
     target: str
-    act: Literal["answer", "reset", "cut", "lose", "flip"]
+    action: Literal["answer", "reset", "cut", "lose", "flip"]
     times: int = 1
     status: int = 503
     code: str = "SlowDown"
-    unless: tuple[str, str] | None = None
-    having: str = ""
+    exempt_header: tuple[str, str] | None = None
+    required_header: str = ""
     headers: tuple[tuple[str, str], ...] = ()
-    met: int = field(default=0)
+    hits: int = field(default=0)
 
 
 @dataclass
@@ -70,11 +70,11 @@ def fault_proxy(
             proxy.requests.append(f"{method} {target}")
             proxy.headers.append(headers)
             for fault in faults:
-                exempt = fault.unless and headers.get(fault.unless[0]) == fault.unless[1]
-                if exempt or (fault.having and fault.having not in headers):
+                exempt = fault.exempt_header and headers.get(fault.exempt_header[0]) == fault.exempt_header[1]
+                if exempt or (fault.required_header and fault.required_header not in headers):
                     continue
-                if fault.method == method and fault.target in target and fault.met < fault.times:
-                    fault.met += 1
+                if fault.method == method and fault.target in target and fault.hits < fault.times:
+                    fault.hits += 1
                     return fault
         return None
 
@@ -113,15 +113,15 @@ class _ProxyHandler(BaseHTTPRequestHandler):
         headers = {name.lower(): value for name, value in self.headers.items()}
         fault = self._matching_fault(self.command, self.path, headers)
         length = int(self.headers.get("Content-Length", 0))
-        if fault is not None and fault.act == "reset":
+        if fault is not None and fault.action == "reset":
             self.rfile.read(length // 2)
             self._reset()
             return
         body = self.rfile.read(length)
-        if fault is not None and fault.act == "answer":
+        if fault is not None and fault.action == "answer":
             self._send_fault(fault)
             return
-        if fault is not None and fault.act == "flip":
+        if fault is not None and fault.action == "flip":
             body = body[:-1] + bytes([body[-1] ^ 1])
         self._forward(body, fault)
 
@@ -151,7 +151,7 @@ class _ProxyHandler(BaseHTTPRequestHandler):
         response = connection.getresponse()
         content = response.read()
         connection.close()
-        if fault is not None and fault.act == "lose":
+        if fault is not None and fault.action == "lose":
             self._reset()
             return
         self.send_response_only(response.status)
@@ -161,7 +161,7 @@ class _ProxyHandler(BaseHTTPRequestHandler):
         length = response.getheader("Content-Length") if self.command == "HEAD" else str(len(content))
         self.send_header("Content-Length", length or "0")
         self.end_headers()
-        if fault is not None and fault.act == "cut":
+        if fault is not None and fault.action == "cut":
             self.wfile.write(content[: len(content) // 2])
             self.wfile.flush()
             self.connection.shutdown(socket.SHUT_RDWR)

@@ -9,7 +9,7 @@ from holdfast.models.backup import BackupEntry, Kind, State
 from holdfast.models.retention import RetentionRule, RetentionSpec
 from holdfast.planning.naming import backup_id
 
-BEGIN = datetime(2026, 1, 1, tzinfo=UTC)
+HISTORY_START = datetime(2026, 1, 1, tzinfo=UTC)
 STATES: tuple[State, ...] = ("unsealed", "sealed", "verified", "damaged")
 KINDS: tuple[Kind, ...] = ("recurring", "manual")
 
@@ -41,10 +41,10 @@ def entry(
 
 
 def every(
-    step: timedelta, times: int, *, begin: datetime = BEGIN, kind: Kind = "recurring", cluster: str = "prod"
+    step: timedelta, times: int, *, start: datetime = HISTORY_START, kind: Kind = "recurring", cluster: str = "prod"
 ) -> list[BackupEntry]:
     """Return verified backups at regular intervals, oldest first."""
-    return [entry(begin + step * number, kind=kind, cluster=cluster) for number in range(times)]
+    return [entry(start + step * number, kind=kind, cluster=cluster) for number in range(times)]
 
 
 def ids(entries: Iterable[BackupEntry]) -> list[str]:
@@ -53,7 +53,7 @@ def ids(entries: Iterable[BackupEntry]) -> list[str]:
 
 def _entry_at(drawn: tuple[int, State, Kind, bool]) -> BackupEntry:
     minutes, state, kind, held = drawn
-    return entry(BEGIN + timedelta(minutes=minutes), state, kind, held=held)
+    return entry(HISTORY_START + timedelta(minutes=minutes), state, kind, held=held)
 
 
 def _unique_by_id(entries: Sequence[BackupEntry]) -> list[BackupEntry]:

@@ -24,11 +24,11 @@ class HoldingProxy:
         self.url = f"https://127.0.0.1:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
 
-    def let_go(self) -> None:
+    def release(self) -> None:
         self._released.set()
 
     def close(self) -> None:
-        self.let_go()
+        self.release()
         self._listener.close()
 
     def _accept(self) -> None:
@@ -53,7 +53,7 @@ class HoldingProxy:
 
 
 @contextlib.contextmanager
-def held(target: str, *, after: int = 1024 * 1024) -> Iterator[HoldingProxy]:
+def holding_proxy(target: str, *, after: int = 1024 * 1024) -> Iterator[HoldingProxy]:
     proxy = HoldingProxy(target, after)
     try:
         yield proxy

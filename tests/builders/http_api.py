@@ -24,7 +24,7 @@ class Context:
 
 
 @dataclass(frozen=True)
-class Answer:
+class HttpResponse:
     status: int
     headers: Mapping[str, str]
     text: str
@@ -67,26 +67,26 @@ class HttpApi:
     services: Services
     caller: str | None = ANNA
     headers: dict[str, str] = field(default_factory=lambda: {"Content-Type": "application/json"})
-    patience: TimeBudget | None = None
+    time_budget: TimeBudget | None = None
 
-    def call(self, method: str, path: str, wish: Any = None, **more: Any) -> Answer:
-        """Send a request. `wish` is the body as a JSON value; pass `body` in `more` for raw text."""
-        body = more.pop("body", None) if wish is None else json.dumps(wish)
+    def call(self, method: str, path: str, payload: Any = None, **more: Any) -> HttpResponse:
+        """Send a request. `payload` is the body as a JSON value; pass `body` in `more` for raw text."""
+        body = more.pop("body", None) if payload is None else json.dumps(payload)
         headers = self.headers | more.pop("headers", {})
         return self.send(event_of(method, path, body=body, headers=headers, caller=self.caller, **more))
 
-    def send(self, event: dict[str, Any]) -> Answer:
-        budget = self.patience or TimeBudget(sleep=lambda _: None)
+    def send(self, event: dict[str, Any]) -> HttpResponse:
+        budget = self.time_budget or TimeBudget(sleep=lambda _: None)
         response = respond(event, Context(), self.services, budget)  # type: ignore[arg-type]
         headers = {name: str(value) for name, value in (response.get("headers") or {}).items()}
         headers |= {name: ", ".join(values) for name, values in (response.get("multiValueHeaders") or {}).items()}
-        return Answer(response["statusCode"], headers, response["body"])
+        return HttpResponse(response["statusCode"], headers, response["body"])
 
-    def get(self, path: str, **query: str) -> Answer:
+    def get(self, path: str, **query: str) -> HttpResponse:
         return self.call("GET", path, query={name: [value] for name, value in query.items()})
 
-    def post(self, path: str, wish: Any = None, *, key: str = "") -> Answer:
-        return self.call("POST", path, wish, headers={"Idempotency-Key": key} if key else {})
+    def post(self, path: str, payload: Any = None, *, key: str = "") -> HttpResponse:
+        return self.call("POST", path, payload, headers={"Idempotency-Key": key} if key else {})
 
 
 def wsgi(

@@ -10,7 +10,7 @@ import boto3
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 
-from builders.http_api import Answer
+from builders.http_api import HttpResponse
 
 
 @dataclass(frozen=True)
@@ -20,13 +20,13 @@ class HttpClient:
     address: str
     session: boto3.Session | None = None
 
-    def get(self, path: str) -> Answer:
+    def get(self, path: str) -> HttpResponse:
         return self._send("GET", path, None, {})
 
-    def post(self, path: str, wish: Any = None, *, key: str = "") -> Answer:
-        return self._send("POST", path, wish, {"Idempotency-Key": key} if key else {})
+    def post(self, path: str, payload: Any = None, *, key: str = "") -> HttpResponse:
+        return self._send("POST", path, payload, {"Idempotency-Key": key} if key else {})
 
-    def _send(self, method: str, path: str, payload: Any, headers: dict[str, str]) -> Answer:
+    def _send(self, method: str, path: str, payload: Any, headers: dict[str, str]) -> HttpResponse:
         body = b"" if payload is None else json.dumps(payload).encode()
         headers = {"Content-Type": "application/json", **headers}
         request = AWSRequest(method, self.address + path, headers=headers, data=body)
@@ -41,4 +41,4 @@ class HttpClient:
         except urllib.error.HTTPError as error:
             response = error
         with response:
-            return Answer(response.status, dict(response.headers.items()), response.read().decode())
+            return HttpResponse(response.status, dict(response.headers.items()), response.read().decode())

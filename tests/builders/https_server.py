@@ -20,12 +20,12 @@ class _Server(ThreadingHTTPServer):
 
 
 @contextmanager
-def https_server(handler: Callable[..., Any], own: KeyPair, address: str = "127.0.0.1") -> Iterator[int]:
+def https_server(handler: Callable[..., Any], key_pair: KeyPair, address: str = "127.0.0.1") -> Iterator[int]:
     """Serve until the block ends, and yield the port."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     with tempfile.TemporaryDirectory() as folder:
         pem = Path(folder) / "own.pem"
-        pem.write_text(f"{own.certificate}\n{own.key}\n")
+        pem.write_text(f"{key_pair.certificate}\n{key_pair.key}\n")
         context.load_cert_chain(pem)
     server = _Server((address, 0), handler)
     # Each connection does its handshake in its own thread, so a hanging client does not block others.

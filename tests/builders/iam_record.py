@@ -34,7 +34,7 @@ class Grant:
 
 
 @dataclass(frozen=True)
-class Seen:
+class GrantUsage:
     """The calls on one stack. `denied` holds lines of the IAM log, and `failed` counts the tests failed so far."""
 
     used: frozenset[Grant]
@@ -50,28 +50,28 @@ class Records:
     session: pytest.Session
 
     @contextmanager
-    def of(self, name: str) -> Iterator[None]:
+    def ensure_record(self, name: str) -> Iterator[None]:
         """Ensure that a record exists afterwards, even if the stack did not start: another worker may wait for it."""
         try:
             yield
         finally:
             if self.read(name) is None:
-                self._write(name, Seen(frozenset(), (), failed=1))
+                self._write(name, GrantUsage(frozenset(), (), failed=1))
 
-    def keep(self, name: str, info: StackInfo, iam_log: Path) -> None:
+    def save(self, name: str, info: StackInfo, iam_log: Path) -> None:
         """Save the stack's record. Call this before the stack shuts down."""
-        self._write(name, replace(seen_on(info, iam_log), failed=self.session.testsfailed))
+        self._write(name, replace(grant_usage(info, iam_log), failed=self.session.testsfailed))
 
-    def _write(self, name: str, usage: Seen) -> None:
+    def _write(self, name: str, usage: GrantUsage) -> None:
         temporary = self._file(name).with_suffix(".part")
         temporary.write_text(json.dumps([[astuple(each) for each in usage.used], usage.denied, usage.failed]))
         temporary.rename(self._file(name))
 
-    def read(self, name: str) -> Seen | None:
+    def read(self, name: str) -> GrantUsage | None:
         if not self._file(name).exists():
             return None
         used, denied, failed = json.loads(self._file(name).read_text())
-        return Seen(frozenset(Grant(*each) for each in used), tuple(denied), failed)
+        return GrantUsage(frozenset(Grant(*each) for each in used), tuple(denied), failed)
 
     def _file(self, name: str) -> Path:
         return self.folder / f"calls on {name}.json"
@@ -87,7 +87,7 @@ def grants() -> frozenset[Grant]:
     )
 
 
-def seen_on(info: StackInfo, iam_log: Path) -> Seen:
+def grant_usage(info: StackInfo, iam_log: Path) -> GrantUsage:
     lines = [json.loads(line) for line in iam_log.read_text().splitlines()]
     calls = [line for line in lines if line["session"] != TRIAL]
     allowed = {(each["role"], each["action"], each["resource"]) for each in calls if each["decision"] == "allowed"}
@@ -101,7 +101,7 @@ def seen_on(info: StackInfo, iam_log: Path) -> Seen:
             for caller, called_action, target in allowed
         )
     }
-    return Seen(frozenset(used), tuple(each for each in calls if each["decision"] != "allowed"))
+    return GrantUsage(frozenset(used), tuple(each for each in calls if each["decision"] != "allowed"))
 
 
 class _DeployedPolicies:

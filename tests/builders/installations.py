@@ -75,8 +75,8 @@ def outputs(**changes: str) -> dict[str, str]:
     return {name: known.get(name, name) for name in unconditional} | {"Release": RELEASE} | changes
 
 
-def network(*, way_out: str = "nat-1", endpoints: tuple[VpcEndpoint, ...] = ()) -> Network:
-    table = RouteTable(table="rtb-1", main=True, default_route=way_out)
+def network(*, default_route: str = "nat-1", endpoints: tuple[VpcEndpoint, ...] = ()) -> Network:
+    table = RouteTable(table="rtb-1", main=True, default_route=default_route)
     return Network(vpc="vpc-1", subnets=("subnet-1",), route_tables=(table,), endpoints=endpoints)
 
 

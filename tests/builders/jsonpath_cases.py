@@ -71,7 +71,7 @@ CASES = {
     "{..taints[*].key}": "x y",
 }
 
-REFUSED = {
+ERROR_CASES = {
     "{.items[7].kind}": "array index out of bounds: index 7, length 2",
     "{.items[1].spec.list[0]}": "array index out of bounds: index 0, length 0",
     "{.items[0": "unterminated array",

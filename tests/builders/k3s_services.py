@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from builders.node import need_nodes
+from builders.node import require_nodes
 from builders.node_services import NodeServices, Scene, spec_over_ssh
 from builders.real_etcd import small_snapshot
 from builders.s3_server import s3_server
@@ -24,7 +24,7 @@ class K3sScene(Scene):
         return spec_over_ssh(self.product, self.cluster.nodes)
 
     def services(self, *, node_url: str = "", **changes: Any) -> NodeServices:
-        services = NodeServices().at(self.url, node_url)
+        services = NodeServices().with_s3(self.url, node_url)
         services.clusters.put(self.spec().model_copy(update=changes), replace=True)
         return services
 
@@ -39,7 +39,7 @@ def k3s_scene(
     form: ConfigStyle = "file",
     release: str = "",
 ) -> Iterator[K3sScene]:
-    need_nodes()
+    require_nodes()
     database = small_snapshot()
     with (
         s3_server() as url,

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from builders.node import need_nodes
+from builders.node import require_nodes
 from builders.real_etcd import small_snapshot
 from builders.ssh_keys import CLIENT
 from holdfast.local.machines.kubeadm import DATA, KubeadmCluster, kubeadm_machines
@@ -22,7 +22,7 @@ def kubeadm_cluster(
 
     `options` go to KubeadmMachine. With api=True, each node runs a stand-in API server.
     """
-    need_nodes()
+    require_nodes()
     database = small_snapshot()
     with kubeadm_machines(folder, database, CLIENT.public, members, encryption=encryption, **options) as cluster:
         yield cluster

@@ -19,7 +19,7 @@ from urllib.parse import parse_qs, urlsplit
 
 from builders import kubernetes_streams as streams
 from builders.https_server import https_server
-from builders.kubernetes_state import TOKEN, KubernetesApiServer, Object, Refusal
+from builders.kubernetes_state import TOKEN, KubernetesApiServer, Object, StatusError
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -45,9 +45,9 @@ class _Handler(BaseHTTPRequestHandler):
         self.api.bodies.append(body.decode())
         try:
             if self.headers.get("Authorization") != f"Bearer {TOKEN}":
-                raise Refusal(401, "Unauthorized", "Unauthorized")
+                raise StatusError(401, "Unauthorized", "Unauthorized")
             response = self._route(verb, json.loads(body or b"{}"))
-        except Refusal as refusal:
+        except StatusError as refusal:
             status = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure"}
             self._send(
                 refusal.code, status | {"message": refusal.message, "reason": refusal.reason, "code": refusal.code}
@@ -62,27 +62,29 @@ class _Handler(BaseHTTPRequestHandler):
         segments = url.path.split("/")[3:]
         if segments[0] == "nodes":
             name = segments[1] if len(segments) > 1 else ""
-            self.api.allow(verb if name else "list", "nodes", name)
+            self.api.authorize(verb if name else "list", "nodes", name)
             label = (query.get("labelSelector") or [""])[0]
             nodes = [] if name else [each for each in map(self.api.node, self.api.enter) if label in _labels(each)]
             return self.api.node(name) if name else _list("NodeList", nodes)
         name, subresource = (*segments[3:], "", "")[:2]
         if subresource:
-            self.api.allow(verb, f"pods/{subresource}", name)
+            self.api.authorize(verb, f"pods/{subresource}", name)
             self._upgrade(name, subresource, query)
             return None
-        self.api.allow("list" if verb == "get" and not name else verb, "pods", name)
+        self.api.authorize("list" if verb == "get" and not name else verb, "pods", name)
         if verb == "create":
             return self.api.create(body)
         if verb == "delete":
             return self.api.delete(name, (body.get("preconditions") or {}).get("uid", ""))
         return (
-            self.api.look(name) if name else _list("PodList", self.api.listed((query.get("labelSelector") or [""])[0]))
+            self.api.read_pod(name)
+            if name
+            else _list("PodList", self.api.list_pods((query.get("labelSelector") or [""])[0]))
         )
 
     def _upgrade(self, name: str, subresource: str, query: dict[str, list[str]]) -> None:
         if "websocket" not in self.headers.get("Upgrade", ""):
-            raise Refusal(400, "BadRequest", "Upgrade request required")
+            raise StatusError(400, "BadRequest", "Upgrade request required")
         if self.headers.get("Accept"):
             self._send(406, {}, b"406: Not Acceptable\n")
             return

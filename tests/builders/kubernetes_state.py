@@ -15,7 +15,7 @@ from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import KubernetesAccess
 
 type Object = dict[str, Any]
-type Right = tuple[str, str]
+type Permission = tuple[str, str]
 
 TOKEN = "sha256~what-openshift-calls-a-token"
 _NODE_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -23,7 +23,7 @@ _MARK = "HOLDFAST_TEST_POD"
 
 
 @dataclass
-class Refusal(Exception):  # noqa: N818 # sent to the client as a Status object
+class StatusError(Exception):  # sent to the client as a Status object
     code: int
     reason: str
     message: str
@@ -33,12 +33,12 @@ class Refusal(Exception):  # noqa: N818 # sent to the client as a Status object
 class KubernetesApiServer:
     """The double's pods, nodes and permissions.
 
-    `rights` holds the (verb, resource) pairs granted to the token's user, or None to allow everything. `enter` maps
-    each node to the argv prefix that runs a command on it (builders/node.py). `labels` apply to every node.
+    `permissions` holds the (verb, resource) pairs granted to the token's user, or None to allow everything. `enter`
+    maps each node to the argv prefix that runs a command on it (builders/node.py). `labels` apply to every node.
     """
 
     enter: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    rights: set[Right] | None = None
+    permissions: set[Permission] | None = None
     refuse_pods: str = ""
     waiting: dict[str, str] = field(default_factory=dict)  # image -> reason why its pods do not start
     not_ready: set[str] = field(default_factory=set)
@@ -96,7 +96,7 @@ class KubernetesApiServer:
                 state = {"terminated": {"exitCode": exit_code, "reason": "Error"}}
                 pod["status"]["containerStatuses"] = [{"name": "node", "state": state}]
 
-    def listed(self, labels: str) -> list[Object]:
+    def list_pods(self, labels: str) -> list[Object]:
         selector = dict(each.split("=") for each in labels.split(",") if each)
         with self._lock:
             pods = [pod for pod in self._pods.values() if selector.items() <= pod["metadata"]["labels"].items()]
@@ -105,7 +105,7 @@ class KubernetesApiServer:
                     del self._pods[pod["metadata"]["name"]]
             return [json.loads(json.dumps(pod)) for pod in pods]
 
-    def look(self, name: str) -> Object:
+    def read_pod(self, name: str) -> Object:
         """Return a pod's current state, then advance it to the next state."""
         with self._lock:
             pod = self._pod(name)
@@ -125,23 +125,23 @@ class KubernetesApiServer:
         name = pod["metadata"]["name"]
         with self._lock:
             if self.refuse_pods:
-                raise Refusal(403, "Forbidden", f'pods "{name}" is forbidden: {self.refuse_pods}')
+                raise StatusError(403, "Forbidden", f'pods "{name}" is forbidden: {self.refuse_pods}')
             if name in self._pods:
-                raise Refusal(409, "AlreadyExists", f'pods "{name}" already exists')
+                raise StatusError(409, "AlreadyExists", f'pods "{name}" already exists')
             return self._add(pod, running=False)
 
     def delete(self, name: str, uid: str) -> Object:
         with self._lock:
             pod = self._pod(name)
             if uid and uid != pod["metadata"]["uid"]:
-                raise Refusal(409, "Conflict", f"Precondition failed: UID in precondition: {uid}")
+                raise StatusError(409, "Conflict", f"Precondition failed: UID in precondition: {uid}")
             self._kill(pod)
             pod["metadata"]["deletionTimestamp"] = _now()
             return pod
 
     def node(self, name: str) -> Object:
         if name not in self.enter:
-            raise Refusal(404, "NotFound", f'nodes "{name}" not found')
+            raise StatusError(404, "NotFound", f'nodes "{name}" not found')
         status = "Unknown" if name in self.not_ready else "True"
         # `names` is null, as on real nodes with a dangling image. The official client's models reject that.
         images = [{"names": None, "sizeBytes": 1}]
@@ -151,22 +151,22 @@ class KubernetesApiServer:
             "status": {"conditions": conditions, "images": images},
         }
 
-    def allow(self, verb: str, resource: str, name: str = "") -> None:
-        if self.rights is None or (verb, resource) in self.rights:
+    def authorize(self, verb: str, resource: str, name: str = "") -> None:
+        if self.permissions is None or (verb, resource) in self.permissions:
             return
         scope = "at the cluster scope" if resource == "nodes" else 'in the namespace "kube-system"'
         subject = f'{resource.split("/")[0]} "{name}"' if name else resource
         message = (
             f'User "system:serviceaccount:default:backup" cannot {verb} resource "{resource}" in API group "" {scope}'
         )
-        raise Refusal(403, "Forbidden", f"{subject} is forbidden: {message}")
+        raise StatusError(403, "Forbidden", f"{subject} is forbidden: {message}")
 
     def command(self, name: str, argv: list[str]) -> tuple[list[str], str]:
         """Return the argv and PATH for an exec. Like the kubelet, refuse if the pod is not running."""
         with self._lock:
             pod = self._pod(name)
             if pod["status"]["phase"] != "Running" or "deletionTimestamp" in pod["metadata"]:
-                raise Refusal(500, "InternalError", f'unable to upgrade connection: container not found ("{name}")')
+                raise StatusError(500, "InternalError", f'unable to upgrade connection: container not found ("{name}")')
         if argv[:2] == ["chroot", "/host"]:
             mark = f"{_MARK}={pod['metadata']['uid']}"
             return [*self.enter[pod["spec"]["nodeName"]], "env", "-C", "/", mark, *argv[2:]], os.environ["PATH"]
@@ -177,7 +177,7 @@ class KubernetesApiServer:
 
     def _pod(self, name: str) -> Object:
         if name not in self._pods:
-            raise Refusal(404, "NotFound", f'pods "{name}" not found')
+            raise StatusError(404, "NotFound", f'pods "{name}" not found')
         return self._pods[name]
 
     def _add(self, pod: Object, *, running: bool) -> Object:

@@ -31,8 +31,8 @@ def accept(key: str) -> bytes:
 
 
 class Stream:
-    def __init__(self, opened: ssl.SSLSocket) -> None:
-        self._socket = opened
+    def __init__(self, connection: ssl.SSLSocket) -> None:
+        self._socket = connection
         self._protocol = Protocol(SERVER, state=OPEN, max_size=None)
 
     def send(self, channel: int, data: bytes) -> None:

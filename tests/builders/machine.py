@@ -24,9 +24,9 @@ from holdfast.handler import classify_error, for_step_functions
 from holdfast.models.run import BackupRequest, BackupState, CaughtError, FailedEvent, Outcome, Verification
 from holdfast.planning.naming import scheduled_run_id
 
-ATTEMPTS = 4
+MAX_ATTEMPTS = 4
 # The real machine can poll about 350 times in its 6,600 seconds, but no test needs that many.
-LOOKS = 200
+MAX_POLLS = 200
 PHASES = ("Started", "Snapshot", "Secrets", "Seal", "Verify", "Lock", "Retain", "Finished")
 
 
@@ -74,12 +74,12 @@ class BackupMachine:
 
     def _wait(self, seconds: int) -> None:
         self.waits += 1
-        assert self.waits < LOOKS, "the machine never stops waiting"
+        assert self.waits < MAX_POLLS, "the machine never stops waiting"
         self.on_wait(seconds)
 
     def _run_with_retries(self, phase: str, request: BackupRequest, name: str, started_at: datetime) -> Any:
         input_state = self.state
-        for attempt in range(1, ATTEMPTS + 1):
+        for attempt in range(1, MAX_ATTEMPTS + 1):
             try:
                 self.on_phase(phase)
                 for _ in range(2 if self.repeat else 1):
@@ -88,7 +88,7 @@ class BackupMachine:
                 return result
             except Exception as error:
                 classified = classify_error(error)
-                if not isinstance(classified, TransientError) or attempt == ATTEMPTS:
+                if not isinstance(classified, TransientError) or attempt == MAX_ATTEMPTS:
                     raise for_step_functions(classified, phase) from error
         raise AssertionError("every attempt returns or raises")
 

@@ -23,7 +23,7 @@ from holdfast.local.pki import issue_ca
 from holdfast.testbed.child import kill_with_parent_argv
 
 PROGRAM = PROJECT / ".tools" / "minio" / "bin" / "minio"
-START_S = 60.0
+START_TIMEOUT_S = 60.0
 
 
 class MinioError(RuntimeError):
@@ -72,7 +72,7 @@ def minio_site(folder: Path) -> Iterator[Site]:
 
 def _wait_until_ready(server: "subprocess.Popen[bytes]", url: str, ca: str, output: Path) -> None:
     tls_context = ssl.create_default_context(cadata=ca)
-    deadline, last_error = time.monotonic() + START_S, OSError("no request was sent")
+    deadline, last_error = time.monotonic() + START_TIMEOUT_S, OSError("no request was sent")
     while time.monotonic() < deadline:
         if server.poll() is not None:
             raise MinioError(f"MinIO exited: {output.read_text()[-2000:]}")
@@ -83,4 +83,4 @@ def _wait_until_ready(server: "subprocess.Popen[bytes]", url: str, ca: str, outp
             time.sleep(0.05)
         else:
             return
-    raise MinioError(f"{url} was not ready within {START_S:.0f} s: {last_error}")
+    raise MinioError(f"{url} was not ready within {START_TIMEOUT_S:.0f} s: {last_error}")

@@ -46,7 +46,7 @@ def create_table(dynamodb: Any) -> None:
     )
 
 
-class OneCallAtATime:
+class SerializedClient:
     """A client that serializes its calls. DynamoDB applies writes to an item atomically, but moto does not lock."""
 
     def __init__(self, client: Any) -> None:
@@ -65,7 +65,7 @@ class OneCallAtATime:
         return call
 
 
-class AnswersWith:
+class FailingClient:
     """A client that fails every call with one AWS error, for codes that moto never returns."""
 
     def __init__(self, client: Any, code: str, status: int = 400, message: str = "on demand") -> None:

@@ -11,10 +11,10 @@ from builders.ssh_keys import CLIENT
 from holdfast.local.machines.machine import USER, Machine, Sudo
 from holdfast.local.machines.machine import why_no_machines as why_no_nodes
 
-__all__ = ["USER", "Node", "Sudo", "need_nodes", "node_behind_jump_host", "why_no_nodes"]
+__all__ = ["USER", "Node", "Sudo", "node_behind_jump_host", "require_nodes", "why_no_nodes"]
 
 
-def need_nodes() -> None:
+def require_nodes() -> None:
     if why := why_no_nodes():
         pytest.skip(why)
 
@@ -23,7 +23,7 @@ class Node(Machine):
     """A machine that runs inside `with Node(folder, "n1") as node:`."""
 
     def __init__(self, folder: Path, name: str, **options: Any) -> None:
-        need_nodes()
+        require_nodes()
         super().__init__(folder, name, CLIENT.public, **options)
 
 

@@ -40,7 +40,7 @@ def survey(number: int, **changes: Any) -> NodeSurvey:
     return defaults.model_copy(update=changes)
 
 
-def without(*tools: str) -> dict[str, str]:
+def tools_without(*tools: str) -> dict[str, str]:
     return {name: version for name, version in TOOLS.items() if name not in tools}
 
 

@@ -44,7 +44,7 @@ def spec_over_ssh(driver: str, machines: Sequence[Machine], **changes: Any) -> C
 class NodeServices(MemoryServices):
     """Keeps objects on a real S3 server and everything else in memory, and uses the real clock."""
 
-    def at(self, url: str, node_url: str = "") -> "NodeServices":
+    def with_s3(self, url: str, node_url: str = "") -> "NodeServices":
         """Use the S3 server at `url`. Nodes reach it at `node_url`, which lets a test break it for nodes only."""
         client = client_of(url, checksums="none")
         self._client, self._buckets = client, (new_bucket(client, versioned=True), new_bucket(client, versioned=True))
@@ -81,10 +81,10 @@ class NodeServices(MemoryServices):
 
         return transport
 
-    def stored(self, bucket: int = 0) -> list[str]:
+    def stored_keys(self, bucket: int = 0) -> list[str]:
         return [entry.key for entry in S3Bucket(self._client, self._buckets[bucket]).list("")]
 
-    def unfinished(self) -> list[str]:
+    def unfinished_uploads(self) -> list[str]:
         return unfinished_uploads(self._client, self._buckets[0])
 
 
@@ -105,7 +105,7 @@ class Scene:
     url: str
 
     def services(self, *, node_url: str = "", **changes: Any) -> NodeServices:
-        services = NodeServices().at(self.url, node_url)
+        services = NodeServices().with_s3(self.url, node_url)
         services.clusters.put(ssh_spec(self.cluster, **changes), replace=True)
         return services
 

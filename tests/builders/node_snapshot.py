@@ -35,7 +35,7 @@ def presigned(client: Any, operation: str, **parameters: Any) -> str:
 
 
 @dataclass
-class WaitingUpload:
+class PendingUpload:
     """A multipart upload with its list of presigned URLs, as engine/backups/node_snapshot.py creates them."""
 
     client: Any
@@ -87,7 +87,7 @@ class SnapshotNode:
     def data(self) -> Path:
         return self.folder / "data"
 
-    def saved(self) -> dict[str, Any]:
+    def saved_file_values(self) -> dict[str, Any]:
         """Return values that upload a small saved file, which is faster for tests that do not need etcd."""
         self.data.mkdir(exist_ok=True)
         body = bytes(128 * 512)
@@ -97,7 +97,7 @@ class SnapshotNode:
 
     def program(
         self,
-        upload: WaitingUpload,
+        upload: PendingUpload,
         *,
         without: tuple[str, ...] = (),
         stubs: dict[str, str] | None = None,
@@ -122,22 +122,22 @@ class SnapshotNode:
         )
 
 
-def saving_until(go: Path) -> dict[str, str]:
-    """Return a crictl stub that blocks `snapshot save` until the file `go` exists."""
+def blocking_crictl(release_file: Path) -> dict[str, str]:
+    """Return a crictl stub that blocks `snapshot save` until the file `release_file` exists."""
     script = f"""exec_etcdctl() {{
-case "$*" in *" snapshot save "*) until [ -e {go} ]; do sleep 0.1; done ;; esac
+case "$*" in *" snapshot save "*) until [ -e {release_file} ]; do sleep 0.1; done ;; esac
 exec {etcd_binary("etcdctl")} "$@"
 }}
 """
     return {"crictl": script + CRICTL.replace("exec {etcdctl}", "exec_etcdctl")}
 
 
-def list_requests(proxy: FaultProxy) -> int:
+def count_list_requests(proxy: FaultProxy) -> int:
     """Return how often the node has fetched the URL list."""
     return sum(each.startswith("GET") and "upload.txt" in each for each in proxy.requests)
 
 
 def wait_for_list_refresh(proxy: FaultProxy) -> None:
     """Wait until the node has fetched the current list. This takes two requests, as one may already be in flight."""
-    before = list_requests(proxy)
-    wait_for(lambda: list_requests(proxy) >= before + 2, "two more requests for the URL list")
+    before = count_list_requests(proxy)
+    wait_for(lambda: count_list_requests(proxy) >= before + 2, "two more requests for the URL list")

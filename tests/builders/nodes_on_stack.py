@@ -40,7 +40,7 @@ PARAMETERS = {
 }
 RECORD = "nodes"
 # Text that must never be logged or stored: private keys, presigned URLs and the script variables that carry them.
-NEEDLES = ("X-Amz-Signature=", "PRIVATE KEY-----", "plan_url='http", "bundle_url='http", "snapshot_url='http")
+SECRET_MARKERS = ("X-Amz-Signature=", "PRIVATE KEY-----", "plan_url='http", "bundle_url='http", "snapshot_url='http")
 
 
 @dataclass
@@ -57,44 +57,50 @@ class Site:
     def client(self, service: str) -> Any:
         return client_on(self.info, service)
 
-    def spec(self, way: str) -> ClusterSpec:
+    def spec(self, transport_kind: str) -> ClusterSpec:
         members = self.cluster.nodes
         ssh_nodes = [{"name": each.name, **_host(each)} for each in members]
         ssh = {"kind": "ssh", "user": "core", "credentials": SECRET, "nodes": ssh_nodes, "jump": _host(self.jump)}
         ssm = {"kind": "ssm", "nodes": [{"name": each.name, "instance": _instance(each)} for each in members]}
-        transport = ssh if way == "ssh" else ssm
-        return ClusterSpec.model_validate({"id": f"nodes-{way}", "driver": "kubeadm", "transport": transport})
+        transport = ssh if transport_kind == "ssh" else ssm
+        return ClusterSpec.model_validate(
+            {"id": f"nodes-{transport_kind}", "driver": "kubeadm", "transport": transport}
+        )
 
-    def backup(self, way: str) -> dict[str, Any]:
+    def backup(self, transport_kind: str) -> dict[str, Any]:
         """Run a backup while recording command lines, and return the description of its finished execution."""
-        spec = self.spec(way)
+        spec = self.spec(transport_kind)
         apply_cluster(self.services, spec, replace=True)
-        with self.watched():
-            return self.end_of(self.start("StateMachineArn", {"cluster": spec.id}))
+        with self.record_command_lines():
+            return self.wait_for_execution(self.start("StateMachineArn", {"cluster": spec.id}))
 
-    def start(self, machine: str, given: dict[str, Any], name: str = "") -> str:
+    def start(self, machine: str, payload: dict[str, Any], name: str = "") -> str:
         """Start an execution as the console does, and return its ARN. `machine` names the stack output to use."""
         started = self.client("stepfunctions").start_execution(
-            stateMachineArn=self.info.outputs[machine], name=name or f"console-{uuid.uuid4()}", input=json.dumps(given)
+            stateMachineArn=self.info.outputs[machine],
+            name=name or f"console-{uuid.uuid4()}",
+            input=json.dumps(payload),
         )
         return str(started["executionArn"])
 
     def backup_arn(self, run: str) -> str:
         return f"{self.info.outputs['StateMachineArn'].replace(':stateMachine:', ':execution:')}:{run}"
 
-    def end_of(self, execution: str, within_s: float = DEADLINE_S) -> dict[str, Any]:
+    def wait_for_execution(self, execution: str, timeout_s: float = DEADLINE_S) -> dict[str, Any]:
         def ended() -> dict[str, Any] | None:
             described = self.client("stepfunctions").describe_execution(executionArn=execution)
             return None if described["status"] == "RUNNING" else dict(described)
 
-        return wait_for(ended, f"the end of {execution}", within_s)
+        return wait_for(ended, f"the end of {execution}", timeout_s)
 
-    def manifest(self, ended: dict[str, Any], way: str) -> Manifest:
-        assert ended["status"] == "SUCCEEDED", ended.get("cause")
-        return load_manifest(self.services.reader, f"nodes-{way}", json.loads(ended["output"])["backup_id"])[0]
+    def manifest(self, execution: dict[str, Any], transport_kind: str) -> Manifest:
+        assert execution["status"] == "SUCCEEDED", execution.get("cause")
+        return load_manifest(
+            self.services.reader, f"nodes-{transport_kind}", json.loads(execution["output"])["backup_id"]
+        )[0]
 
     @contextmanager
-    def watched(self) -> Iterator[None]:
+    def record_command_lines(self) -> Iterator[None]:
         stop = threading.Event()
 
         def watch() -> None:
@@ -123,7 +129,7 @@ def nodes_on_stack(folder: Path, records: Records) -> Iterator[Site]:
     """Start the stack and two nodes, each with a stand-in API server. The demo covers three nodes on the stack."""
     home = embedded.home(folder / "product", TEMPLATE)
     with (
-        records.of(RECORD),
+        records.ensure_record(RECORD),
         kubeadm_cluster(folder, 2, encryption=True, api=True) as cluster,
         Node(folder, "jump", forwarding=True, sudo="none") as jump,
     ):
@@ -139,7 +145,7 @@ def nodes_on_stack(folder: Path, records: Records) -> Iterator[Site]:
                 KmsKeyId=info.outputs["SecretsKeyArn"],
             )
             yield site
-            records.keep(RECORD, info, home.iam_log)
+            records.save(RECORD, info, home.iam_log)
         finally:
             stack.down(home)
 

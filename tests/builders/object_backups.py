@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any, Self
 
-from builders.backed_up import CLUSTER, rewrite_manifest
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
+from builders.single_backup import CLUSTER, rewrite_manifest
 from builders.stored_objects import DATA
 from holdfast.engine.backups.unpacking import decompress
 from holdfast.errors import PermanentError
@@ -44,7 +44,7 @@ def config_map(revision: int, name: str, namespace: str = "shop", **fields: Any)
 
 
 def snapshot_of(*records: tuple[bytes, bytes]) -> bytes:
-    return signed(etcd_database(sorted(records)))
+    return with_checksum(etcd_database(sorted(records)))
 
 
 def add_bundles(services: MemoryServices, backup: str, **nodes: Mapping[str, bytes]) -> None:

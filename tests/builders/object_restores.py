@@ -8,12 +8,12 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from builders.backed_up import CLUSTER
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.live_cluster import MemoryApiServer, Object, live_cluster, plural
 from builders.machine import BackupMachine
-from builders.restore_machine import ChangeMachine, approved
+from builders.restore_machine import ChangeMachine, approve_plan
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import CLUSTER
 from builders.stored_objects import SNAPSHOT, api_objects
 from holdfast.engine.backups.inspect import unpack_stream
 from holdfast.engine.object_restore.results import results_of
@@ -46,11 +46,11 @@ class ObjectScene:
     def restore(self, *, before_approval: Callable[[], object] = lambda: None, **selection: Any) -> Outcome:
         def approve(services: Services, run: ChangeRun) -> None:
             before_approval()
-            approved(services, run)
+            approve_plan(services, run)
 
         return self.execute(self.request(**selection), approve)
 
-    def execute(self, request: ChangeRequest, approve: Callable[[Services, ChangeRun], None] = approved) -> Outcome:
+    def execute(self, request: ChangeRequest, approve: Callable[[Services, ChangeRun], None] = approve_plan) -> Outcome:
         self.runs += 1
         machine = ChangeMachine(self.services, on_wait=self._wait, approve=approve)
         return machine.execute(f"objects-{self.runs}", request)
@@ -82,15 +82,15 @@ def sample_scene(snapshot: Path = SNAPSHOT) -> ObjectScene:
 
 def scene_with(*objects: Object, values: Mapping[str, bytes] = {}) -> ObjectScene:
     """Return a backup of these objects and raw `values`. The cluster serves their kinds, and has only namespaces."""
-    namespaces = [stored("v1", "Namespace", name, namespace="") for name in ("default", "shop")]
+    namespaces = [stored_object("v1", "Namespace", name, namespace="") for name in ("default", "shop")]
     keys = {_etcd_key(each): json.dumps(each).encode() for each in (*namespaces, *objects)} | dict(values)
     records = [put(revision, key.encode(), value) for revision, (key, value) in enumerate(keys.items(), start=2)]
-    scene = _scene(signed(etcd_database(records)), (*namespaces, *objects))
+    scene = _scene(with_checksum(etcd_database(records)), (*namespaces, *objects))
     scene.api.objects = {key: each for key, each in scene.api.objects.items() if key[0] == "Namespace"}
     return scene
 
 
-def stored(api_version: str, kind: str, name: str, *, namespace: str = "shop", **fields: Any) -> Object:
+def stored_object(api_version: str, kind: str, name: str, *, namespace: str = "shop", **fields: Any) -> Object:
     metadata = {"name": name, "uid": f"old-{name}", "resourceVersion": "1"} | fields.pop("metadata", {})
     metadata |= {"namespace": namespace} if namespace else {}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}

@@ -22,14 +22,14 @@ from holdfast.local.pki import CertificateAuthority, issue_ca
 
 PREFIX = "/kubernetes.io"
 # The argv prefix that runs the `oc` double.
-OUR_OC = (
+FAKE_OC = (
     *("env", f"PYTHONPATH={Path(__file__).parents[1]}:{Path(holdfast.__file__).parents[1]}", sys.executable, "-S"),
     *("-c", "from doubles.served import call; call()", f"{tempfile.gettempdir()}/oc-{os.getpid()}", "oc.__main__"),
 )
 
 
 @dataclass(frozen=True)
-class Answer:
+class ClientResult:
     """The result of a client command."""
 
     stdout: str
@@ -41,27 +41,27 @@ class Answer:
 class OpenShiftApi:
     """An API server.
 
-    `kubeconfig` is for an administrator, and `nobody` for a user without permissions. `etcd` holds the objects, and is
-    None if tests cannot access it.
+    `kubeconfig` is for an administrator, and `unprivileged_kubeconfig` for a user without permissions. `etcd` holds the
+    objects, and is None if tests cannot access it.
     """
 
     kubeconfig: Path
-    nobody: Path
+    unprivileged_kubeconfig: Path
     etcd: LocalEtcd | None = None
 
     @property
     def api(self) -> Api:
-        return Api.of(str(self.kubeconfig), timeout_s=20)
+        return Api.from_kubeconfig(str(self.kubeconfig), timeout_s=20)
 
-    def oc(self, *words: str, text: str = "", client: tuple[str, ...] = ()) -> Answer:
+    def oc(self, *arguments: str, stdin: str = "", client: tuple[str, ...] = ()) -> ClientResult:
         """Run `oc`, or `client`, another program that takes the same arguments."""
-        program = client or OUR_OC
-        return run([*program, f"--kubeconfig={self.kubeconfig}", *words], text)
+        program = client or FAKE_OC
+        return run([*program, f"--kubeconfig={self.kubeconfig}", *arguments], stdin)
 
 
-def run(command: list[str], text: str = "") -> Answer:
-    result = subprocess.run(command, input=text, capture_output=True, text=True, timeout=60, check=False)
-    return Answer(result.stdout, result.stderr, result.returncode)
+def run(command: list[str], stdin: str = "") -> ClientResult:
+    result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=60, check=False)
+    return ClientResult(result.stdout, result.stderr, result.returncode)
 
 
 @contextmanager

@@ -19,14 +19,14 @@ from cryptography.x509.oid import NameOID
 
 from builders.openshift_api import OpenShiftApi
 from doubles.oc.client import Object
-from doubles.oc.failures import RefusedError
+from doubles.oc.failures import ApiStatusError
 from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
 
 NAMESPACE = "default"
 
 
-def kind(word: str) -> Kind:
-    found = kind_by_name(word)
+def kind(name: str) -> Kind:
+    found = kind_by_name(name)
     assert found is not None
     return found
 
@@ -35,7 +35,7 @@ ETCD, MACHINE, SECRET, OPERATOR, CSR = (kind(each) for each in ("etcd", "machine
 SIGNER = "holdfast.test/nobody"
 
 
-def fresh() -> str:
+def unique_name() -> str:
     return f"contract-{uuid.uuid4().hex[:10]}"
 
 
@@ -48,7 +48,7 @@ def machine(name: str, **metadata: Any) -> Object:
     return {"apiVersion": MACHINE.api_version, "kind": "Machine", "metadata": object_meta, "spec": {"providerSpec": {}}}
 
 
-def request(name: str) -> Object:
+def signing_request(name: str) -> Object:
     """Return a request for a signer that does not exist, so that nothing signs it."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "nobody")])
@@ -57,15 +57,15 @@ def request(name: str) -> Object:
     return {"apiVersion": CSR.api_version, "kind": CSR.name, "metadata": {"name": name}, "spec": spec}
 
 
-def refused(server: OpenShiftApi, call: Any) -> RefusedError:
-    with pytest.raises(RefusedError) as caught:
+def expect_refusal(server: OpenShiftApi, call: Any) -> ApiStatusError:
+    with pytest.raises(ApiStatusError) as caught:
         call(server.api)
     return caught.value
 
 
 class ApiContract:
     def test_create_sets_server_managed_fields_and_drops_the_status(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         created = server.api.create(ETCD, "", etcd(name, spec={"a": 1}, status={"x": 1}))
         metadata = created["metadata"]
         assert {"uid", "creationTimestamp", "resourceVersion"} <= metadata.keys()
@@ -75,9 +75,9 @@ class ApiContract:
         assert (read["spec"], read["metadata"]["resourceVersion"]) == ({"a": 1}, metadata["resourceVersion"])
 
     def test_creating_an_existing_object_fails(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(ETCD, "", etcd(name))
-        error = refused(server, lambda api: api.create(ETCD, "", etcd(name)))
+        error = expect_refusal(server, lambda api: api.create(ETCD, "", etcd(name)))
         assert (error.status, error.reason) == (409, "AlreadyExists")
         assert error.message == f'etcds.operator.openshift.io "{name}" already exists'
 
@@ -90,25 +90,28 @@ class ApiContract:
                 ETCD, "", etcd("nobody") | {"metadata": {"name": "nobody", "resourceVersion": "1"}}
             ),
         ):
-            error = refused(server, call)
+            error = expect_refusal(server, call)
             assert (error.status, error.reason) == (404, "NotFound")
             assert error.message == 'etcds.operator.openshift.io "nobody" not found'
-        assert refused(server, lambda api: api.get(SECRET, NAMESPACE, "nobody")).message == 'secrets "nobody" not found'
+        assert (
+            expect_refusal(server, lambda api: api.get(SECRET, NAMESPACE, "nobody")).message
+            == 'secrets "nobody" not found'
+        )
 
     def test_unknown_kind_is_not_found(self, server: OpenShiftApi) -> None:
-        error = refused(server, lambda api: api.items(Kind("Wrong", "wrongs", "operator.openshift.io")))
+        error = expect_refusal(server, lambda api: api.items(Kind("Wrong", "wrongs", "operator.openshift.io")))
         assert (error.status, error.reason) == (404, "NotFound")
         assert error.message == "the server could not find the requested resource"
 
     def test_merge_patch_removes_null_fields_and_replaces_lists(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(ETCD, "", etcd(name, spec={"kept": {"x": 1}, "gone": 2, "list": [1, 2]}))
         patch = {"spec": {"gone": None, "list": [3], "kept": {"y": 2}, "new": {"z": None, "w": 1}}}
         after = server.api.patch(ETCD, "", name, patch)
         assert after["spec"] == {"kept": {"x": 1, "y": 2}, "list": [3], "new": {"w": 1}}
 
     def test_generation_counts_only_spec_changes(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(ETCD, "", etcd(name, spec={"a": 1}))
         changes: list[tuple[Object, int]] = [
             ({"spec": {"a": 2}}, 2),
@@ -120,13 +123,13 @@ class ApiContract:
         assert server.api.patch(ETCD, "", name, {"status": {"x": 1}}, "status")["metadata"]["generation"] == 3
 
     def test_no_op_patch_keeps_the_resource_version(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         before = server.api.create(ETCD, "", etcd(name, spec={"a": 1}))
         after = server.api.patch(ETCD, "", name, {"spec": {"a": 1, "b": None}})
         assert after["metadata"]["resourceVersion"] == before["metadata"]["resourceVersion"]
 
     def test_status_is_writable_only_through_its_subresource(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(ETCD, "", etcd(name, spec={"a": 1}))
         server.api.patch(ETCD, "", name, {"status": {"x": 1}, "spec": {"a": 2}}, "status")
         server.api.patch(ETCD, "", name, {"status": {"x": 2}, "spec": {"b": 3}})
@@ -138,7 +141,7 @@ class ApiContract:
         assert server.api.replace(ETCD, "", read | {"status": {"y": 1}}, "status")["status"] == {"y": 1}
 
     def test_update_of_a_stale_version_is_a_conflict(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         old = server.api.create(ETCD, "", etcd(name, spec={"a": 1}))
         server.api.patch(ETCD, "", name, {"spec": {"a": 2}})
         versioned = {"metadata": {"resourceVersion": old["metadata"]["resourceVersion"]}, "spec": {"a": 3}}
@@ -146,21 +149,21 @@ class ApiContract:
             lambda api: api.replace(ETCD, "", old | {"spec": {"a": 3}}),
             lambda api: api.patch(ETCD, "", name, versioned),
         ):
-            error = refused(server, call)
+            error = expect_refusal(server, call)
             assert (error.status, error.reason) == (409, "Conflict")
             assert f'Operation cannot be fulfilled on etcds.operator.openshift.io "{name}"' in error.message
             assert "the object has been modified; please apply your changes to the latest version" in error.message
         assert server.api.get(ETCD, "", name)["spec"] == {"a": 2}
 
     def test_replace_requires_a_resource_version(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(ETCD, "", etcd(name))
-        error = refused(server, lambda api: api.replace(ETCD, "", etcd(name, spec={"a": 1})))
+        error = expect_refusal(server, lambda api: api.replace(ETCD, "", etcd(name, spec={"a": 1})))
         assert (error.status, error.reason) == (422, "Invalid")
         assert "metadata.resourceVersion: Invalid value: 0x0: must be specified for an update" in error.message
 
     def test_lists_are_filtered_by_label_and_name(self, server: OpenShiftApi) -> None:
-        mark = fresh()
+        mark = unique_name()
         for number, labels in enumerate([{"a": "1"}, {"a": "2", "b": ""}, {}]):
             server.api.create(MACHINE, NAMESPACE, machine(f"{mark}-{number}", labels={"mark": mark, **labels}))
         for selector, expected in {
@@ -177,10 +180,10 @@ class ApiContract:
             assert names == [f"{mark}-{number}" for number in expected], selector
         machines = server.api.items(MACHINE, "", fields=f"metadata.name={mark}-1")
         assert [each["metadata"]["name"] for each in machines] == [f"{mark}-1"]
-        assert refused(server, lambda api: api.items(MACHINE, NAMESPACE, labels="a b")).status == 400
+        assert expect_refusal(server, lambda api: api.items(MACHINE, NAMESPACE, labels="a b")).status == 400
 
     def test_deleted_object_stays_until_its_finalizer_is_removed(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(MACHINE, NAMESPACE, machine(name, finalizers=["machine.machine.openshift.io"]))
         server.api.delete(MACHINE, NAMESPACE, name)
         terminating = server.api.get(MACHINE, NAMESPACE, name)
@@ -189,10 +192,10 @@ class ApiContract:
         again = server.api.get(MACHINE, NAMESPACE, name)
         assert again["metadata"]["deletionTimestamp"] == terminating["metadata"]["deletionTimestamp"]
         server.api.patch(MACHINE, NAMESPACE, name, {"metadata": {"finalizers": None}})
-        assert refused(server, lambda api: api.get(MACHINE, NAMESPACE, name)).reason == "NotFound"
+        assert expect_refusal(server, lambda api: api.get(MACHINE, NAMESPACE, name)).reason == "NotFound"
 
     def test_watch_reports_events_after_a_version(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         before = server.api.create(MACHINE, NAMESPACE, machine(name, labels={"x": "1"}))
         server.api.patch(MACHINE, NAMESPACE, name, {"metadata": {"labels": {"x": "2"}}})
         server.api.delete(MACHINE, NAMESPACE, name)
@@ -210,23 +213,31 @@ class ApiContract:
         assert len(created["metadata"]["name"]) == len("contract-") + 5
 
     def test_forbidden_error_names_the_denied_action(self, server: OpenShiftApi) -> None:
-        error = refused(OpenShiftApi(server.nobody, server.nobody), lambda api: api.get(ETCD, "", "cluster"))
+        error = expect_refusal(
+            OpenShiftApi(server.unprivileged_kubeconfig, server.unprivileged_kubeconfig),
+            lambda api: api.get(ETCD, "", "cluster"),
+        )
         assert (error.status, error.reason) == (403, "Forbidden")
         assert 'cannot get resource "etcds" in API group "operator.openshift.io" at the cluster scope' in error.message
-        error = refused(OpenShiftApi(server.nobody, server.nobody), lambda api: api.items(SECRET, NAMESPACE))
+        error = expect_refusal(
+            OpenShiftApi(server.unprivileged_kubeconfig, server.unprivileged_kubeconfig),
+            lambda api: api.items(SECRET, NAMESPACE),
+        )
         assert 'cannot list resource "secrets" in API group "" in the namespace "default"' in error.message
 
     def test_an_object_of_another_kind_is_refused(self, server: OpenShiftApi) -> None:
         for wrong in ({"apiVersion": "wrong/v1"}, {"kind": "Machine"}, {"kind": ""}):
-            value = etcd(fresh()) | wrong
-            assert refused(server, lambda api, value=value: api.create(ETCD, "", value)).status in (400, 422), wrong
+            value = etcd(unique_name()) | wrong
+            assert expect_refusal(server, lambda api, value=value: api.create(ETCD, "", value)).status in (400, 422), (
+                wrong
+            )
 
     def test_csr_requester_is_set_by_the_server(self, server: OpenShiftApi) -> None:
         requester, groups = "system:serviceaccount:openshift-machine-config-operator:node-bootstrapper", ("a", "b")
-        value = request(fresh())
+        value = signing_request(unique_name())
         value["spec"] |= {"username": "somebody", "groups": ["system:masters"]}
         value["status"] = {"conditions": [{"type": "Approved", "status": "True"}]}
-        created = server.api.acting_as(requester, *groups, "system:masters").create(CSR, "", value)
+        created = server.api.impersonate(requester, *groups, "system:masters").create(CSR, "", value)
         assert created["spec"]["username"] == requester
         assert set(created["spec"]["groups"]) == {*groups, "system:masters", "system:authenticated"}
         assert not created["status"]
@@ -236,15 +247,17 @@ class ApiContract:
 
     def test_csr_without_a_required_field_is_invalid(self, server: OpenShiftApi) -> None:
         for field in ("request", "signerName", "usages"):
-            value = request(fresh())
+            value = signing_request(unique_name())
             del value["spec"][field]
-            assert refused(server, lambda api, value=value: api.create(CSR, "", value)).reason == "Invalid", field
+            assert expect_refusal(server, lambda api, value=value: api.create(CSR, "", value)).reason == "Invalid", (
+                field
+            )
 
     def test_approval_needs_its_subresource_and_cannot_be_revoked(self, server: OpenShiftApi) -> None:
-        name = fresh()
-        created = server.api.create(CSR, "", request(name))
+        name = unique_name()
+        created = server.api.create(CSR, "", signing_request(name))
         approved = {"conditions": [{"type": "Approved", "status": "True", "reason": "R", "message": "m"}]}
-        error = refused(server, lambda api: api.replace(CSR, "", created | {"status": approved}, "status"))
+        error = expect_refusal(server, lambda api: api.replace(CSR, "", created | {"status": approved}, "status"))
         assert (error.status, error.reason) == (422, "Invalid")
         assert 'Forbidden: updates may not add a condition of type "Approved"' in error.message
         created = server.api.replace(CSR, "", created | {"status": approved}, "approval")
@@ -253,7 +266,7 @@ class ApiContract:
         assert condition["lastUpdateTime"]
         for conditions in ([], [condition, {"type": "Denied", "status": "True"}]):
             value = created | {"status": {"conditions": conditions}}
-            error = refused(server, lambda api, value=value: api.replace(CSR, "", value, "approval"))
+            error = expect_refusal(server, lambda api, value=value: api.replace(CSR, "", value, "approval"))
             assert (error.status, error.reason) == (422, "Invalid")
 
 
@@ -261,9 +274,9 @@ class ClientContract:
     """The contract of `oc`, as the scripts call it."""
 
     def test_oc_approves_requests(self, server: OpenShiftApi) -> None:
-        names = [fresh() for _ in range(2)]
+        names = [unique_name() for _ in range(2)]
         for name in names:
-            server.api.create(CSR, "", request(name))
+            server.api.create(CSR, "", signing_request(name))
         result = server.oc("adm", "certificate", "approve", *names)
         resource = "certificatesigningrequest.certificates.k8s.io"
         assert (result.stdout, result.code) == ("".join(f"{resource}/{name} approved\n" for name in names), 0), (
@@ -279,7 +292,7 @@ class ClientContract:
         assert (result.stderr, result.code) == (missing, 1)
 
     def test_oc_waits_until_every_operator_is_stable_for_long_enough(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         value = {"apiVersion": OPERATOR.api_version, "kind": OPERATOR.name, "metadata": {"name": name}, "spec": {}}
         server.api.create(OPERATOR, "", value)
         wait = ("adm", "wait-for-stable-cluster", "--minimum-stable-period=1s", "--timeout=3s")
@@ -298,7 +311,7 @@ class ClientContract:
             server.api.delete(OPERATOR, "", name)
 
     def test_oc_gets_patches_and_prints(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         server.api.create(ETCD, "", etcd(name, spec={"a": 1}))
         patch = '{"spec": {"forceRedeploymentReason": "recovery-1"}}'
         result = server.oc("patch", "etcd", name, f"-p={patch}", "--type=merge")
@@ -312,7 +325,7 @@ class ClientContract:
         assert name in server.oc("get", "etcds.operator.openshift.io").stdout
 
     def test_oc_help_needs_no_server_and_shows_whether_a_command_exists(self, server: OpenShiftApi) -> None:
-        offline = OpenShiftApi(Path("/nowhere"), server.nobody)
+        offline = OpenShiftApi(Path("/nowhere"), server.unprivileged_kubeconfig)
         for arguments, has_command in ((("adm", "wait-for-stable-cluster"), True), (("adm", "no-such-command"), False)):
             result = offline.oc(*arguments, "--help")
             assert (result.code, result.stderr, "--minimum-stable-period" in result.stdout) == (0, "", has_command)
@@ -327,24 +340,24 @@ class ClientContract:
         assert (result.stderr, result.code) == ('error: the server doesn\'t have a resource type "nothing"\n', 1)
 
     def test_oc_apply_updates_changed_fields_and_removes_omitted_ones(self, server: OpenShiftApi) -> None:
-        name = fresh()
+        name = unique_name()
         first, second = machine(name), machine(name, labels={"a": "b"})
         first["spec"]["gone"] = 1
         resource = f"machine.machine.openshift.io/{name}"
         for value, expected in ((first, "created"), (first, "unchanged"), (second, "configured")):
-            result = server.oc("apply", "-f", "-", text=json.dumps(value))
+            result = server.oc("apply", "-f", "-", stdin=json.dumps(value))
             assert (result.stdout, result.code) == (f"{resource} {expected}\n", 0), result.stderr
         applied = server.api.get(MACHINE, NAMESPACE, name)
         assert (applied["spec"], applied["metadata"]["labels"]) == ({"providerSpec": {}}, {"a": "b"})
 
     def test_oc_delete_waits_for_finalizers_by_default(self, server: OpenShiftApi) -> None:
-        names = [fresh() for _ in range(2)]
+        names = [unique_name() for _ in range(2)]
         for name in names:
             secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "type": "Opaque"}
             server.api.create(SECRET, NAMESPACE, secret)
         result = server.oc("delete", "secret", *names, "-n", NAMESPACE)
         assert (result.stdout, result.code) == ("".join(f'secret "{name}" deleted\n' for name in names), 0)
-        name = fresh()
+        name = unique_name()
         server.api.create(MACHINE, NAMESPACE, machine(name, finalizers=["machine.machine.openshift.io"]))
         assert server.oc("delete", "machine", name, "-n", NAMESPACE, "--wait=false").code == 0
         result = server.oc("delete", "machine", name, "-n", NAMESPACE, "--timeout=1s")

@@ -18,7 +18,9 @@ from holdfast.models.openshift import (
 
 NOW = datetime(2026, 11, 21, 12, tzinfo=UTC)
 RESOURCES = "/etc/kubernetes/static-pod-resources"
-QUIET = tuple(Operator(name=name, available="True", progressing="False", degraded="False") for name in OPERATORS)
+STABLE_OPERATORS = tuple(
+    Operator(name=name, available="True", progressing="False", degraded="False") for name in OPERATORS
+)
 _CERTS = f"{RESOURCES}/etcd-certs/secrets/etcd-all-certs/etcd-peer"
 
 
@@ -56,7 +58,7 @@ def openshift_cluster(**changes: Any) -> OpenShiftCluster:
         created_at=datetime(2026, 3, 1, tzinfo=UTC),
         topology="HighlyAvailable",
         platform="AWS",
-        operators=QUIET,
+        operators=STABLE_OPERATORS,
         encryption=(Encryption(server="kubeapiserver", reason="EncryptionCompleted"),),
         members_available="True",
         members_message="3 members are available",

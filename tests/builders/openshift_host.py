@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from builders.questions import NodeShell
+from builders.node_queries import NodeShell
 from builders.shell import Shell
 from holdfast.distributions.openshift.distribution import OpenShift
 from holdfast.local.pki import issue_ca
@@ -20,7 +20,7 @@ API_IMAGE = "quay.io/openshift-release-dev/ocp-v4.0-art-dev@sha256:" + "a" * 64
 POD_CERTS = "/etc/kubernetes/static-pod-certs"
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Stand-ins for cluster-backup.sh, with the text that distinguishes each generation.
-BACKUP = {
+BACKUP_SCRIPTS = {
     "4.4": "etcdctl snapshot save",
     "4.6": "[ $1 = --force ]",
     "4.9": "[ $1 = --force ]; echo 'Checking in different directory'",
@@ -28,7 +28,7 @@ BACKUP = {
     "4.18": "[ $1 = --force ]; echo 'Checking in different directory'; etcdutl snapshot status",
 }
 # The jsonpath output for a healthy cluster, keyed by the arguments that follow `oc get`.
-ANSWERS: dict[str, str] = {
+OC_OUTPUTS: dict[str, str] = {
     "clusterversion version": "4.18.12\tFalse\t2026-03-01T08:00:00Z",
     "infrastructure cluster": "HighlyAvailable\tAWS\tprod-x7k2p",
     "clusteroperators": "".join(
@@ -48,13 +48,13 @@ ANSWERS: dict[str, str] = {
     "controlplanemachinesets.": "Active",
     "pods ": "".join(f"etcd-master-{n}.example\tmaster-{n}.example\tRunning\tTrue\t0 0 {n} 0\t\n" for n in (0, 1, 2)),
 }
-REFUSED = "The connection to the server localhost:6443 was refused - did you specify the right host or port?"
+CONNECTION_REFUSED = "The connection to the server localhost:6443 was refused - did you specify the right host or port?"
 
 
 def openshift_host(folder: Path, generation: str = "4.18", *, encrypted: bool = True) -> Path:
     """Create a folder that the survey treats as the root of master-0.example, one of three hosts."""
     texts = {
-        "usr/local/bin/cluster-backup.sh": BACKUP[generation],
+        "usr/local/bin/cluster-backup.sh": BACKUP_SCRIPTS[generation],
         "usr/local/bin/cluster-restore.sh": "ls -vd",
         f"{SCRIPTS}/etcd.env": etcd_env(),
         f"{SCRIPTS}/etcd-common-tools": "dl_etcdctl() { :; }",
@@ -123,33 +123,33 @@ def manifest(component: str, revision: int) -> str:
     return json.dumps(pod, separators=(",", ":"))
 
 
-def survey_of(
+def run_survey(
     folder: Path,
     root: Path,
     shell: Shell = "dash",
     *,
-    answers: Mapping[str, str | None] | None = None,
+    outputs: Mapping[str, str | None] | None = None,
     absent: tuple[str, ...] = (),
     oc: bool = True,
     limit_s: str = "60",
 ) -> CommandResult:
     """Run the survey.
 
-    `answers` overrides the output of queries, and None makes one fail as if the API server were down. `absent` lists
+    `outputs` overrides the output of queries, and None makes one fail as if the API server were down. `absent` lists
     queries for kinds that the release does not have.
     """
     node_shell = NodeShell(folder, shell, without=("etcdctl",))
     if oc:
-        values = {**ANSWERS, **(answers or {})}
+        values = {**OC_OUTPUTS, **(outputs or {})}
         (folder / "bin/oc").write_text(_oc({each: answer for each, answer in values.items() if each not in absent}))
         (folder / "bin/oc").chmod(0o755)
-    return node_shell.ask(DRIVER.survey(), root=str(root), limit_s=limit_s)
+    return node_shell.run(DRIVER.survey(), root=str(root), limit_s=limit_s)
 
 
 def _oc(answers: Mapping[str, str | None]) -> str:
     cases = ""
     for query, answer in answers.items():
-        reply = f'echo "{REFUSED}" >&2; exit 1' if answer is None else f"printf '%s' '{answer}'"
+        reply = f'echo "{CONNECTION_REFUSED}" >&2; exit 1' if answer is None else f"printf '%s' '{answer}'"
         cases += f"*' get {query}'*) {reply} ;;\n"
     return f"""#!{shutil.which("sh")}
 case " $*" in

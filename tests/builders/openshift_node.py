@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from builders.node import need_nodes
+from builders.node import require_nodes
 from builders.ssh_keys import CLIENT
 from doubles.openshift.cluster import OpenShiftCluster, openshift_machines
-from doubles.openshift.layout import LOCALHOST
+from doubles.openshift.layout import LOCALHOST_KUBECONFIG
 from doubles.openshift.machine import OpenShiftMachine as OpenShiftNode
-from doubles.openshift.operators import Operators, operated
+from doubles.openshift.operators import Operators, run_operators
 
 __all__ = [
     "GENERATIONS",
@@ -22,7 +22,7 @@ __all__ = [
     "Operators",
     "oc",
     "openshift_cluster",
-    "operated",
+    "run_operators",
 ]
 
 # One release for each generation of the vendor's scripts.
@@ -36,11 +36,11 @@ def openshift_cluster(
     folder: Path, version: str = RELEASES["4.18"], members: int = 3, **options: Any
 ) -> Iterator[OpenShiftCluster]:
     """Start hosts master-0, master-1, ... and pass `options` to openshift_machines and OpenShiftMachine."""
-    need_nodes()
+    require_nodes()
     with openshift_machines(folder, CLIENT.public, version, members, **options) as cluster:
         yield cluster
 
 
-def oc(node: OpenShiftNode, *words: str, text: str = "") -> str:
+def oc(node: OpenShiftNode, *arguments: str, text: str = "") -> str:
     """Run `oc` on a host as the vendor's scripts do, and return its output. Raises PermanentError on failure."""
-    return node.run("oc", f"--kubeconfig={LOCALHOST}", *words, text=text)
+    return node.run("oc", f"--kubeconfig={LOCALHOST_KUBECONFIG}", *arguments, text=text)

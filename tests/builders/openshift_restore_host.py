@@ -22,7 +22,7 @@ NAME = "master-1.prod.example"
 STAMP = "2026-11-20_154300"
 SNAPSHOT, BUNDLE = f"snapshot_{STAMP}.db", f"static_kuberesources_{STAMP}.tar.gz"
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-REFUSED = "The connection to the server localhost:6443 was refused - did you specify the right host or port?"
+CONNECTION_REFUSED = "The connection to the server localhost:6443 was refused - did you specify the right host or port?"
 
 # Files in "stuck" name containers that do not stop. If "silent" exists, the runtime times out.
 _CRICTL = """
@@ -104,14 +104,14 @@ class OpenShiftNode:
             (self.data / "member" / part).mkdir(parents=True)
         (self.data / "member/snap/db").write_text("old")
         for script in ("cluster-restore.sh", "disable-etcd.sh", "quorum-restore.sh"):
-            self.has_script(script, "exit 0")
+            self.write_script(script, "exit 0")
 
     @property
     def data(self) -> Path:
         return self.folder / "etcd"
 
     @property
-    def parked(self) -> Path:
+    def backup_dir(self) -> Path:
         return self.folder / "etcd-backup"
 
     @property
@@ -127,25 +127,25 @@ class OpenShiftNode:
         return self.folder / f"holdfast-{RUN}"
 
     @property
-    def stopped(self) -> Path:
+    def stopped_dir(self) -> Path:
         return self.folder / "manifests-stopped"
 
     def manifest(self, component: str = "etcd") -> Path:
         return self.folder / "manifests" / f"{component}-pod.yaml"
 
-    def has_script(self, name: str, text: str) -> None:
+    def write_script(self, name: str, text: str) -> None:
         path = self.folder / "vendor" / name
         path.write_text(f"#!/bin/sh\n{text}\n")
         path.chmod(0o755)
 
-    def has_pair(self) -> dict[str, str]:
+    def stage_backup(self) -> dict[str, str]:
         """Stage a snapshot and an archive as if fetched, and return the values for cluster_restore."""
         self.stage.mkdir(exist_ok=True)
         (self.stage / SNAPSHOT).write_bytes(snapshot())
         (self.stage / BUNDLE).write_bytes(archive())
         return {"sha256": hashlib.sha256(snapshot()[:-32]).hexdigest()}
 
-    def says(self, name: str, text: str) -> None:
+    def set_oc_response(self, name: str, text: str) -> None:
         """Set a response of `oc`. See the stub above for the names."""
         (self.folder / "api" / name).write_text(text)
 
@@ -157,8 +157,8 @@ class OpenShiftNode:
     def values(self, script: str, **changes: str) -> dict[str, str]:
         defaults = {
             "data_dir": str(self.data),
-            "backup_dir": str(self.parked),
-            "stopped_dir": str(self.stopped),
+            "backup_dir": str(self.backup_dir),
+            "stopped_dir": str(self.stopped_dir),
             "keep": str(self.keep),
             "aside": str(self.aside),
             "stage": str(self.stage),
@@ -196,7 +196,7 @@ class OpenShiftNode:
         bin_dir = self.folder / f"bin.{len(list(self.folder.glob('bin.*')))}"
         stubs = {
             "crictl": _CRICTL.format(folder=self.folder, name=NAME),
-            "oc": _OC.format(folder=self.folder, refused=REFUSED),
+            "oc": _OC.format(folder=self.folder, refused=CONNECTION_REFUSED),
             "timeout": 'exec /usr/bin/timeout "$@"',
             "id": "echo 0",
             **self.stubs,
@@ -214,7 +214,7 @@ class OpenShiftNode:
     def run(self, name: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> ScriptResult:
         return self.program(name, secrets, **changes).run()
 
-    def done(self, name: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> dict[str, Any]:
+    def run_ok(self, name: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> dict[str, Any]:
         """Run a script, assert that it succeeds with a valid report, and return the report."""
         result = self.run(name, secrets, **changes)
         assert result.exit_code == 0, result

@@ -17,22 +17,29 @@ from typing import Any
 
 from builders.machine import BackupMachine
 from builders.node_services import CLUSTER
-from builders.openshift_node import RELEASES, OpenShiftCluster, OpenShiftNode, Operators, openshift_cluster, operated
-from builders.restored import RestoreScene, RestoreServices, shorten_sleeps
+from builders.openshift_node import (
+    RELEASES,
+    OpenShiftCluster,
+    OpenShiftNode,
+    Operators,
+    openshift_cluster,
+    run_operators,
+)
+from builders.restore_scene import RestoreScene, RestoreServices, shorten_sleeps
 from builders.s3_server import s3_server
 from builders.waiting import wait_for
 from doubles.oc.failures import OcError
 from doubles.openshift.layout import MANIFESTS
 from doubles.openshift.pods import DATA
-from doubles.openshift.seed import OPERATORS, named
+from doubles.openshift.seed import OPERATORS, require_kind
 from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import ClusterSpec, SshTransport
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
 from holdfast.state.memory import MemoryLeases
 
-MADE = "/kubernetes.io/configmaps/made-since/"
-KEPT = "/kubernetes.io/configmaps/kept/"
-OLD = "/var/lib/holdfast-old"
+ADDED_PREFIX = "/kubernetes.io/configmaps/made-since/"
+BACKED_UP_PREFIX = "/kubernetes.io/configmaps/kept/"
+OLD_DATA_DIR = "/var/lib/holdfast-old"
 _ASIDE = "/home/core/assets/manifests-stopped"
 
 
@@ -49,20 +56,22 @@ def openshift_spec(cluster: OpenShiftCluster, **changes: Any) -> ClusterSpec:
 class OpenShiftScene(RestoreScene):
     cluster: OpenShiftCluster  # type: ignore[assignment]
     operators: Operators | None = None
-    purpose: dict[str, Any] = field(default_factory=dict)
+    request_fields: dict[str, Any] = field(default_factory=dict)
 
     def request(self, **changes: Any) -> ChangeRequest:
-        """Return a request to restore the backup, or the request that `purpose` describes."""
-        if not self.purpose:
+        """Return a request to restore the backup, or the request that `request_fields` describes."""
+        if not self.request_fields:
             return super().request(**changes)
-        return ChangeRequest.model_validate({"cluster": CLUSTER, **self.purpose, **changes})
+        return ChangeRequest.model_validate({"cluster": CLUSTER, **self.request_fields, **changes})
 
     def host(self, node: str) -> OpenShiftNode:
         """Return the host for a node name from the spec."""
         return self.cluster.nodes[int(node.removeprefix("n")) - 1]
 
     def take_backup(self) -> None:
-        self.cluster.writer().put_many([(f"{KEPT}{number}".encode(), _config_map(number)) for number in range(3)])
+        self.cluster.writer().put_many(
+            [(f"{BACKED_UP_PREFIX}{number}".encode(), _config_map(number)) for number in range(3)]
+        )
         machine = BackupMachine(self.services, on_wait=lambda _seconds: time.sleep(0.2))
         outcome = machine.execute(CLUSTER, datetime.now(UTC))
         assert outcome.status == "succeeded", outcome.error
@@ -70,29 +79,29 @@ class OpenShiftScene(RestoreScene):
 
     def change(self) -> None:
         writer = self.cluster.writer()
-        writer.put_many([(f"{MADE}{number}".encode(), _config_map(number)) for number in range(3)])
-        writer.delete_prefix(KEPT.encode())
+        writer.put_many([(f"{ADDED_PREFIX}{number}".encode(), _config_map(number)) for number in range(3)])
+        writer.delete_prefix(BACKED_UP_PREFIX.encode())
 
     def plan(self) -> RestorePlan:
         """Return the plan that Started makes, with shortened waits. No step is run."""
-        if self.first is None:
-            self.first = with_short_waits(super().plan())
-        return self.first
+        if self.cached_plan is None:
+            self.cached_plan = with_short_waits(super().plan())
+        return self.cached_plan
 
-    def cut(self, node: str) -> None:
+    def disconnect(self, node: str) -> None:
         self.host(node).run("systemctl", "stop", "sshd")
-        self.services.reached.disconnect()
-        self.away = node
+        self.services.ssh_nodes.disconnect()
+        self.unreachable_node = node
 
-    def mend(self) -> None:
-        if self.away:
-            self.host(self.away).run("systemctl", "start", "sshd")
-        self.away = ""
+    def reconnect(self) -> None:
+        if self.unreachable_node:
+            self.host(self.unreachable_node).run("systemctl", "start", "sshd")
+        self.unreachable_node = ""
 
-    def forget(self) -> None:
+    def delete_kept_data(self) -> None:
         """Delete the data that restores keep on the hosts, so that it does not pile up between cases."""
         for node in self.cluster.nodes:
-            for folder in (OLD, "/var/lib/etcd-backup"):
+            for folder in (OLD_DATA_DIR, "/var/lib/etcd-backup"):
                 shutil.rmtree(node.path(folder), ignore_errors=True)
         self.clear_archives()
 
@@ -105,7 +114,7 @@ class OpenShiftScene(RestoreScene):
             for archive in node.path(DATA).glob("member-removed-archive-*"):
                 archive.rename(node.path("/root") / archive.name)
 
-    def heal(self) -> None:
+    def repair(self) -> None:
         """Repair the cluster after a failed case, so that the next one can run."""
         self.services.leases = MemoryLeases()
         for node in self.cluster.nodes:
@@ -123,8 +132,8 @@ class OpenShiftScene(RestoreScene):
     def is_settled(self) -> bool:
         assert self.operators
         try:
-            api = self.operators.api.answering()
-            operators = {each["metadata"]["name"]: each for each in api.items(named("clusteroperator"))}
+            api = self.operators.api.ready_client()
+            operators = {each["metadata"]["name"]: each for each in api.items(require_kind("clusteroperator"))}
         except OcError:
             return False
         expected = {"Available": "True", "Progressing": "False", "Degraded": "False"}
@@ -157,7 +166,7 @@ def _config_map(number: int) -> bytes:
     return json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}).encode()
 
 
-def kept_members(node: Machine) -> set[int]:
+def data_inodes(node: Machine) -> set[int]:
     """Return the inodes of all data directories on the host, live or moved aside. Renaming keeps the inode."""
     root = node.path("/var/lib")
     paths = [*root.glob("etcd/member*"), *root.glob("etcd-backup/member*"), *root.glob("holdfast-old/**/member*")]
@@ -172,13 +181,13 @@ def openshift_scene(
     with (
         s3_server() as url,
         openshift_cluster(folder, version, members, **options) as cluster,
-        operated(cluster) as operators,
+        run_operators(cluster) as operators,
     ):
         shorten_sleeps(cluster.nodes)
-        services = RestoreServices().at(url)
+        services = RestoreServices().with_s3(url)
         spec = openshift_spec(cluster)
         assert isinstance(spec.transport, SshTransport)
-        services.reach(spec.transport)
+        services.connect(spec.transport)
         services.clusters.put(spec, replace=True)
         scene = OpenShiftScene(cluster, services, operators=operators)
         try:
@@ -187,4 +196,4 @@ def openshift_scene(
             yield scene
             assert operators.failures == []
         finally:
-            services.reached.disconnect()
+            services.ssh_nodes.disconnect()

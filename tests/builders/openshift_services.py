@@ -15,8 +15,8 @@ from builders.waiting import wait_for
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 
-OURS = re.compile(r"snapshot_|snapshot\.db|static_kuberesources|/kept|/work|/secrets$|private\.pem")
-STEP = re.compile(r"holdfast-step|cluster-backup")
+LEFTOVER_PATH = re.compile(r"snapshot_|snapshot\.db|static_kuberesources|/kept|/work|/secrets$|private\.pem")
+STEP_PROCESS = re.compile(r"holdfast-step|cluster-backup")
 
 
 def openshift_spec(cluster: OpenShiftCluster) -> ClusterSpec:
@@ -29,7 +29,7 @@ class OpenShiftScene(Scene):
     version: str = ""
 
     def services(self, *, node_url: str = "", **changes: Any) -> NodeServices:
-        services = NodeServices().at(self.url, node_url)
+        services = NodeServices().with_s3(self.url, node_url)
         services.clusters.put(openshift_spec(self.cluster).model_copy(update=changes), replace=True)
         return services
 
@@ -37,13 +37,13 @@ class OpenShiftScene(Scene):
         """Return services that reach the hosts through a privileged pod, like `oc debug node` with chroot."""
         return services_by_pod(self.url, self.cluster.nodes, "openshift")
 
-    def left(self) -> list[str]:
+    def leftovers(self) -> list[str]:
         """Return backup leftovers on any host: the vendor's files, step files, secrets and processes."""
         leftovers = []
         for node in self.cluster.nodes:
             files = [*node.path("/var/lib/holdfast").rglob("*"), *node.path("/home/core").rglob("*")]
-            leftovers += [f"{node.name}: {path}" for path in files if OURS.search(str(path))]
-            leftovers += [f"{node.name}: {line}" for line in node.command_lines() if STEP.search(line)]
+            leftovers += [f"{node.name}: {path}" for path in files if LEFTOVER_PATH.search(str(path))]
+            leftovers += [f"{node.name}: {line}" for line in node.command_lines() if STEP_PROCESS.search(line)]
         return leftovers
 
 

@@ -27,7 +27,7 @@ API_IMAGE = f"quay.example/ocp@sha256:{'b' * 64}"
 
 
 @dataclass(frozen=True)
-class Era:
+class ClusterRelease:
     """A cluster of one release with `hosts` control-plane hosts."""
 
     version: str
@@ -45,10 +45,10 @@ class Era:
         return (*_BASE_SCRIPTS, *_SCRIPTS_SINCE_4_18) if self.generation == "4.18" else _BASE_SCRIPTS
 
 
-FIRST = Era("4.4.10", "4.4", "3.3.18")
-MIDDLE = Era("4.11.9", "4.11", "3.5.3")
-NEWEST = Era("4.18.12", "4.18", "3.5.18")
-ERAS = (FIRST, Era("4.5.3", "4.4", "3.4.9"), Era("4.6.8", "4.6", "3.4.9"), MIDDLE, NEWEST)
+OLDEST = ClusterRelease("4.4.10", "4.4", "3.3.18")
+MIDDLE = ClusterRelease("4.11.9", "4.11", "3.5.3")
+NEWEST = ClusterRelease("4.18.12", "4.18", "3.5.18")
+RELEASES = (OLDEST, ClusterRelease("4.5.3", "4.4", "3.4.9"), ClusterRelease("4.6.8", "4.6", "3.4.9"), MIDDLE, NEWEST)
 SINGLE = replace(NEWEST, hosts=1, topology="SingleReplica")
 
 
@@ -72,28 +72,33 @@ def layout(number: int) -> EtcdLayout:
     )
 
 
-def host(era: Era, **changes: Any) -> OpenShiftHost:
+def host(release: ClusterRelease, **changes: Any) -> OpenShiftHost:
     """Return a host that has a member's data and nothing else of interest."""
     fields: dict[str, Any] = {
-        "generation": era.generation,
-        "scripts": era.scripts,
-        "can_force": era.generation != "4.4",
+        "generation": release.generation,
+        "scripts": release.scripts,
+        "can_force": release.generation != "4.4",
         "has_oc": True,
         "etcd_image": ETCD_IMAGE,
         "apiserver_image": API_IMAGE,
-        "data_entries": ("member", "revision.json") if era.generation == "4.18" else ("member",),
-        "raft_index": 5_000 if era.generation == "4.18" else 0,
+        "data_entries": ("member", "revision.json") if release.generation == "4.18" else ("member",),
+        "raft_index": 5_000 if release.generation == "4.18" else 0,
     }
     return OpenShiftHost.model_validate(fields | changes)
 
 
-def cluster(era: Era, **changes: Any) -> OpenShiftCluster:
-    fields = {"version": era.version, "topology": era.topology, "platform": "AWS", "infrastructure": "prod-x7k2p"}
+def cluster(release: ClusterRelease, **changes: Any) -> OpenShiftCluster:
+    fields = {
+        "version": release.version,
+        "topology": release.topology,
+        "platform": "AWS",
+        "infrastructure": "prod-x7k2p",
+    }
     fields["progressing"] = "False"
     return OpenShiftCluster.model_validate(fields | changes)
 
 
-def survey(era: Era, node: str, **changes: Any) -> NodeSurvey:
+def survey(release: ClusterRelease, node: str, **changes: Any) -> NodeSurvey:
     """Return a survey, without API data unless `openshift` is given."""
     number = int(node[1:])
     fields: dict[str, Any] = {
@@ -110,46 +115,46 @@ def survey(era: Era, node: str, **changes: Any) -> NodeSurvey:
         "etcd": layout(number),
         "apiserver": ApiServerLayout(etcd_servers=(endpoint(number),), version="v1.30.4"),
         "static_pod_path": "/etc/kubernetes/manifests",
-        "openshift": OpenShiftView(host=host(era)),
+        "openshift": OpenShiftView(host=host(release)),
     }
     return NodeSurvey.model_validate(fields | changes)
 
 
-def spec(era: Era) -> ClusterSpec:
-    nodes = [{"name": node, "host": f"10.0.0.{node[1:]}", "host_keys": []} for node in era.nodes]
+def spec(release: ClusterRelease) -> ClusterSpec:
+    nodes = [{"name": node, "host": f"10.0.0.{node[1:]}", "host_keys": []} for node in release.nodes]
     transport = {"kind": "ssh", "nodes": nodes, "user": "core", "credentials": "holdfast/prod-1/ssh"}
     return cluster_spec(driver="openshift", transport=transport)
 
 
-def answering(era: Era, *numbers: int) -> EtcdFacts:
+def responding(release: ClusterRelease, *numbers: int) -> EtcdFacts:
     """Return etcd facts in which only these members respond. Without a quorum, none of them has a leader."""
-    leader = numbers[0] if len(numbers) > era.hosts // 2 else 0
+    leader = numbers[0] if len(numbers) > release.hosts // 2 else 0
     return etcd_facts(
-        *(status(number, leader=leader, version=era.etcd) for number in numbers),
-        members=tuple(member(number, name=name(number)) for number in range(1, era.hosts + 1)),
+        *(status(number, leader=leader, version=release.etcd) for number in numbers),
+        members=tuple(member(number, name=name(number)) for number in range(1, release.hosts + 1)),
     )
 
 
-def seen(
-    era: Era, *answer: int, without: tuple[str, ...] = (), api: bool = False, **hosts: OpenShiftHost
+def observed_cluster(
+    release: ClusterRelease, *alive: int, without: tuple[str, ...] = (), api: bool = False, **hosts: OpenShiftHost
 ) -> ObservedCluster:
     """Return the observation.
 
-    `answer` lists the members that respond, `hosts` overrides single hosts by node name, and `api` adds the API's view.
+    `alive` lists the members that respond, `hosts` overrides single hosts by node name, and `api` adds the API's view.
     """
-    view = cluster(era) if api else None
+    view = cluster(release) if api else None
     surveys = tuple(
-        survey(era, node, openshift=OpenShiftView(host=hosts.get(node, host(era)), cluster=view))
-        for node in era.nodes
+        survey(release, node, openshift=OpenShiftView(host=hosts.get(node, host(release)), cluster=view))
+        for node in release.nodes
         if node not in without
     )
-    etcd = answering(era, *answer) if answer else None
+    etcd = responding(release, *alive) if alive else None
     return ObservedCluster(
         surveys=surveys,
         facts={each.node: RestoreFacts(data_exists=True, data_free=10 * GIB) for each in surveys},
         etcd=etcd,
         members=etcd.members if etcd else (),
-        nodes={f"a{number}": f"m{number}" for number in answer},
+        nodes={f"a{number}": f"m{number}" for number in alive},
     )
 
 
@@ -158,17 +163,21 @@ def bundle(**changes: Any) -> SecretsBundle:
     return SecretsBundle.model_validate({**fields, "compression": "gzip", "files": 60} | changes)
 
 
-def backup(era: Era, *, state: Any = "verified", with_api: bool = True, **changes: Any) -> ChosenBackup:
+def backup(release: ClusterRelease, *, state: Any = "verified", with_api: bool = True, **changes: Any) -> ChosenBackup:
     """Return a backup. `changes` override fields of the manifest."""
-    shape = Shape(members=era.hosts)
+    shape = Shape(members=release.hosts)
     base = restore_shapes.backup(shape, state=state)
     source = base.manifest.source.model_copy(
-        update={"driver": "openshift", "etcd_version": era.etcd, "platform_version": era.version}
+        update={"driver": "openshift", "etcd_version": release.etcd, "platform_version": release.version}
     )
-    database = base.manifest.database.model_copy(update={"members": tuple(name(int(node[1:])) for node in era.nodes)})
+    database = base.manifest.database.model_copy(
+        update={"members": tuple(name(int(node[1:])) for node in release.nodes)}
+    )
     fields = base.manifest.model_dump() | {"bundles": [bundle()], "source": source, "database": database}
-    view = cluster(era) if with_api else None
-    surveys = tuple(survey(era, node, openshift=OpenShiftView(host=host(era), cluster=view)) for node in era.nodes)
+    view = cluster(release) if with_api else None
+    surveys = tuple(
+        survey(release, node, openshift=OpenShiftView(host=host(release), cluster=view)) for node in release.nodes
+    )
     plan = base.plan.model_copy(update={"driver": "openshift", "surveys": surveys}) if base.plan else None
     return replace(base, manifest=type(base.manifest).model_validate(fields | changes), plan=plan)
 
@@ -177,5 +186,5 @@ def request(**changes: Any) -> ChangeRequest:
     return ChangeRequest.model_validate({"cluster": "prod-1", "backup": BACKUP} | changes)
 
 
-def quorum(**changes: Any) -> ChangeRequest:
+def quorum_request(**changes: Any) -> ChangeRequest:
     return ChangeRequest.model_validate({"cluster": "prod-1", "quorum": True} | changes)

@@ -9,11 +9,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from builders.openshift_api import OUR_OC, OpenShiftApi
+from builders.node_queries import NodeShell
+from builders.openshift_api import FAKE_OC, OpenShiftApi
 from builders.openshift_host import DRIVER, openshift_host
-from builders.questions import NodeShell
 from builders.waiting import wait_for
-from doubles.oc.failures import RefusedError
+from doubles.oc.failures import ApiStatusError
 from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
 from holdfast.models.openshift import OPERATORS, OpenShiftView
 
@@ -27,9 +27,9 @@ def condition(kind: str, status: str, **more: str) -> dict[str, str]:
     return {"type": kind, "status": status, **more}
 
 
-def put(server: OpenShiftApi, word: str, name: str, *, namespace: str = "", **parts: Any) -> None:
+def put(server: OpenShiftApi, kind_name: str, name: str, *, namespace: str = "", **parts: Any) -> None:
     """Create or patch an object, and write its status through the subresource."""
-    kind = kind_by_name(word)
+    kind = kind_by_name(kind_name)
     assert isinstance(kind, Kind)
     status = parts.pop("status", None)
     metadata = {"name": name, **({"namespace": namespace} if namespace else {}), **parts.pop("metadata", {})}
@@ -37,7 +37,7 @@ def put(server: OpenShiftApi, word: str, name: str, *, namespace: str = "", **pa
         server.api.create(
             kind, namespace, {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, **parts}
         )
-    except RefusedError as error:
+    except ApiStatusError as error:
         if error.reason != "AlreadyExists":
             raise
         if kind.name != "Pod":  # a pod's containers are immutable
@@ -46,13 +46,13 @@ def put(server: OpenShiftApi, word: str, name: str, *, namespace: str = "", **pa
         server.api.patch(kind, namespace, name, {"status": status}, "status")
 
 
-def asked(folder: Path, server: OpenShiftApi, client: tuple[str, ...]) -> OpenShiftView:
+def run_survey(folder: Path, server: OpenShiftApi, client: tuple[str, ...]) -> OpenShiftView:
     """Run the survey with `client` in place of `oc`, using the server's kubeconfig instead of the host's."""
     node_shell = NodeShell(folder / "host", "dash", without=("etcdctl",))
     oc = folder / "host/bin/oc"
     oc.write_text(f'#!/bin/sh\nexec {shlex.join(client)} "$@" {shlex.quote(f"--kubeconfig={server.kubeconfig}")}\n')
     oc.chmod(0o755)
-    result = node_shell.ask(DRIVER.survey(), root=str(openshift_host(folder / "root")))
+    result = node_shell.run(DRIVER.survey(), root=str(openshift_host(folder / "root")))
     assert result.exit_code == 0, result.stderr
     now = datetime.now(UTC)
     view = DRIVER.read_survey("m0", result, asked_at=now - timedelta(seconds=90), read_at=now).openshift
@@ -60,7 +60,7 @@ def asked(folder: Path, server: OpenShiftApi, client: tuple[str, ...]) -> OpenSh
     return view
 
 
-def fill(server: OpenShiftApi) -> None:
+def populate(server: OpenShiftApi) -> None:
     """Create a cluster with many changes in progress, so that every field that the survey reads has a value."""
     for name in (MACHINES, ETCD):
         put(server, "namespace", name)
@@ -121,7 +121,7 @@ def _put_pod(server: OpenShiftApi, name: str, **parts: Any) -> None:
     def try_put() -> bool:
         try:
             put(server, "pod", name, namespace=ETCD, **parts)
-        except RefusedError as error:
+        except ApiStatusError as error:
             if error.reason != "Forbidden":
                 raise
             return False
@@ -130,8 +130,8 @@ def _put_pod(server: OpenShiftApi, name: str, **parts: Any) -> None:
     wait_for(try_put, f"the pod {name}")
 
 
-def emptied(server: OpenShiftApi) -> None:
-    """Delete the objects from `fill` that are not removed along with the CustomResourceDefinitions."""
+def clean_up(server: OpenShiftApi) -> None:
+    """Delete the objects from `populate` that are not removed along with the CustomResourceDefinitions."""
     for word, names in {"node": ("m-0", "m-1", "a-worker"), "namespace": (ETCD, MACHINES)}.items():
         kind = kind_by_name(word)
         assert isinstance(kind, Kind)
@@ -149,11 +149,11 @@ def _put_machines(server: OpenShiftApi) -> None:
 
 class SurveyContract:
     def client(self, server: OpenShiftApi) -> tuple[str, ...]:  # noqa: ARG002 # subclasses use the server
-        return OUR_OC
+        return FAKE_OC
 
     def test_survey_reads_every_field(self, server: OpenShiftApi, tmp_path: Path) -> None:
-        fill(server)
-        view = asked(tmp_path, server, self.client(server))
+        populate(server)
+        view = run_survey(tmp_path, server, self.client(server))
         cluster = view.cluster
         assert cluster is not None, view.silence
         assert (cluster.unanswered, view.silence) == ((), "")
@@ -176,8 +176,8 @@ class SurveyContract:
         )
 
     def test_survey_reports_only_the_control_plane(self, server: OpenShiftApi, tmp_path: Path) -> None:
-        fill(server)
-        cluster = asked(tmp_path, server, self.client(server)).cluster
+        populate(server)
+        cluster = run_survey(tmp_path, server, self.client(server)).cluster
         assert cluster is not None
         nodes = {each.name: each for each in cluster.nodes}
         assert {"m-0", "m-1"} <= set(nodes)
@@ -196,10 +196,10 @@ class SurveyContract:
         ]
 
     def test_missing_object_is_not_reported_as_a_failed_query(self, server: OpenShiftApi, tmp_path: Path) -> None:
-        fill(server)
+        populate(server)
         kind = kind_by_name("cpms")
         assert kind is not None
         server.api.delete(kind, MACHINES, "cluster")
-        cluster = asked(tmp_path, server, self.client(server)).cluster
+        cluster = run_survey(tmp_path, server, self.client(server)).cluster
         assert cluster is not None
         assert (cluster.machine_set, cluster.unanswered) == ("", ())

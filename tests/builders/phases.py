@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any
 
 from builders.changes import NODES, RUN, begin, step
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
 from holdfast import node
@@ -29,7 +29,7 @@ ETCD_READY = step("etcd-ready", "RestartCluster", "etcd_ready", agree=("one-lead
 START_API = step("start-api", "RestartCluster", "start_api", one_by_one=True)
 STEPS = (STOP_API, STOP_ETCD, SWAP, ETCD_READY, START_API)
 
-type Answer = Callable[[str], dict[str, Any]]
+type ReportFactory = Callable[[str], dict[str, Any]]
 
 
 def failing(code: str = "restore_tool_failed") -> dict[str, Any]:
@@ -47,23 +47,23 @@ def ready(leader: str = "a1") -> dict[str, Any]:
 class ScriptedNodes:
     """Nodes whose scripts return canned reports.
 
-    `said` maps a script's name to a function that returns its report for a node. Whenever a script starts,
+    `reports` maps a script's name to a function that returns its report for a node. Whenever a script starts,
     (script, node) is appended to `ran` and passed to `on_start`.
     """
 
-    said: dict[str, Answer] = field(default_factory=dict)
+    reports: dict[str, ReportFactory] = field(default_factory=dict)
     ran: list[tuple[str, str]] = field(default_factory=list)
     on_start: Callable[[str, str], None] = lambda _script, _node: None
 
-    def program(self, where: str, command: Command) -> CommandResult:
+    def program(self, node_name: str, command: Command) -> CommandResult:
         name = next(each for each in REPORTS if node.restore_script(each) == command.script)
-        self.ran.append((name, where))
-        self.on_start(name, where)
-        report = (self.said.get(name) or _DEFAULT_REPORTS[name])(where)
+        self.ran.append((name, node_name))
+        self.on_start(name, node_name)
+        report = (self.reports.get(name) or _DEFAULT_REPORTS[name])(node_name)
         return CommandResult(1 if "code" in report else 0, json.dumps(report))
 
 
-_DEFAULT_REPORTS: dict[str, Answer] = {
+_DEFAULT_REPORTS: dict[str, ReportFactory] = {
     "stop_pods": lambda _node: {"stopped": ["etcd"]},
     "put_pods_back": lambda _node: {"back": ["etcd"], "down": []},
     "swap": lambda _node: {"kept": "/var/lib/etcd.holdfast-run/old"},
@@ -89,18 +89,18 @@ class PhaseScene:
     def journal(self) -> Journal:
         return Journal(self.services, self.run)
 
-    def look(self, phase: ChangePhase, before: PhaseState | None = None) -> PhaseState:
+    def poll(self, phase: ChangePhase, previous: PhaseState | None = None) -> PhaseState:
         """Poll a phase once, passing the previous poll's state through JSON."""
-        state = before or PhaseState(run=self.run, phase=phase, approval=approval_of(self.plan))
+        state = previous or PhaseState(run=self.run, phase=phase, approval=approval_of(self.plan))
         self.services.clock.advance(timedelta(seconds=state.pending.wait_s if state.pending else 1))
         return advance(self.services, PhaseState.model_validate_json(state.model_dump_json()))
 
-    def go_through(self, phase: ChangePhase, before: PhaseState | None = None) -> None:
-        state = self.look(phase, before)
+    def run_phase(self, phase: ChangePhase, previous: PhaseState | None = None) -> None:
+        state = self.poll(phase, previous)
         while state.pending:
-            state = self.look(phase, state)
+            state = self.poll(phase, state)
 
-    def taken_over(self, execution: str) -> None:
+    def take_over(self, execution: str) -> None:
         """Take over the run as another execution's Started state does, after this execution's end was reported."""
         run = self.run.model_copy(update={"execution": execution})
         take_over(self.services, self.services.runs.get(CLUSTER, RUN), run)
@@ -110,11 +110,11 @@ def approval_of(plan: RestorePlan) -> Approval:
     return Approval(cluster=CLUSTER, digest=plan.digest, approved_by="a test", approved_at=NOON)
 
 
-def phase_scene(plan: RestorePlan, services: MemoryServices | None = None, *, looks: int = 0) -> PhaseScene:
-    """Return a scene. `looks` is the number of polls for which each script is still running."""
+def phase_scene(plan: RestorePlan, services: MemoryServices | None = None, *, polls: int = 0) -> PhaseScene:
+    """Return a scene. `polls` is the number of polls for which each script is still running."""
     services = services or services_with(nodes_spec())
     nodes = ScriptedNodes()
-    transport = MemoryTransport(NODES, nodes.program, polls=looks)
+    transport = MemoryTransport(NODES, nodes.program, polls=polls)
     services.transport = transport
     begin(services, plan=plan)
     return PhaseScene(services, nodes, transport, plan)

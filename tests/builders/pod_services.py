@@ -14,7 +14,7 @@ from holdfast.rancher.client import RancherClient
 from holdfast.transports.base import Transport
 from holdfast.transports.kubernetes.transport import KubernetesNodes
 
-type Way = Callable[[KubernetesApiServer], AbstractContextManager[KubernetesAccess]]
+type Route = Callable[[KubernetesApiServer], AbstractContextManager[KubernetesAccess]]
 
 
 def direct(server: KubernetesApiServer) -> AbstractContextManager[KubernetesAccess]:
@@ -30,20 +30,20 @@ def through_rancher(server: KubernetesApiServer) -> Iterator[KubernetesAccess]:
 
 
 class PodServices(NodeServices):
-    to_kubernetes: KubernetesAccess
+    kubernetes_access: KubernetesAccess
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         def transport(spec: NodeTransport) -> Transport:
             assert isinstance(spec, KubernetesTransport)
-            return KubernetesNodes(spec, self.to_kubernetes)
+            return KubernetesNodes(spec, self.kubernetes_access)
 
         return transport
 
 
 @contextmanager
 def services_by_pod(
-    url: str, nodes: Sequence[Machine], driver: str, *, through: Way = direct, via: str = "pod"
+    url: str, nodes: Sequence[Machine], driver: str, *, through: Route = direct, via: str = "pod"
 ) -> Iterator[NodeServices]:
     """Yield the services. `url` is the store's URL, and `through` selects the route to the API server."""
     with (
@@ -52,9 +52,9 @@ def services_by_pod(
     ):
         for node in nodes if via == "exec" else ():
             server.add_etcd_pod(node.name, "https://127.0.0.1:2379")
-        services = PodServices().at(url)
+        services = PodServices().with_s3(url)
         assert isinstance(services, PodServices)
-        services.to_kubernetes = access
+        services.kubernetes_access = access
         transport = {"kind": "kubernetes", "credentials": "holdfast/nodes/kubernetes", "via": via, "image": "busybox:1"}
         spec = ClusterSpec.model_validate({"id": CLUSTER, "driver": driver, "transport": transport})
         services.clusters.put(spec, replace=True)

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 
-def seen_in_processes[T](look: Callable[[Path], T | None]) -> list[T]:
-    """Apply `look` to the /proc folder of every other process, and return the results that are not None.
+def scan_processes[T](inspect: Callable[[Path], T | None]) -> list[T]:
+    """Apply `inspect` to the /proc folder of every other process, and return the results that are not None.
 
     Processes that exit during the scan or cannot be read are skipped.
     """
@@ -16,7 +16,7 @@ def seen_in_processes[T](look: Callable[[Path], T | None]) -> list[T]:
         if not entry.name.isdigit() or int(entry.name) == os.getpid():
             continue
         try:
-            result = look(entry)
+            result = inspect(entry)
         except OSError:
             continue
         if result is not None:

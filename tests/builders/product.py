@@ -64,7 +64,7 @@ class Product:
         )
         return str(started["executionArn"])
 
-    def end_of(self, execution: str) -> dict[str, Any]:
+    def wait_for_end(self, execution: str) -> dict[str, Any]:
         def ended() -> dict[str, Any] | None:
             described = self.client("stepfunctions").describe_execution(executionArn=execution)
             return None if described["status"] == "RUNNING" else dict(described)
@@ -72,7 +72,7 @@ class Product:
         return wait_for(ended, f"the end of {execution}", DEADLINE_S)
 
     def run(self, cluster_id: str) -> dict[str, Any]:
-        return self.end_of(self.start(json.dumps({"cluster": cluster_id})))
+        return self.wait_for_end(self.start(json.dumps({"cluster": cluster_id})))
 
     def unfinished_uploads(self, cluster_id: str) -> list[str]:
         response = self.client("s3").list_multipart_uploads(Bucket=self.bucket, Prefix=f"{cluster_id}/")

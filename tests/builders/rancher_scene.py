@@ -57,7 +57,7 @@ class RancherScene:
         self,
         *arguments: str,
         token: str = TOKEN,
-        person: Callable[[str], str] | None = None,
+        on_prompt: Callable[[str], str] | None = None,
         while_waiting: Iterable[Callable[[], object]] = (),
     ) -> CliResult:
         """Run the CLI with the Rancher token in its environment."""
@@ -66,11 +66,11 @@ class RancherScene:
             patch("holdfast.cli.connection.account_of", lambda _: account),
             patch.dict("os.environ", {VARIABLE: token}),
         ):
-            return holdfast(*arguments, services=self.services, person=person, while_waiting=while_waiting)
+            return holdfast(*arguments, services=self.services, on_prompt=on_prompt, while_waiting=while_waiting)
 
-    def discover(self, *arguments: str, token: str = TOKEN, person: Callable[[str], str] | None = None) -> CliResult:
+    def discover(self, *arguments: str, token: str = TOKEN, on_prompt: Callable[[str], str] | None = None) -> CliResult:
         options = ("--rancher", self.rancher.url, "--ca", str(self.ca))
-        return self.run("cluster", "discover", *options, *arguments, token=token, person=person)
+        return self.run("cluster", "discover", *options, *arguments, token=token, on_prompt=on_prompt)
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
-from builders.kubernetes_proof import pods_of_ours
+from builders.kubernetes_checks import holdfast_pods
 from builders.node import USER
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
@@ -48,16 +48,16 @@ class RealCluster:
         return cls(Path(os.environ[VARIABLES[0]]), Path(os.environ[VARIABLES[1]]), image)
 
     @classmethod
-    def of_machines(cls, made: KubernetesCluster, folder: Path) -> "RealCluster":
+    def from_lab(cls, lab: KubernetesCluster, folder: Path) -> "RealCluster":
         """Wrap a lab cluster, writing its kubeconfig and SSH files to `folder`."""
-        admin = made.nodes[0].path("/etc/kubernetes/admin.conf").read_text()
+        admin = lab.nodes[0].path("/etc/kubernetes/admin.conf").read_text()
         kubeconfig, ssh_config, known_hosts, key = (
             folder / name for name in ("admin.conf", "ssh_config", "known", "key")
         )
-        kubeconfig.write_text(re.sub(r"server: .*", f"server: https://127.0.0.1:{made.api_port}", admin))
+        kubeconfig.write_text(re.sub(r"server: .*", f"server: https://127.0.0.1:{lab.api_port}", admin))
         key.touch(mode=0o600)
         key.write_text(CLIENT.private)
-        hosts = [(node.name, node.address, node.ssh_port, node.host_keys[0].public) for node in made.nodes]
+        hosts = [(node.name, node.address, node.ssh_port, node.host_keys[0].public) for node in lab.nodes]
         known_hosts.write_text("".join(f"[{address}]:{port} {public}\n" for _, address, port, public in hosts))
         config = [_SSH_CONFIG.format(name=name, address=address, port=port) for name, address, port, _ in hosts]
         config.append(
@@ -126,7 +126,7 @@ class RealCluster:
         with KubernetesApi(self.access) as api:
             return {_hash_kv(api, pod, revision) for pod in self.pods}
 
-    def left_behind(self, node: str) -> str:
+    def leftovers(self, node: str) -> str:
         """List Holdfast's files and processes on the node, ignoring the small records of finished steps."""
         return self.ssh(
             node,
@@ -136,12 +136,12 @@ class RealCluster:
             "grep -l holdfast-step /proc/[0-9]*/cmdline 2>/dev/null || true\n",
         )
 
-    def pods_left(self) -> list[str]:
+    def leftover_pods(self) -> list[str]:
         with KubernetesApi(self.access) as api:
-            return pods_of_ours(api)
+            return holdfast_pods(api)
 
     @contextlib.contextmanager
-    def reach_back(self, port: int) -> Iterator[None]:
+    def reverse_tunnel(self, port: int) -> Iterator[None]:
         """Forward 127.0.0.1:`port` on every node to this machine, so that nodes reach the embedded stack's store."""
         forward = f"127.0.0.1:{port}:127.0.0.1:{port}"
         command = ["ssh", "-F", str(self.ssh_config), "-N", "-o", "ExitOnForwardFailure=yes", "-R", forward]

@@ -7,7 +7,7 @@ from pathlib import Path
 PROGRAMS = Path(__file__).resolve().parents[2] / ".tools" / "docker"
 
 
-def why_no_docker() -> str:
+def docker_skip_reason() -> str:
     """Return why test nodes cannot run a real Docker, or "" if they can."""
     if not (PROGRAMS / "dockerd").exists():
         return "Docker is not installed; download it with: .ci/docker.sh .tools/docker"

@@ -26,7 +26,7 @@ DATA = Path(__file__).parents[1] / "data"
 
 
 @cache
-def raises_revisions() -> bool:
+def supports_revision_bump() -> bool:
     """Return whether these etcd tools support a revision bump (3.4.27, 3.5.10 and later)."""
     command = [str(etcd_binary("etcdutl")), "snapshot", "restore", "--help"]
     return b"--bump-revision" in subprocess.run(command, capture_output=True, timeout=20, check=True).stdout

@@ -21,15 +21,15 @@ from holdfast.local.stack import StackInfo
 from holdfast.models.run import RunRecord
 from holdfast.wiring import AwsServices
 
-ALLOWED = "HOLDFAST_E2E_RESTORE"
+OPT_IN_VARIABLE = "HOLDFAST_E2E_RESTORE"
 NAMESPACE = "default"
 _DEADLINE_S = 900
 _KUBECTL = "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20s"
 
 
 def skip_unless_allowed() -> None:
-    if os.environ.get(VARIABLES[0]) and os.environ.get(ALLOWED) != "yes":
-        pytest.skip(f"this test stops the cluster and restores older data; set {ALLOWED}=yes to allow that")
+    if os.environ.get(VARIABLES[0]) and os.environ.get(OPT_IN_VARIABLE) != "yes":
+        pytest.skip(f"this test stops the cluster and restores older data; set {OPT_IN_VARIABLE}=yes to allow that")
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ class Execution:
 
 
 @dataclass(frozen=True)
-class Restoring:
+class RestoreDriver:
     """Drives restores of a real cluster. `spec_id` is the cluster's id in Holdfast."""
 
     cluster: RealCluster
@@ -51,16 +51,16 @@ class Restoring:
     def _states(self) -> Any:
         return session_of(self.info).client("stepfunctions", endpoint_url=self.info.endpoint)
 
-    def kubectl(self, words: str, *, node: str = "") -> str:
-        return self.cluster.ssh(node or self.cluster.nodes[0], f"{_KUBECTL} {words}\n")
+    def kubectl(self, arguments: str, *, node: str = "") -> str:
+        return self.cluster.ssh(node or self.cluster.nodes[0], f"{_KUBECTL} {arguments}\n")
 
-    def make(self, name: str) -> None:
+    def create_configmap(self, name: str) -> None:
         self.kubectl(f"create configmap {name} -n {NAMESPACE} --from-literal=made=here")
 
-    def remove(self, name: str) -> None:
+    def delete_configmap(self, name: str) -> None:
         self.kubectl(f"delete configmap {name} -n {NAMESPACE}")
 
-    def exists(self, name: str) -> bool:
+    def has_configmap(self, name: str) -> bool:
         return bool(self.kubectl(f"get configmap {name} -n {NAMESPACE} --ignore-not-found -o name").strip())
 
     def start(self, **request: Any) -> Execution:
@@ -110,7 +110,7 @@ class Restoring:
     def status(self, run: str) -> ChangeStatus:
         return change_status(self.services, self.spec_id, run)
 
-    def wait_for_the_api(self) -> None:
+    def wait_for_api(self) -> None:
         def api_is_ready() -> bool | None:
             try:
                 return "Ready" in self.kubectl("get nodes") or None
@@ -128,7 +128,7 @@ class Restoring:
         listing = self.cluster.ssh(node, "ls -d /var/lib/etcd.holdfast-*/old/member 2>/dev/null || true\n")
         return listing.split()
 
-    def plaintext(self, node: str) -> str:
+    def plaintext_files(self, node: str) -> str:
         """List copies of a database or of secrets, which a restore must not leave behind."""
         return self.cluster.ssh(
             node,

@@ -6,7 +6,7 @@ from typing import Self
 
 from builders.kubeadm_node import DATA
 from builders.node_services import CLUSTER
-from builders.restored import RestoreScene
+from builders.restore_scene import RestoreScene
 from holdfast.local.machines.kubeadm_files import MANIFESTS
 from holdfast.local.machines.machine import Machine
 from holdfast.models.etcd import EtcdFacts
@@ -56,9 +56,9 @@ def assert_unchanged(scene: RestoreScene, before: Baseline) -> None:
 
 
 def assert_failed_safely(
-    scene: RestoreScene, before: Baseline, outcome: Outcome, step: str, data_on: Callable[[Machine], set[int]]
+    scene: RestoreScene, before: Baseline, outcome: Outcome, step: str, inodes_on: Callable[[Machine], set[int]]
 ) -> None:
-    """Check what holds after any fault. `data_on` returns the inodes of a node's data directories, old ones too."""
+    """Check what holds after any fault. `inodes_on` returns the inodes of a node's data directories, old ones too."""
     assert outcome.status == "failed"
     assert outcome.error is not None
     assert scene.services.notifier.outcomes[-1] == outcome
@@ -66,7 +66,7 @@ def assert_failed_safely(
     assert outcome.error.hint
     assert scene.services.leases.holder(CLUSTER) is None
     for node, member in zip(scene.cluster.nodes, before.members, strict=True):
-        assert member in data_on(node)
+        assert member in inodes_on(node)
         assert secrets_on(node) == []
 
 

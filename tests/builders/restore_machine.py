@@ -33,9 +33,9 @@ from holdfast.models.restore import (
 from holdfast.models.run import CaughtError, ErrorInfo, Outcome, StatusChangeEvent
 
 # Six retries, as in phase.asl.json.
-ATTEMPTS = 7
+MAX_ATTEMPTS = 7
 # More polls than any test run needs.
-LOOKS = 1500
+MAX_POLLS = 1500
 _DECLINED = "Holdfast.Declined"
 _ABORTED = ErrorInfo(code="run_aborted", family="permanent", message="the run was aborted")
 
@@ -67,7 +67,7 @@ class ChangeMachine:
         approve: Callable[[Services, ChangeRun], None] | None = None,
     ) -> None:
         self.services, self.on_wait = services, on_wait
-        self._approve = approve or approved
+        self._approve = approve or approve_plan
         self._waits = 0
 
     def execute(self, name: str, request: ChangeRequest) -> Outcome:
@@ -81,7 +81,7 @@ class ChangeMachine:
         except Stopped:
             return self._stopped(execution)
 
-    def go_on(self, execution: ExecutionContext, state: ChangeState) -> Outcome:
+    def resume(self, execution: ExecutionContext, state: ChangeState) -> Outcome:
         """Continue an execution from the state that Started returned."""
         try:
             return self._resume(execution, state)
@@ -170,27 +170,27 @@ class ChangeMachine:
 
     def _call_with_retries[M: Model](self, name: str, work: Callable[[], M]) -> M:
         """Call a function with retries, and pass its result through JSON."""
-        for attempt in range(1, ATTEMPTS + 1):
+        for attempt in range(1, MAX_ATTEMPTS + 1):
             try:
                 result = work()
                 text = result.model_dump_json()
                 assert len(text) < 262_144
                 return type(result).model_validate_json(text)
             except Killed:
-                assert attempt < ATTEMPTS, "the function is killed on every attempt"
+                assert attempt < MAX_ATTEMPTS, "the function is killed on every attempt"
             except Exception as error:
                 classified = classify_error(error)
-                if not isinstance(classified, TransientError) or attempt == ATTEMPTS:
+                if not isinstance(classified, TransientError) or attempt == MAX_ATTEMPTS:
                     raise _CaughtError(_nested(for_step_functions(classified, name))) from error
         raise AssertionError("every attempt returns or raises")
 
     def _wait(self, seconds: int, step: str = "Started") -> None:
         self._waits += 1
-        assert self._waits < LOOKS, f"the machine never stops waiting at {step}"
+        assert self._waits < MAX_POLLS, f"the machine never stops waiting at {step}"
         self.on_wait(seconds)
 
 
-def approved(services: Services, run: ChangeRun) -> None:
+def approve_plan(services: Services, run: ChangeRun) -> None:
     """Approve the run's stored plan."""
     digest = load_plan(services, run).digest
     approval.approve(

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from builders.real_etcd import RealEtcd
-from builders.shell import QUICK, NodeProgram, ScriptResult, Shell, toolbox
+from builders.shell import TEST_VALUES, NodeProgram, ScriptResult, Shell, toolbox
 from holdfast import node
 from holdfast.distributions import REPORTS
 from holdfast.local.etcd_binaries import etcd_binary
@@ -24,7 +24,7 @@ TOKEN = "holdfast-0123456789ab"
 PODS = ("etcd", "kube-apiserver")
 
 # A crictl stub that lists an etcd container when the query names its namespace.
-SHOWS_ETCD = """case "$*" in "ps --help") echo "   --label value" ;;
+CRICTL_WITH_ETCD = """case "$*" in "ps --help") echo "   --label value" ;;
 "ps --name ^etcd\\$ --label io.kubernetes.pod.namespace=kube-system -q") echo 0123 ;; esac
 """
 _RUNTIME = """
@@ -62,7 +62,7 @@ esac
 class RestoreProgram(NodeProgram):
     @property
     def command(self) -> Command:
-        return Command(node.restore_script(self.name), {**QUICK, **self.values})
+        return Command(node.restore_script(self.name), {**TEST_VALUES, **self.values})
 
 
 @dataclass
@@ -97,12 +97,12 @@ class RestoreNode:
     def keep(self) -> Path:
         return self.folder / f"etcd.holdfast-{RUN}"
 
-    def has_data(self, text: str = "old") -> None:
+    def write_data(self, text: str = "old") -> None:
         for part in ("snap", "wal"):
             (self.data / "member" / part).mkdir(parents=True)
         (self.data / "member/snap/db").write_text(text)
 
-    def has_snapshot(self, snapshot: Path) -> dict[str, str]:
+    def stage_snapshot(self, snapshot: Path) -> dict[str, str]:
         """Stage a snapshot as if fetched, and return the values for `rebuild`."""
         self.keep.mkdir(exist_ok=True)
         raw = snapshot.read_bytes()
@@ -165,7 +165,7 @@ class RestoreNode:
     def run(self, script: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> ScriptResult:
         return self.program(script, secrets, **changes).run()
 
-    def done(self, script: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> dict[str, Any]:
+    def run_ok(self, script: str, secrets: Mapping[str, str] | None = None, /, **changes: str) -> dict[str, Any]:
         """Run a script, assert that it succeeds with a valid report, and return the report."""
         result = self.run(script, secrets, **changes)
         assert result.exit_code == 0, result
@@ -190,7 +190,7 @@ def sha256_of(snapshot: Path) -> str:
     return hashlib.sha256(snapshot.read_bytes()[:-32]).hexdigest()
 
 
-def flock_held(path: Path) -> subprocess.Popen[bytes]:
+def hold_flock(path: Path) -> subprocess.Popen[bytes]:
     """Start a process that holds the same lock that etcd holds on its database."""
     process = subprocess.Popen(
         ["flock", str(path), "-c", "echo held; sleep 60"], stdout=subprocess.PIPE, start_new_session=True

@@ -97,10 +97,10 @@ def api_server(number: int) -> ApiServerLayout:
     )
 
 
-def facts(of: NodeSurvey, **changes: Any) -> RestoreFacts:
-    assumed = KUBEADM.assumed_facts(of, VERSION if of.etcd else "")
+def facts(node_survey: NodeSurvey, **changes: Any) -> RestoreFacts:
+    assumed = KUBEADM.assumed_facts(node_survey, VERSION if node_survey.etcd else "")
     expires_at = int((NOW + timedelta(days=200)).timestamp())
-    certificates = tuple((path, expires_at) for path in KUBEADM.certificates(of))
+    certificates = tuple((path, expires_at) for path in KUBEADM.certificates(node_survey))
     healthy = {"certificates": certificates, "unit": "etcd.service" if assumed.unit else ""}
     return assumed.model_copy(update=healthy | changes)
 
@@ -111,7 +111,7 @@ def spec(shape: Shape) -> ClusterSpec:
     return cluster_spec(transport=transport)
 
 
-def seen(
+def observed_cluster(
     shape: Shape, *, etcd: EtcdFacts | None = None, without: tuple[str, ...] = (), **changes: Any
 ) -> ObservedCluster:
     """Return the observation. By default no etcd member responds, and the nodes in `without` are unreachable."""
@@ -134,7 +134,7 @@ def one_down(shape: Shape, down: int = 3) -> ObservedCluster:
         members=tuple(member(number) for number in range(1, shape.members + 1)),
     )
     nodes = {f"a{number}": shape.member_nodes[number - 1] for number in alive}
-    return seen(shape, etcd=etcd, nodes=nodes)
+    return observed_cluster(shape, etcd=etcd, nodes=nodes)
 
 
 def backup(shape: Shape, *, state: Any = "verified", with_plan: bool = True, **changes: Any) -> ChosenBackup:

@@ -1,6 +1,6 @@
 """An in-process SSM Run Command service behind real HTTP, which runs commands on a real test node.
 
-`RunCommandServer.answer_next` injects errors, and `change_next` modifies a response.
+`RunCommandServer.fail_next` injects errors, and `change_next` modifies a response.
 """
 
 import json
@@ -38,18 +38,18 @@ SESSION = boto3.Session(aws_access_key_id="test", aws_secret_access_key="test", 
 class RunCommandServer:
     """The service double.
 
-    `calls` lists the operations received. `answer_next(operation, code)` fails the operation's next call with an AWS
+    `calls` lists the operations received. `fail_next(operation, code)` fails the operation's next call with an AWS
     error. `change_next(changes)` overrides fields in the next GetCommandInvocation response for a finished command.
     """
 
     core: RunCommands
     url: str = ""
     calls: list[str] = field(default_factory=list)
-    refusals: dict[str, deque[tuple[str, int]]] = field(default_factory=dict)
+    errors: dict[str, deque[tuple[str, int]]] = field(default_factory=dict)
     changes: deque[dict[str, Any]] = field(default_factory=deque)
 
-    def answer_next(self, operation: str, *codes: str, status: int = 400) -> None:
-        self.refusals.setdefault(operation, deque()).extend((code, status) for code in codes)
+    def fail_next(self, operation: str, *codes: str, status: int = 400) -> None:
+        self.errors.setdefault(operation, deque()).extend((code, status) for code in codes)
 
     def change_next(self, *changes: dict[str, Any]) -> None:
         self.changes.extend(changes)
@@ -58,10 +58,10 @@ class RunCommandServer:
         config = Config(retries={"mode": "standard", "total_max_attempts": attempts}, read_timeout=10)
         return SESSION.client("ssm", endpoint_url=self.url, config=config)
 
-    def answer(self, operation: str, request: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+    def handle(self, operation: str, request: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         self.calls.append(operation)
-        if self.refusals.get(operation):
-            code, status = self.refusals[operation].popleft()
+        if self.errors.get(operation):
+            code, status = self.errors[operation].popleft()
             return status, {"__type": code, "message": "on demand"}
         try:
             return 200, self._call(operation, request)
@@ -83,8 +83,8 @@ class RunCommandServer:
 
 
 @contextmanager
-def run_command_server(at: Home, *, speed: float = 1.0, hidden_s: float = 0.05) -> Iterator[RunCommandServer]:
-    service = RunCommandServer(RunCommands(at.nodes, speed=speed, hidden_s=hidden_s))
+def run_command_server(stack_home: Home, *, speed: float = 1.0, hidden_s: float = 0.05) -> Iterator[RunCommandServer]:
+    service = RunCommandServer(RunCommands(stack_home.nodes, speed=speed, hidden_s=hidden_s))
     server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_Handler, service))
     server.daemon_threads = True
     service.url = f"http://127.0.0.1:{server.server_address[1]}"
@@ -108,7 +108,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         operation = self.headers["X-Amz-Target"].rpartition(".")[2]
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        status, answer = self._service.answer(operation, request)
+        status, answer = self._service.handle(operation, request)
         body = json.dumps(answer, default=_seconds).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/x-amz-json-1.1")
@@ -125,7 +125,7 @@ def _seconds(value: object) -> float:
     return value.timestamp()
 
 
-class Seconds:
+class ManualClock:
     """A clock in seconds that moves only when a test sets `now`."""
 
     def __init__(self, now: float = 1_800_000_000.0) -> None:
@@ -136,13 +136,13 @@ class Seconds:
 
 
 @dataclass
-class OverSsm:
+class SsmScene:
     """One real node, reached through Run Command."""
 
     home: Home
     node: Node
     server: RunCommandServer
-    clock: Seconds = field(default_factory=Seconds)
+    clock: ManualClock = field(default_factory=ManualClock)
     instance: str = INSTANCE
 
     def transport(self, *, attempts: int = 2) -> SsmNodes:
@@ -170,9 +170,9 @@ class OverSsm:
 
 
 @contextmanager
-def over_ssm(folder: Path, node: Node, *, speed: float = 1.0) -> Iterator[OverSsm]:
+def over_ssm(folder: Path, node: Node, *, speed: float = 1.0) -> Iterator[SsmScene]:
     stack_home = home(folder / "stack")
     with run_command_server(stack_home, speed=speed) as server:
-        ssm = OverSsm(stack_home, node, server)
+        ssm = SsmScene(stack_home, node, server)
         ssm.register()
         yield ssm

@@ -38,7 +38,7 @@ class RunbookReader:
     ssh_config: Path
     environment: dict[str, str]
 
-    def part(self, first: str, last: str) -> str:
+    def text_between(self, first: str, last: str) -> str:
         """Return the text from the heading `first` up to the heading `last`."""
         return self.page[self.page.index(f"\n{first}\n") : self.page.index(f"\n{last}\n")]
 
@@ -51,7 +51,7 @@ class RunbookReader:
             (programs / name).write_text(text.format(ssh=ssh))
             (programs / name).chmod(0o755)
         (self.folder / "runbook.md").write_text(self.page)
-        blocks = _BLOCK.findall(self.part("## Prepare", "## Shutdown"))
+        blocks = _BLOCK.findall(self.text_between("## Prepare", "## Shutdown"))
         path = f"{programs}:{Path(sys.executable).parent}:{os.environ['PATH']}"
         home = {"HOME": str(self.folder), "PATH": path}
         shell = subprocess.run(
@@ -63,7 +63,7 @@ class RunbookReader:
 
     def steps(self) -> dict[str, dict[str, Any]]:
         """Run every step in order, and return each node's report by step name."""
-        text = self.part("## Shutdown", "## Rolling back").split("\n## Nodes that lost their files\n")[0]
+        text = self.text_between("## Shutdown", "## Rolling back").split("\n## Nodes that lost their files\n")[0]
         reports = {}
         for section in re.split(r"^### \d+\. ", text, flags=re.MULTILINE)[1:]:
             name = section.partition("\n")[0]

@@ -57,10 +57,10 @@ def new_bucket(client: Any, *, versioned: bool = False, locks: bool = False) -> 
 
 
 # Matches the error for a locked object: "AccessDenied" from S3, LocalStack and Ceph, "WORM protected" from MinIO.
-LOCKED = "AccessDenied|WORM protected"
+LOCKED_ERROR = "AccessDenied|WORM protected"
 
 
-def put_beside(bucket: str, keys: Iterable[str]) -> None:
+def put_directly(bucket: str, keys: Iterable[str]) -> None:
     """Put empty objects directly into the in-process server, bypassing HTTP so that thousands are fast."""
     (store,) = s3_backends[DEFAULT_ACCOUNT_ID].values()
     for key in keys:

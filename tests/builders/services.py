@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts
 from builders.specs import cluster_spec
 from holdfast.chat.base import Chat
@@ -68,7 +68,7 @@ class Clock:
 def small_snapshot() -> bytes:
     """Return a valid snapshot with a few Kubernetes keys."""
     records = [put(number, f"/registry/configmaps/default/c{number}".encode(), b"x" * 900) for number in range(2, 40)]
-    return signed(etcd_database(records))
+    return with_checksum(etcd_database(records))
 
 
 @dataclass
@@ -98,23 +98,23 @@ class MemoryServices:
     four_eyes: bool = False
     chat_notes: MemoryChatNotes = field(default_factory=MemoryChatNotes)
     chat_channel: str = ""
-    speaks_in: Chat | None = None
+    chat_client: Chat | None = None
     member: FakeEtcdCluster = field(
         default_factory=lambda: FakeEtcdCluster(facts_result=etcd_facts(), snapshot_file=small_snapshot())
     )
 
     audit_trail: MemoryBucket = field(default_factory=MemoryBucket)
-    copied: MemoryBucket | None = None
+    copy_bucket: MemoryBucket | None = None
     own_bucket: MemoryBucket = field(default_factory=lambda: MemoryBucket("own-snapshots"))
     signing: Signing = field(default_factory=lambda: Signing(MemorySigningKey()))
     store_probe: MemoryProbe = field(default_factory=MemoryProbe)
     default_storage: StorageSpec = field(default_factory=StorageSpec)
     transport: Transport | None = None
     api_server: ClusterApi | None = None
-    kept_to: dict[str, ClusterSpec] = field(default_factory=dict)
+    pinned_specs: dict[str, ClusterSpec] = field(default_factory=dict)
 
     def pin_storage(self, spec: ClusterSpec) -> None:
-        self.kept_to[spec.id] = spec
+        self.pinned_specs[spec.id] = spec
 
     @property
     def buckets(self) -> Callable[[str], Buckets]:
@@ -130,7 +130,7 @@ class MemoryServices:
 
     @property
     def copies(self) -> Callable[[str], MemoryBucket | None]:
-        return lambda _: self.copied
+        return lambda _: self.copy_bucket
 
     @property
     def own_snapshots(self) -> Callable[[OwnSnapshotsSpec], MemoryBucket]:
@@ -172,8 +172,8 @@ class MemoryServices:
 
     @property
     def chat(self) -> Chat:
-        assert self.speaks_in, "the test has no chat"
-        return self.speaks_in
+        assert self.chat_client, "the test has no chat"
+        return self.chat_client
 
     @property
     def cluster_api(self) -> Callable[[KubernetesAccess], ClusterApi]:

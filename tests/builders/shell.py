@@ -27,7 +27,7 @@ POSIX_TOOLS = (
 )
 OTHER_TOOLS = ("curl", "zstd")
 # Keep the host's /etc/environment from affecting tests, and shorten the scripts' pauses.
-QUICK = {"environment_file": "/nowhere", "retry_pause_s": "0", "renew_pause_s": "1"}
+TEST_VALUES = {"environment_file": "/nowhere", "retry_pause_s": "0", "renew_pause_s": "1"}
 
 
 def toolbox(folder: Path, shell: Shell, *, without: Iterable[str] = (), stubs: Mapping[str, str] | None = None) -> str:
@@ -87,7 +87,7 @@ class NodeProgram:
     @property
     def command(self) -> Command:
         secrets = {name: SecretStr(value) for name, value in self.secrets.items()}
-        return Command(node.program(self.name, *self.functions), {**QUICK, **self.values}, secrets, timeout_s=60)
+        return Command(node.program(self.name, *self.functions), {**TEST_VALUES, **self.values}, secrets, timeout_s=60)
 
     def start(self, *prefix: str) -> subprocess.Popen[str]:
         """Start the script in its own session, as step.sh does."""
@@ -113,6 +113,6 @@ class NodeProgram:
         assert len(lines) == 1, f"{len(lines)} lines on standard output: {stdout!r} {stderr!r}"
         return ScriptResult(process.returncode, json.loads(lines[0]), stderr)
 
-    def left(self) -> set[str]:
+    def remaining_files(self) -> set[str]:
         """Return the files in the working directory, except those of the step protocol."""
         return {path.name for path in self.folder.iterdir()} - {"script", "leftovers", "progress"}

@@ -9,7 +9,7 @@ from typing import Any
 import boto3
 
 from builders.ceph import CephGateway, CephUser
-from builders.granted import Granted, over_client, over_http
+from builders.presigned_urls import PresignedStore, over_client, over_http
 from builders.s3_server import SESSION, client_of, new_bucket
 from builders.sessions import new_session
 from holdfast.storage.s3 import S3Bucket
@@ -39,7 +39,7 @@ class Site:
         # Among these services, the one without checksums also ignores conditional puts.
         return S3Bucket(client, name, checksums=self.checksums, conditional_puts=self.checksums == "sha256")
 
-    def granted(self, *, versioned: bool = False) -> Granted:
+    def bucket_with_grants(self, *, versioned: bool = False) -> PresignedStore:
         """Create a bucket and return helpers for its presigned URLs."""
         client, ca = self.client(), self.ca_file.read_text() if self.ca_file else ""
         bucket = new_bucket(client, versioned=versioned)

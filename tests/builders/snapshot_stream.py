@@ -28,7 +28,7 @@ def broken_after(data: bytes, position: int, error: BaseException) -> Iterator[b
     raise error
 
 
-def endless_pages(megabytes: int) -> Iterable[bytes]:
+def large_snapshot(megabytes: int) -> Iterable[bytes]:
     """Generate a snapshot of this size with a valid hash, lazily. Every blob is half noise and half zeros."""
     noise = random.Random(7).randbytes(BLOB // 2)
     digest = hashlib.sha256()

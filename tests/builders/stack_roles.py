@@ -11,13 +11,13 @@ from holdfast.local.stack import StackInfo
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
-TRUST = {
+TRUST_POLICY = {
     "Version": "2012-10-17",
     "Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}],
 }
 
 
-class Deployed(Protocol):
+class DeployedStack(Protocol):
     """A deployed stack of the product."""
 
     info: StackInfo
@@ -25,12 +25,12 @@ class Deployed(Protocol):
     def client(self, service: str) -> Any: ...
 
 
-def physical(product: Deployed, logical_id: str) -> str:
+def physical_id(product: DeployedStack, logical_id: str) -> str:
     response = product.client("cloudformation").describe_stack_resource(StackName=STACK, LogicalResourceId=logical_id)
     return str(response["StackResourceDetail"]["PhysicalResourceId"])
 
 
-def session_as(product: Deployed, role: str, name: str, *, client: Any = None) -> boto3.Session:
+def session_as(product: DeployedStack, role: str, name: str, *, client: Any = None) -> boto3.Session:
     """Assume the stack's role named `role`. Pass an STS `client` to assume a role in another account."""
     sts = client or product.client("sts")
     account = sts.get_caller_identity()["Account"]
@@ -39,16 +39,16 @@ def session_as(product: Deployed, role: str, name: str, *, client: Any = None) -
     return new_session(*keys, region=product.info.region)
 
 
-def make_role(iam: Any, name: str, *policies: str, may: list[dict[str, Any]] | None = None) -> str:
-    """Create a role with these managed policies, or the inline statements `may`, and return its name."""
-    iam.create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps(TRUST))
+def make_role(iam: Any, name: str, *policies: str, statements: list[dict[str, Any]] | None = None) -> str:
+    """Create a role with these managed policies, or the inline statements `statements`, and return its name."""
+    iam.create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps(TRUST_POLICY))
     for arn in policies:
         iam.attach_role_policy(RoleName=name, PolicyArn=arn)
-    if may:
-        document = {"Version": "2012-10-17", "Statement": may}
+    if statements:
+        document = {"Version": "2012-10-17", "Statement": statements}
         iam.put_role_policy(RoleName=name, PolicyName="own", PolicyDocument=json.dumps(document))
     return name
 
 
-def services_as(product: Deployed, session: boto3.Session) -> AwsServices:
+def services_as(product: DeployedStack, session: boto3.Session) -> AwsServices:
     return AwsServices(Settings.from_outputs(product.info.outputs), session, product.info.endpoint)

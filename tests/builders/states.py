@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from builders.moto_aws import TABLE, OneCallAtATime, create_table, moto_aws
+from builders.moto_aws import TABLE, SerializedClient, create_table, moto_aws
 from holdfast.state.base import AccessFile, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
 from holdfast.state.dynamodb import (
     DynamoAccess,
@@ -46,7 +46,7 @@ def dynamodb() -> Iterator[State]:
     with moto_aws() as client:
         raw_client = client("dynamodb")
         create_table(raw_client)
-        serialized = OneCallAtATime(raw_client)
+        serialized = SerializedClient(raw_client)
         yield State(
             DynamoClusters(serialized, TABLE),
             DynamoLeases(serialized, TABLE),

@@ -30,7 +30,7 @@ _FILES = {
 }
 
 
-def keeping(*entries: BackupEntry, cluster: str = CLUSTER, **retention: object) -> MemoryServices:
+def services_with_backups(*entries: BackupEntry, cluster: str = CLUSTER, **retention: object) -> MemoryServices:
     """Return services with one cluster that has these backups and this retention rule.
 
     The buckets and their locks use the services' clock.
@@ -67,17 +67,17 @@ class Killed(BaseException):
 
 @dataclass
 class Countdown:
-    """Raises Killed before a key is removed, once `left` keys have been removed."""
+    """Raises Killed before a key is removed, once `remaining` keys have been removed."""
 
-    left: int | None = None
+    remaining: int | None = None
     keys: list[str] = field(default_factory=list)
 
     def tick(self, key: str) -> None:
-        if self.left is not None:
-            if self.left == 0:
-                self.left = None
+        if self.remaining is not None:
+            if self.remaining == 0:
+                self.remaining = None
                 raise Killed
-            self.left -= 1
+            self.remaining -= 1
         self.keys.append(key)
 
 
@@ -89,9 +89,9 @@ class CountdownBucket(MemoryBucket):
         self._countdown = countdown
 
     def remove(self, keys: Iterable[str]) -> int:
-        return sum(self._remove_one(key) for key in keys)
+        return sum(self._tick_and_remove(key) for key in keys)
 
-    def _remove_one(self, key: str) -> int:
+    def _tick_and_remove(self, key: str) -> int:
         self._countdown.tick(key)
         return super().remove([key])
 

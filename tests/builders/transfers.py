@@ -23,9 +23,9 @@ def transfer(writer: ObjectWriter, source: Iterable[bytes] | None = None) -> Sna
     )
 
 
-def when_part(number: int, writer: ObjectWriter, do: Callable[[], object]) -> ObjectWriter:
-    """Wrap a writer so that `do` is called just before part `number` of an upload is sent."""
-    return _HookedWriter(writer, number, do)
+def before_part(number: int, writer: ObjectWriter, action: Callable[[], object]) -> ObjectWriter:
+    """Wrap a writer so that `action` is called just before part `number` of an upload is sent."""
+    return _HookedWriter(writer, number, action)
 
 
 class _HookedWriter:

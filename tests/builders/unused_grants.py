@@ -10,156 +10,173 @@ from builders.iam_record import Grant
 
 
 @dataclass(frozen=True, order=True)
-class Unused:
+class UnusedGrant:
     """Regular expressions that must fully match each part of a grant.
 
-    `sometimes` marks a grant whose use depends on timing, such as which function cleans up after a test stops a run.
+    `timing_dependent` marks a grant whose use depends on timing, such as which function cleans up after a test stops a
+    run.
     """
 
     owner: str
     action: str
     resource: str
     reason: str
-    sometimes: bool = False
+    timing_dependent: bool = False
 
     def covers(self, grant: Grant) -> bool:
         parts = ((self.owner, grant.owner), (self.action, grant.action), (self.resource, grant.resource))
         return all(re.fullmatch(pattern, text) for pattern, text in parts)
 
 
-UNUSED: tuple[Unused, ...] = (
-    Unused(".*TelemetryPolicy", ".*", ".*", "the gate checks no logs and traces"),
-    Unused("BackupVerifyRole", "s3:AbortMultipartUpload", ".*", "an index above 8 MiB whose upload fails"),
-    Unused("ApiRole", "s3:GetObject", r".*/objects\.history", "for deleted objects on the fleet page (GET /report)"),
-    Unused("ApiObjectsRole", "s3:PutObject", ".*", "needs an access file (tests/unit/api/test_objects.py)"),
-    Unused("DrillPolicy", "s3:GetObject", r".*/emergency\.json", "for drills of a restore's emergency backup"),
-    Unused("DrillPolicy", "s3:GetObject", r".*/drills/.*", "for a retry after the record was stored"),
-    Unused("DrillRole", "s3:ListBucket", "SecretsBucket.Arn", "without it S3 reports a lost bundle as access denied"),
-    Unused("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
-    Unused("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
-    Unused("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),
-    Unused("AuditorPolicy", "cloudformation:ListStacks", ".*", "only if no stack has the given name"),
-    Unused("AuditorPolicy", "cloudformation:DescribeStackEvents", ".*", "only after a failed stack update"),
-    Unused(".*StoreRolesPolicy", ".*", ".*", "only for stores that are accessed through a custom role (HasStoreRoles)"),
-    Unused(".*ReplicationPolicy", ".*", ".*", "only with copies, which the embedded stack's S3 does not make"),
-    Unused("Notify(Slack|Webhook)Role", ".*", ".*", "only if a secret with their URL is configured"),
-    Unused(
+UNUSED: tuple[UnusedGrant, ...] = (
+    UnusedGrant(".*TelemetryPolicy", ".*", ".*", "the gate checks no logs and traces"),
+    UnusedGrant("BackupVerifyRole", "s3:AbortMultipartUpload", ".*", "an index above 8 MiB whose upload fails"),
+    UnusedGrant(
+        "ApiRole", "s3:GetObject", r".*/objects\.history", "for deleted objects on the fleet page (GET /report)"
+    ),
+    UnusedGrant("ApiObjectsRole", "s3:PutObject", ".*", "needs an access file (tests/unit/api/test_objects.py)"),
+    UnusedGrant("DrillPolicy", "s3:GetObject", r".*/emergency\.json", "for drills of a restore's emergency backup"),
+    UnusedGrant("DrillPolicy", "s3:GetObject", r".*/drills/.*", "for a retry after the record was stored"),
+    UnusedGrant(
+        "DrillRole", "s3:ListBucket", "SecretsBucket.Arn", "without it S3 reports a lost bundle as access denied"
+    ),
+    UnusedGrant("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
+    UnusedGrant("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
+    UnusedGrant("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),
+    UnusedGrant("AuditorPolicy", "cloudformation:ListStacks", ".*", "only if no stack has the given name"),
+    UnusedGrant("AuditorPolicy", "cloudformation:DescribeStackEvents", ".*", "only after a failed stack update"),
+    UnusedGrant(
+        ".*StoreRolesPolicy", ".*", ".*", "only for stores that are accessed through a custom role (HasStoreRoles)"
+    ),
+    UnusedGrant(".*ReplicationPolicy", ".*", ".*", "only with copies, which the embedded stack's S3 does not make"),
+    UnusedGrant("Notify(Slack|Webhook)Role", ".*", ".*", "only if a secret with their URL is configured"),
+    UnusedGrant(
         "(AmazonQAnswer|ChatWorker)Role",
         "s3:GetObject",
         r".*/(verified|damaged)\.json",
         "read when a listing is inconclusive (tests/unit/engine/test_freshness.py, test_damage.py)",
     ),
-    Unused("(AmazonQAnswer|ChatWorker)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
-    Unused(
+    UnusedGrant("(AmazonQAnswer|ChatWorker)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
+    UnusedGrant(
         "(AmazonQAnswer|ChatWorker)Role",
         "states:GetExecutionHistory",
         ".*",
         "called only while a run is in progress, which depends on timing here",
-        sometimes=True,
+        timing_dependent=True,
     ),
-    Unused(".*", "s3:.*", r".*/snapshot\.db\.gz", "for nodes without zstd (tests/unit/node); the test nodes have it"),
-    Unused(
+    UnusedGrant(
+        ".*", "s3:.*", r".*/snapshot\.db\.gz", "for nodes without zstd (tests/unit/node); the test nodes have it"
+    ),
+    UnusedGrant(
         "RestoreReportRole",
         "states:(DescribeExecution|StartExecution)",
         ".*",
         "for the fresh backup after a restore of OpenShift; the clusters of the embedded stack have kubeadm",
     ),
-    Unused(
+    UnusedGrant(
         "(BackupSeal|RestoreApproval)Role",
         "s3:ListBucket",
         "SnapshotsBucket.Arn",
         "without it GetObject returns 403 for a missing object; none is missing here",
     ),
-    Unused(
+    UnusedGrant(
         "ClusterAccessPolicy", "ssm:SendCommand", ".*:instance/.*", "for nodes on EC2; the test nodes are hybrid ones"
     ),
-    Unused(
+    UnusedGrant(
         "RestoreStateMachineRole",
         "events:.*|states:StopExecution",
         ".*",
         "required by AWS for startExecution.sync:2; the embedded stack polls instead",
     ),
-    Unused(
+    UnusedGrant(
         "FleetStateMachineRole",
         "events:.*|states:StopExecution",
         ".*",
         "required by AWS for startExecution.sync:2; the embedded stack polls instead",
     ),
-    Unused(
+    UnusedGrant(
         "FleetStateMachineRole",
         "states:(StartExecution|DescribeExecution)",
         r".*-fleet([:/]\*)?",
         "required by AWS for a distributed Map; the embedded stack runs its items in the execution itself",
     ),
-    Unused(
+    UnusedGrant(
         "RestoreEndedRole",
         "dynamodb:PutItem|s3:PutObject",
         r"Table\.Arn|.*/upload\.txt",
         "a redriven execution continues its run (tests/template/test_restore_events.py); no redrive here",
     ),
-    Unused(
+    UnusedGrant(
         "BackupFailedRole",
         "s3:(AbortMultipartUpload|DeleteObjectVersion|ListBucketVersions)",
         ".*",
         "leftovers of an interrupted run (tests/scenario/test_backup_through_nodes.py)",
-        sometimes=True,
+        timing_dependent=True,
     ),
-    Unused(
+    UnusedGrant(
         "(BackupSnapshot|BackupStarted|RestoreStarted)Role",
         "s3:AbortMultipartUpload",
         ".*",
         "an upload aborted by its own function or by the cluster's next run (tests/scenario/test_backup.py)",
-        sometimes=True,
+        timing_dependent=True,
     ),
-    Unused(
+    UnusedGrant(
         "BackupLockRole",
         "s3:.*ObjectRetention",
         r".*/(bundle\.tar|certificates\.pem)",
         "the cluster that is locked here has no bundles (tests/unit/engine/test_locks.py)",
     ),
-    Unused(
+    UnusedGrant(
         "BackupRetainRole",
         "s3:(DeleteObjectVersion|GetObject(LegalHold|Retention))",
         r".*/(damaged\.json|catalog/\*\.(accept|d\.\*))",
         "no damaged or accepted backup is removed here (tests/scenario/test_retention.py)",
     ),
-    Unused(
+    UnusedGrant(
         "BackupRetainRole",
         "s3:GetObject",
         r".*/damaged\.json",
         "a backup that an older release marked as damaged is checked before removal (tests/unit/engine/test_damage.py)",
     ),
-    Unused(
+    UnusedGrant(
         "ApiReachRole",
         "s3:GetObject(LegalHold|Retention)",
         ".*",
         "a retention plan checks the locks of backups to remove; there are none here (tests/template/test_api.py)",
     ),
-    Unused(
+    UnusedGrant(
         "BreakGlassRole",
         "dynamodb:UpdateItem",
         r"Table\.Arn",
         "the lease is renewed before each removal; none is manual here (tests/scenario/test_retention.py)",
     ),
-    Unused(
+    UnusedGrant(
         "CheckFreshnessRole",
         "s3:GetObject",
         r".*/verified\.json",
         "two reports are read when a listing shows that resources are gone (tests/unit/engine/test_freshness.py)",
     ),
-    Unused("EvidenceRole", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
-    Unused("BreakGlassRole", "s3:PutObject", ".*/removals/.*", "records removals; its retention run has none"),
-    Unused("CheckFreshnessRole", "s3:PutObject", ".*", "records alerts, if a cluster is late by then", sometimes=True),
-    Unused("(Api|CheckFreshness)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
-    Unused("ClusterAccessPolicy", "ssm:CancelCommand", ".*", "runs that are stopped here reach their nodes over SSH"),
-    Unused(
+    UnusedGrant("EvidenceRole", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
+    UnusedGrant("BreakGlassRole", "s3:PutObject", ".*/removals/.*", "records removals; its retention run has none"),
+    UnusedGrant(
+        "CheckFreshnessRole",
+        "s3:PutObject",
+        ".*",
+        "records alerts, if a cluster is late by then",
+        timing_dependent=True,
+    ),
+    UnusedGrant("(Api|CheckFreshness)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
+    UnusedGrant(
+        "ClusterAccessPolicy", "ssm:CancelCommand", ".*", "runs that are stopped here reach their nodes over SSH"
+    ),
+    UnusedGrant(
         "RestoreStoppedRole",
         "s3:PutObject",
         r".*/upload\.txt",
         "a restore that is stopped in its emergency backup (tests/scenario/test_restore_faults.py)",
-        sometimes=True,
+        timing_dependent=True,
     ),
-    Unused(
+    UnusedGrant(
         "BackupVerifyRole",
         "s3:PutObject",
         r".*/damaged\.json|.*/catalog/\*\.d\.\*",

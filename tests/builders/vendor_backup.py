@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from builders.node_snapshot import PART_BYTES, WaitingUpload, presigned
+from builders.node_snapshot import PART_BYTES, PendingUpload, presigned
 from builders.real_etcd import RealEtcd
 from builders.shell import NodeProgram, Shell, toolbox
 from holdfast.distributions.openshift.distribution import BACKUP, BUNDLE
@@ -52,7 +52,7 @@ ETCDCTL_API=3 {etcdctl} --endpoints {endpoint} snapshot save "$PWD/$snapshot" ||
 {after}
 echo "snapshot db and kube resources are successfully saved to $1"
 """
-FORCED = 'if [ "$1" = --force ]; then dirty=__POSSIBLY_DIRTY__; shift; fi'
+PARSE_FORCE_FLAG = 'if [ "$1" = --force ]; then dirty=__POSSIBLY_DIRTY__; shift; fi'
 OC = "printf '%s\\n' '{http}' '{https}' '{no}'"
 
 
@@ -82,7 +82,7 @@ class VendorHost:
     """A host with a stand-in for the vendor's script.
 
     `before`, `middle` and `after` are sh lines inserted at the script's start, between the archive and the snapshot,
-    and before the success line. `knows_force` simulates release 4.6 or later. `container` is where etcdctl runs.
+    and before the success line. `supports_force` simulates release 4.6 or later. `container` is where etcdctl runs.
     """
 
     folder: Path
@@ -91,7 +91,7 @@ class VendorHost:
     before: str = ""
     middle: str = ""
     after: str = ""
-    knows_force: bool = True
+    supports_force: bool = True
     archive: bytes = field(default_factory=static_resources)
     oc: str = OC.format(http="", https="", no="")
     script: str = ""
@@ -101,14 +101,14 @@ class VendorHost:
     def steps(self) -> Path:
         return self.folder / "steps"
 
-    def written(self) -> Path:
+    def write_script(self) -> Path:
         """Write cluster-backup.sh and return its path."""
         self.folder.mkdir(exist_ok=True)
         (self.folder / "resources.tar.gz").write_bytes(self.archive)
         path = self.folder / "cluster-backup.sh"
         text = self.script or SCRIPT.format(
-            flag="--force" if self.knows_force else "",
-            parse=FORCED if self.knows_force else "",
+            flag="--force" if self.supports_force else "",
+            parse=PARSE_FORCE_FLAG if self.supports_force else "",
             before=self.before,
             middle=self.middle,
             after=self.after,
@@ -121,7 +121,7 @@ class VendorHost:
         path.chmod(0o755)
         return path
 
-    def backup(self, upload: WaitingUpload, *, step: str = "step.1", **values: str) -> NodeProgram:
+    def backup(self, upload: PendingUpload, *, step: str = "step.1", **values: str) -> NodeProgram:
         status = self.etcd.etcdctl("endpoint", "status")[0]["Status"]
         defaults = {
             "how": "openshift",
@@ -135,11 +135,11 @@ class VendorHost:
             "expected_bytes": "16000000",
             "part_bytes": str(PART_BYTES),
             "vendor_s": "60",
-            "cluster_backup": str(self.written()),
+            "cluster_backup": str(self.write_script()),
         }
         return self._program(BACKUP, step, {**defaults, **values}, {"plan_url": upload.plan_url()})
 
-    def bundle(self, upload: WaitingUpload, kept: str, sha256: str, *, step: str = "step.2") -> NodeProgram:
+    def bundle(self, upload: PendingUpload, kept: str, sha256: str, *, step: str = "step.2") -> NodeProgram:
         """Return a program that uploads to the objects `bundle` and `certificates` in the upload's bucket."""
         urls = {
             f"{name}_url": presigned(upload.client, "put_object", Bucket=upload.bucket, Key=name)

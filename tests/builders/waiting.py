@@ -3,15 +3,15 @@
 import time
 from collections.abc import Callable
 
-POLL_S, LONGEST_POLL_S = 0.1, 1.0
+POLL_S, MAX_POLL_S = 0.1, 1.0
 
 
-def wait_for[T](look: Callable[[], T | None], what: str, within_s: float = 120) -> T:
-    """Poll `look` until it returns a truthy value, and return that value. Long waits poll less often."""
+def wait_for[T](check: Callable[[], T | None], description: str, within_s: float = 120) -> T:
+    """Poll `check` until it returns a truthy value, and return that value. Long waits poll less often."""
     start = time.monotonic()
     while (waited := time.monotonic() - start) < within_s:
-        result = look()
+        result = check()
         if result:
             return result
-        time.sleep(min(max(POLL_S, waited / 10), LONGEST_POLL_S))
-    raise AssertionError(f"timed out after {within_s:g} s waiting for {what}")
+        time.sleep(min(max(POLL_S, waited / 10), MAX_POLL_S))
+    raise AssertionError(f"timed out after {within_s:g} s waiting for {description}")

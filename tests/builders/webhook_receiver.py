@@ -23,18 +23,18 @@ def authority() -> CertificateAuthority:
 
 @dataclass
 class Receiver:
-    """Records requests in `heard` as (path, headers, body).
+    """Records requests in `requests` as (path, headers, body).
 
-    `answers` lists the statuses to return in order, followed by 200. If `silent` is set, no response is sent until the
+    `statuses` lists the statuses to return in order, followed by 200. If `silent` is set, no response is sent until the
     test ends. With `echoes`, the request line is sent back.
     """
 
     port: int = 0
-    answers: list[int] = field(default_factory=list)
+    statuses: list[int] = field(default_factory=list)
     location: str = ""
     silent: threading.Event | None = None
     echoes: bool = False
-    heard: list[tuple[str, dict[str, str], bytes]] = field(default_factory=list)
+    requests: list[tuple[str, dict[str, str], bytes]] = field(default_factory=list)
 
     def webhook(self, *, key: str | None = None, ca: str | None = None, host: str = "127.0.0.1") -> Webhook:
         return Webhook(
@@ -52,7 +52,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         state = self._receiver
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        state.heard.append((self.path, dict(self.headers), body))
+        state.requests.append((self.path, dict(self.headers), body))
         if state.silent:
             state.silent.wait(30)
             return
@@ -60,7 +60,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(f"{self.requestline}\r\n".encode())
             self.close_connection = True
             return
-        self.send_response(state.answers.pop(0) if state.answers else 200)
+        self.send_response(state.statuses.pop(0) if state.statuses else 200)
         if state.location:
             self.send_header("Location", state.location)
         self.send_header("Content-Length", "0")
@@ -71,10 +71,12 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def receiver(address: str = "127.0.0.1", own: KeyPair | None = None) -> Iterator[Receiver]:
-    """Run a receiver. Its certificate is `own`, or else one from the test CA for 127.0.0.1, whatever `address` is."""
+def receiver(address: str = "127.0.0.1", key_pair: KeyPair | None = None) -> Iterator[Receiver]:
+    """Run a receiver. Without `key_pair`, it uses a test certificate for 127.0.0.1, whatever `address` is."""
     state = Receiver()
-    with https_server(partial(_Handler, state), own or authority().issue_member("receiver"), address) as state.port:
+    with https_server(
+        partial(_Handler, state), key_pair or authority().issue_member("receiver"), address
+    ) as state.port:
         try:
             yield state
         finally:

@@ -26,7 +26,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
         pytest.fail(f"there is no cluster to test with: {reason}; or provide your own (tests/README.md)")
     folder = tmp_path_factory.mktemp("kubernetes")
     with kubernetes_cluster(folder, int(os.environ.get("HOLDFAST_E2E_NODES", "1"))) as machines:
-        yield RealCluster.of_machines(machines, folder)
+        yield RealCluster.from_lab(machines, folder)
 
 
 @pytest.fixture(scope="session")
@@ -34,7 +34,7 @@ def info(cluster: RealCluster, tmp_path_factory: pytest.TempPathFactory) -> Iter
     home = embedded.home(tmp_path_factory.mktemp("product"), TEMPLATE)
     started = stack.up(home, lambda _line: None, iam="enforce")
     try:
-        with cluster.reach_back(urlsplit(started.endpoint).port or 80):
+        with cluster.reverse_tunnel(urlsplit(started.endpoint).port or 80):
             yield started
     finally:
         stack.down(home)

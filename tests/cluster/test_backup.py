@@ -93,6 +93,6 @@ def test_nothing_is_left_on_nodes_or_in_the_cluster(
     spec = spec_for(via, cluster)
     apply_cluster(services, spec, replace=True)
     assert run(info, spec.id)["status"] == "SUCCEEDED"
-    assert {node: cluster.left_behind(node) for node in cluster.nodes} == dict.fromkeys(cluster.nodes, "")
+    assert {node: cluster.leftovers(node) for node in cluster.nodes} == dict.fromkeys(cluster.nodes, "")
     # A deleted pod remains for a few seconds, until the kubelet has stopped it.
-    wait_for(lambda: not cluster.pods_left(), "our pods to be removed", 60)
+    wait_for(lambda: not cluster.leftover_pods(), "our pods to be removed", 60)

@@ -16,7 +16,7 @@ import pytest
 
 from builders.hosted_objects import CERTIFICATES, FOLDER, MEMBERS, NAMESPACE, OWNER, member_names, objects
 from builders.node_services import CLUSTER
-from builders.pods_restored import KUBECONFIG, PodsScene, pods_scene
+from builders.pods_restore_scene import KUBECONFIG, PodsScene, pods_scene
 from builders.real_cluster import RealCluster
 from builders.real_restore import skip_unless_allowed
 from builders.waiting import wait_for

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from builders.real_cluster import RealCluster
-from builders.real_restore import Restoring, skip_unless_allowed
+from builders.real_restore import RestoreDriver, skip_unless_allowed
 from builders.waiting import wait_for
 from cluster.test_backup import run, spec_for
 from cluster.test_restore import changed_since
@@ -45,14 +45,14 @@ def spec(cluster: RealCluster) -> ClusterSpec:
 
 
 @pytest.fixture
-def restoring(cluster: RealCluster, services: AwsServices, info: StackInfo, spec: ClusterSpec) -> Restoring:
+def restoring(cluster: RealCluster, services: AwsServices, info: StackInfo, spec: ClusterSpec) -> RestoreDriver:
     apply_cluster(services, spec, replace=True)
-    harness = Restoring(cluster, services, info, spec.id)
-    harness.wait_for_the_api()
+    harness = RestoreDriver(cluster, services, info, spec.id)
+    harness.wait_for_api()
     return harness
 
 
-def restore_and_check(restoring: Restoring, **request: object) -> None:
+def restore_and_check(restoring: RestoreDriver, **request: object) -> None:
     """Run a restore, and assert that it succeeds and that the etcd user owns all data afterwards."""
     execution = restoring.start(**request)
     restoring.approve(execution.name)
@@ -71,14 +71,16 @@ def check_code(services: AwsServices, spec: ClusterSpec) -> str | None:
     return None
 
 
-def test_database_only_restore_succeeds_and_the_next_backup_is_verified(restoring: Restoring) -> None:
+def test_database_only_restore_succeeds_and_the_next_backup_is_verified(restoring: RestoreDriver) -> None:
     backup, kept, added = changed_since(restoring)
     restore_and_check(restoring, backup=backup, mode="etcd", allow=["cluster_healthy"])
-    assert (restoring.exists(kept), restoring.exists(added)) == (True, False)
+    assert (restoring.has_configmap(kept), restoring.has_configmap(added)) == (True, False)
     assert run(restoring.info, restoring.spec_id)["status"] == "SUCCEEDED"
 
 
-def test_data_wrongly_owned_by_root_is_detected_and_fixed_by_a_restore(restoring: Restoring, spec: ClusterSpec) -> None:
+def test_data_wrongly_owned_by_root_is_detected_and_fixed_by_a_restore(
+    restoring: RestoreDriver, spec: ClusterSpec
+) -> None:
     backup, kept, _added = changed_since(restoring)
     for node in restoring.cluster.nodes:
         restoring.cluster.ssh(node, f"chown -R 0:0 {DATA}\npkill -9 -x etcd || true\n")
@@ -86,10 +88,10 @@ def test_data_wrongly_owned_by_root_is_detected_and_fixed_by_a_restore(restoring
         lambda: check_code(restoring.services, spec) == "etcd_data_owner" or None, "the check to report the cause", 120
     )
     restore_and_check(restoring, backup=backup, mode="etcd")
-    assert restoring.exists(kept)
+    assert restoring.has_configmap(kept)
 
 
-def test_replaced_disk_and_lost_keys_are_restored_from_the_backup(restoring: Restoring) -> None:
+def test_replaced_disk_and_lost_keys_are_restored_from_the_backup(restoring: RestoreDriver) -> None:
     backup, kept, _added = changed_since(restoring)
     for node in restoring.cluster.nodes:
         restoring.cluster.ssh(
@@ -97,10 +99,10 @@ def test_replaced_disk_and_lost_keys_are_restored_from_the_backup(restoring: Res
             f"rm -rf {DATA}/* /etc/kubernetes/pki\n[ ! -L /var/lib/etcd ] || rm -rf {DATA}\npkill -9 -x etcd || true\n",
         )
     restore_and_check(restoring, backup=backup, mode="full")
-    assert restoring.exists(kept)
+    assert restoring.has_configmap(kept)
 
 
-def test_user_clusters_are_discovered_through_the_admin_cluster(restoring: Restoring, spec: ClusterSpec) -> None:
+def test_user_clusters_are_discovered_through_the_admin_cluster(restoring: RestoreDriver, spec: ClusterSpec) -> None:
     for _ in range(2):  # the API serves a new kind only a moment after its CRD is created
         restoring.cluster.ssh(
             restoring.cluster.nodes[0],

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from builders import kubernetes_proof as proof
+from builders import kubernetes_checks as proof
 from builders.real_cluster import RealCluster
 from holdfast.credentials.formats import parse_etcd_tls
 from holdfast.models.cluster import KubernetesTransport
@@ -48,7 +48,7 @@ def test_every_member_gives_a_complete_snapshot_by_port_forward(cluster: RealClu
     tls = parse_etcd_tls("holdfast/e2e/etcd", cluster.etcd_secret())
     spec = KubernetesTransport(kind="kubernetes", credentials=NAME, etcd_credentials="holdfast/e2e/etcd")
 
-    proof.every_member_gives_a_whole_snapshot(kubernetes_etcd(spec, access, tls))
+    proof.every_member_returns_a_complete_snapshot(kubernetes_etcd(spec, access, tls))
 
 
 def test_every_etcd_container_runs_its_own_programs(api: KubernetesApi) -> None:
@@ -60,7 +60,7 @@ def test_step_runs_as_root_on_every_node_and_its_pod_is_removed(
     nodes: KubernetesNodes, api: KubernetesApi, key: str
 ) -> None:
     for node in nodes.nodes:
-        proof.a_step_runs_as_root_and_its_pod_goes(nodes, api, node, key)
+        proof.a_step_runs_as_root_and_its_pod_is_deleted(nodes, api, node, key)
         nodes.cancel(node, key)
 
 
@@ -77,4 +77,4 @@ def test_files_round_trip_byte_for_byte(nodes: KubernetesNodes, key: str) -> Non
 
 
 def test_stream_reports_how_its_program_exited(nodes: KubernetesNodes) -> None:
-    proof.a_stream_tells_how_its_program_ended(nodes, nodes.nodes[0])
+    proof.a_stream_reports_its_exit_code(nodes, nodes.nodes[0])

@@ -20,11 +20,11 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from builders.jsonpath_cases import CASES, ITEMS, REFUSED
+from builders.jsonpath_cases import CASES, ERROR_CASES, ITEMS
 from builders.openshift_api import OpenShiftApi, run
-from builders.openshift_contract import CSR, ETCD, MACHINE, NAMESPACE, ApiContract, ClientContract, fresh, machine
+from builders.openshift_contract import CSR, ETCD, MACHINE, NAMESPACE, ApiContract, ClientContract, machine, unique_name
 from builders.openshift_crds import openshift_crds
-from builders.openshift_survey_contract import SurveyContract, emptied
+from builders.openshift_survey_contract import SurveyContract, clean_up
 from builders.waiting import wait_for
 from doubles.oc.client import Object
 
@@ -61,7 +61,7 @@ def unprivileged_kubeconfig(server: OpenShiftApi, folder: Path) -> Path:
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "nobody")])
     pem = x509.CertificateSigningRequestBuilder().subject_name(subject).sign(key, SHA256()).public_bytes(Encoding.PEM)
     spec = {"request": base64.b64encode(pem).decode(), "usages": ["client auth"]}
-    name = fresh()
+    name = unique_name()
     value = {"apiVersion": CSR.api_version, "kind": CSR.name, "metadata": {"name": name}}
     server.api.create(CSR, "", {**value, "spec": {**spec, "signerName": "kubernetes.io/kube-apiserver-client"}})
     assert server.oc("adm", "certificate", "approve", name).code == 0
@@ -85,7 +85,7 @@ class TestSurvey(SurveyContract):
     @classmethod
     def _tidy(cls, server: RealApi) -> Iterator[None]:
         yield
-        emptied(server)
+        clean_up(server)
 
     def client(self, server: OpenShiftApi) -> tuple[str, ...]:
         assert isinstance(server, RealApi)
@@ -115,7 +115,7 @@ def objects(server: RealApi) -> Iterator[RealApi]:
         server.api.delete(ETCD, "", item["metadata"]["name"])
 
 
-@pytest.mark.parametrize("template", [*CASES, *REFUSED])
+@pytest.mark.parametrize("template", [*CASES, *ERROR_CASES])
 def test_templates_print_what_kubectl_prints(objects: RealApi, template: str) -> None:
     arguments = ("get", "etcd", "-l", "contract=path", "-o", f"jsonpath={template}")
     ours, theirs = objects.oc(*arguments), objects.oc(*arguments, client=(objects.kubectl,))
@@ -123,7 +123,7 @@ def test_templates_print_what_kubectl_prints(objects: RealApi, template: str) ->
     errors = [item.stderr.partition("\tobject given to jsonpath engine was")[0].strip() for item in (ours, theirs)]
     assert (ours.stdout, errors[0], ours.code) == (theirs.stdout, errors[1], theirs.code)
     assert ours.stdout == CASES.get(template, "")
-    assert REFUSED.get(template, "") in errors[0]
+    assert ERROR_CASES.get(template, "") in errors[0]
 
 
 COMPARED = [

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from builders.real_cluster import RealCluster
-from builders.real_restore import Restoring, skip_unless_allowed
+from builders.real_restore import RestoreDriver, skip_unless_allowed
 from builders.runbook_reader import RunbookReader
 from builders.waiting import wait_for
 from cluster.test_backup import run, spec_for
@@ -46,35 +46,35 @@ ctr -n k8s.io tasks ls -q | while read -r task; do ctr -n k8s.io tasks kill -s K
 
 
 @pytest.fixture
-def restoring(cluster: RealCluster, services: AwsServices, info: StackInfo) -> Restoring:
+def restoring(cluster: RealCluster, services: AwsServices, info: StackInfo) -> RestoreDriver:
     skip_unless_allowed()
     spec = spec_for("ssh", cluster)
     apply_cluster(services, spec, replace=True)
-    harness = Restoring(cluster, services, info, spec.id)
-    harness.wait_for_the_api()
+    harness = RestoreDriver(cluster, services, info, spec.id)
+    harness.wait_for_api()
     return harness
 
 
-def backed_up(restoring: Restoring) -> str:
+def backed_up(restoring: RestoreDriver) -> str:
     result = run(restoring.info, restoring.spec_id)
     assert result["status"] == "SUCCEEDED", result.get("cause")
     return str(json.loads(result["output"])["backup_id"])
 
 
-def changed_since(restoring: Restoring) -> tuple[str, str, str]:
+def changed_since(restoring: RestoreDriver) -> tuple[str, str, str]:
     """Take a backup, then delete one object and create another. Return the backup id and both names."""
     kept, added = (f"holdfast-{word}-{uuid.uuid4().hex[:6]}" for word in ("kept", "made"))
-    restoring.make(kept)
+    restoring.create_configmap(kept)
     backup = backed_up(restoring)
-    restoring.remove(kept)
-    restoring.make(added)
+    restoring.delete_configmap(kept)
+    restoring.create_configmap(added)
     return backup, kept, added
 
 
-def assert_restored(restoring: Restoring, run_id: str, kept: str, added: str) -> None:
-    assert restoring.exists(kept)
-    assert not restoring.exists(added)
-    restoring.remove(kept)
+def assert_restored(restoring: RestoreDriver, run_id: str, kept: str, added: str) -> None:
+    assert restoring.has_configmap(kept)
+    assert not restoring.has_configmap(added)
+    restoring.delete_configmap(kept)
     assert restoring.ready_nodes() >= len(restoring.cluster.nodes)
     status = restoring.status(run_id)
     assert status.plan is not None
@@ -91,7 +91,7 @@ def assert_restored(restoring: Restoring, run_id: str, kept: str, added: str) ->
     assert compared == {(expected.revision, expected.hash)}
     for node in restoring.cluster.nodes:
         assert restoring.kept_data(node)
-        assert restoring.plaintext(node) == ""
+        assert restoring.plaintext_files(node) == ""
     restoring.services.leases.acquire(
         restoring.spec_id, "e2e", now=restoring.services.clock(), expires_at=restoring.services.clock()
     )
@@ -99,7 +99,7 @@ def assert_restored(restoring: Restoring, run_id: str, kept: str, added: str) ->
 
 
 @pytest.mark.parametrize("mode", ["etcd", "full", "one-first"])
-def test_restore_brings_back_deleted_objects_and_removes_new_ones(restoring: Restoring, mode: str) -> None:
+def test_restore_brings_back_deleted_objects_and_removes_new_ones(restoring: RestoreDriver, mode: str) -> None:
     backup, kept, added = changed_since(restoring)
     execution = restoring.start(backup=backup, mode=mode, allow=["cluster_healthy"])
     restoring.approve(execution.name)
@@ -108,7 +108,7 @@ def test_restore_brings_back_deleted_objects_and_removes_new_ones(restoring: Res
     assert_restored(restoring, execution.name, kept, added)
 
 
-def test_restore_of_a_healthy_cluster_is_refused_with_an_explanation(restoring: Restoring) -> None:
+def test_restore_of_a_healthy_cluster_is_refused_with_an_explanation(restoring: RestoreDriver) -> None:
     backup = backed_up(restoring)
     result = restoring.wait(restoring.start(backup=backup, mode="etcd"))
     assert result["status"] == "FAILED"
@@ -117,7 +117,7 @@ def test_restore_of_a_healthy_cluster_is_refused_with_an_explanation(restoring: 
 
 
 @pytest.mark.parametrize("step", ["stop-etcd", "swap", "start-api"])
-def test_killed_run_is_resumed_with_the_same_result(restoring: Restoring, step: str) -> None:
+def test_killed_run_is_resumed_with_the_same_result(restoring: RestoreDriver, step: str) -> None:
     backup, kept, added = changed_since(restoring)
     execution = restoring.start(backup=backup, mode="etcd", allow=["cluster_healthy"])
     restoring.approve(execution.name)
@@ -129,17 +129,19 @@ def test_killed_run_is_resumed_with_the_same_result(restoring: Restoring, step: 
     assert_restored(restoring, execution.name, kept, added)
 
 
-def test_a_run_that_is_aborted_before_its_point_of_no_return_leaves_the_cluster_as_it_was(restoring: Restoring) -> None:
+def test_a_run_that_is_aborted_before_its_point_of_no_return_leaves_the_cluster_as_it_was(
+    restoring: RestoreDriver,
+) -> None:
     backup, kept, added = changed_since(restoring)
     execution = restoring.start(backup=backup, mode="etcd", allow=["cluster_healthy"])
     restoring.approve(execution.name)
     restoring.wait_for_step(execution.name, "stop-etcd")
     restoring.stop(execution, execution.name)
     restoring.wait(restoring.start(abort=execution.name))
-    restoring.wait_for_the_api()
-    assert not restoring.exists(kept)
-    assert restoring.exists(added)
-    restoring.remove(added)
+    restoring.wait_for_api()
+    assert not restoring.has_configmap(kept)
+    assert restoring.has_configmap(added)
+    restoring.delete_configmap(added)
     record = restoring.record(execution.name)
     assert record is not None
     assert record.outcome is not None
@@ -147,7 +149,7 @@ def test_a_run_that_is_aborted_before_its_point_of_no_return_leaves_the_cluster_
     assert record.outcome.error.code == "run_aborted"
 
 
-def test_control_plane_that_is_completely_down_is_restored(restoring: Restoring) -> None:
+def test_control_plane_that_is_completely_down_is_restored(restoring: RestoreDriver) -> None:
     """Every member's database is destroyed, so no member runs and no API server responds."""
     backup, kept, added = changed_since(restoring)
     destroy(restoring)
@@ -158,7 +160,7 @@ def test_control_plane_that_is_completely_down_is_restored(restoring: Restoring)
     assert_restored(restoring, execution.name, kept, added)
 
 
-def test_runbook_of_a_backup_restores_a_lost_control_plane(restoring: Restoring, tmp_path: Path) -> None:
+def test_runbook_of_a_backup_restores_a_lost_control_plane(restoring: RestoreDriver, tmp_path: Path) -> None:
     """This uses only Holdfast's public key, the runbook's unmodified commands, `aws` and a root shell on each node."""
     backup, kept, added = changed_since(restoring)
     page = restoring.services.reader.read(backup_key(restoring.spec_id, backup, RUNBOOK)).decode()
@@ -178,17 +180,17 @@ def test_runbook_of_a_backup_restores_a_lost_control_plane(restoring: Restoring,
 
     assert len({tuple(item["members"]) for item in reports["rebuild"].values()}) == 1
     assert len({(item["hash"], item["leader"]) for item in reports["etcd-ready"].values()}) == 1
-    assert restoring.exists(kept)
-    assert not restoring.exists(added)
-    restoring.remove(kept)
+    assert restoring.has_configmap(kept)
+    assert not restoring.has_configmap(added)
+    restoring.delete_configmap(kept)
     assert restoring.ready_nodes() >= len(restoring.cluster.nodes)
 
 
-def test_control_plane_is_restored_on_new_machines_and_kubeadm_can_upgrade_it(restoring: Restoring) -> None:
+def test_control_plane_is_restored_on_new_machines_and_kubeadm_can_upgrade_it(restoring: RestoreDriver) -> None:
     """The new machines have a kubelet, a container runtime and the images, but none of kubeadm's files."""
     for node in restoring.cluster.nodes:
         restoring.cluster.ssh(node, ADD_DROP_INS)
-    restoring.wait_for_the_api()
+    restoring.wait_for_api()
     backup, kept, added = changed_since(restoring)
     before = {node: restoring.cluster.ssh(node, KUBELET_STATE) for node in restoring.cluster.nodes}
     for node in restoring.cluster.nodes:
@@ -197,16 +199,16 @@ def test_control_plane_is_restored_on_new_machines_and_kubeadm_can_upgrade_it(re
     restoring.approve(execution.name)
     result = restoring.wait(execution)
     assert result["status"] == "SUCCEEDED", result.get("cause")
-    assert restoring.exists(kept)
-    assert not restoring.exists(added)
-    restoring.remove(kept)
+    assert restoring.has_configmap(kept)
+    assert not restoring.has_configmap(added)
+    restoring.delete_configmap(kept)
     assert restoring.ready_nodes() >= len(restoring.cluster.nodes)
     assert {node: restoring.cluster.ssh(node, KUBELET_STATE) for node in restoring.cluster.nodes} == before
     for node in restoring.cluster.nodes:
         restoring.cluster.ssh(node, "kubeadm upgrade node --dry-run >&2\n", timeout_s=300)
 
 
-def destroy(restoring: Restoring) -> None:
+def destroy(restoring: RestoreDriver) -> None:
     """Corrupt every member's database.
 
     Nothing is deleted: without its WAL or its data directory, the first node's etcd would start a new cluster.
@@ -217,12 +219,12 @@ def destroy(restoring: Restoring) -> None:
     wait_for(lambda: not any_etcd_runs(restoring) or None, "every member to stop", 60)
 
 
-def any_etcd_runs(restoring: Restoring) -> bool:
+def any_etcd_runs(restoring: RestoreDriver) -> bool:
     probe = "curl -s -o /dev/null --max-time 2 http://127.0.0.1:2381/health && echo up || true\n"
     return any("up" in restoring.cluster.ssh(node, probe) for node in restoring.cluster.nodes)
 
 
-def test_permanently_lost_member_is_replaced(restoring: Restoring) -> None:
+def test_permanently_lost_member_is_replaced(restoring: RestoreDriver) -> None:
     if len(restoring.cluster.nodes) < 3:
         pytest.skip("replacing a member needs a cluster of three")
     lost = restoring.cluster.nodes[-1]

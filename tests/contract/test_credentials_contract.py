@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 
 from builders.credentials import a_kubeconfig, an_ssh_key, base64_of
-from builders.moto_aws import AnswersWith, moto_aws
+from builders.moto_aws import FailingClient, moto_aws
 from holdfast.credentials.base import CredentialStore
 from holdfast.credentials.memory import MemoryCredentials
 from holdfast.credentials.secretsmanager import SecretsManagerCredentials
@@ -323,7 +323,7 @@ def test_secrets_manager_errors_are_classified(
     aws_code: str, status: int, family: type[HoldfastError], code: str
 ) -> None:
     with moto_aws() as client, pytest.raises(family) as caught:
-        SecretsManagerCredentials(AnswersWith(client("secretsmanager"), aws_code, status)).etcd_tls(NAME)
+        SecretsManagerCredentials(FailingClient(client("secretsmanager"), aws_code, status)).etcd_tls(NAME)
 
     assert caught.value.code == code
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.moto_aws import TABLE, AnswersWith, create_table, moto_aws
+from builders.moto_aws import TABLE, FailingClient, create_table, moto_aws
 from builders.runs import NOON, failed, run_record, succeeded
 from builders.specs import cluster_spec
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -129,7 +129,7 @@ def test_dynamodb_errors_are_classified(
     call: Callable[[Any], object], aws_code: str, status: int, family: type[HoldfastError], code: str
 ) -> None:
     with moto_aws() as client, pytest.raises(family) as caught:
-        call(AnswersWith(client("dynamodb"), aws_code, status))
+        call(FailingClient(client("dynamodb"), aws_code, status))
 
     assert caught.value.code == code
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from builders.moto_aws import ACCOUNT, REGION, AnswersWith, moto_aws
+from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from builders.waiting import wait_for
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.executions.base import Executions, ExecutionView
@@ -271,7 +271,7 @@ def test_step_functions_errors_are_classified(
     call: Callable[[Executions], object], aws_code: str, status: int, family: type[HoldfastError], code: str
 ) -> None:
     with moto_aws() as client, pytest.raises(family) as caught:
-        call(StepFunctionsExecutions(AnswersWith(client("stepfunctions"), aws_code, status), ARN))
+        call(StepFunctionsExecutions(FailingClient(client("stepfunctions"), aws_code, status), ARN))
 
     assert caught.value.code == code
 

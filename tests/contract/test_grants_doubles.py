@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from builders.granted import KEY, Granted, in_memory, md5_of, sent
+from builders.presigned_urls import KEY, PresignedStore, in_memory, md5_of, upload_parts
 from builders.services import Clock
 from holdfast.errors import PermanentError
 from holdfast.storage.faulty import Fault, FaultyBucket, FaultyGrants, slow_down
@@ -13,14 +13,14 @@ from holdfast.storage.memory_grants import MemoryGrants
 
 
 @pytest.fixture(params=[False, True], ids=["memory", "wrapped"])
-def double(request: pytest.FixtureRequest) -> Granted:
+def double(request: pytest.FixtureRequest) -> PresignedStore:
     return in_memory(faulty=request.param)
 
 
-def test_aborted_upload_cannot_be_completed_even_if_an_object_of_another_size_exists(double: Granted) -> None:
+def test_aborted_upload_cannot_be_completed_even_if_an_object_of_another_size_exists(double: PresignedStore) -> None:
     url = double.grants.put_url(KEY, expires_s=60)
     double.send(url, b"another object")
-    upload_id, parts = sent(double)
+    upload_id, parts = upload_parts(double)
     double.grants.abort_upload(KEY, upload_id)
     with pytest.raises(PermanentError) as error:
         double.grants.complete_upload(KEY, upload_id, parts)
@@ -28,8 +28,8 @@ def test_aborted_upload_cannot_be_completed_even_if_an_object_of_another_size_ex
     assert double.reader.read(KEY) == b"another object"
 
 
-def test_aborted_upload_is_reported_as_gone(double: Granted) -> None:
-    upload_id, parts = sent(double)
+def test_aborted_upload_is_reported_as_gone(double: PresignedStore) -> None:
+    upload_id, parts = upload_parts(double)
     double.grants.abort_upload(KEY, upload_id)
     for call in (
         lambda: double.grants.sent_parts(KEY, upload_id),

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from builders.moto_aws import ACCOUNT, AnswersWith, moto_aws
+from builders.moto_aws import ACCOUNT, FailingClient, moto_aws
 from holdfast.errors import PermanentError, TransientError
 from holdfast.identity.base import Identity
 from holdfast.identity.memory import MemoryIdentity
@@ -27,7 +27,7 @@ def test_the_caller_is_an_arn_of_the_account(identity: Identity) -> None:
 
 def test_expired_credentials_are_reported_with_a_hint() -> None:
     with moto_aws() as client:
-        identity = StsIdentity(AnswersWith(client("sts"), "ExpiredToken", 403))
+        identity = StsIdentity(FailingClient(client("sts"), "ExpiredToken", 403))
         with pytest.raises(PermanentError) as caught:
             identity.caller()
     assert caught.value.code == "identity_access_denied"
@@ -36,7 +36,7 @@ def test_expired_credentials_are_reported_with_a_hint() -> None:
 
 def test_throttling_is_a_transient_error() -> None:
     with moto_aws() as client:
-        identity = StsIdentity(AnswersWith(client("sts"), "Throttling"))
+        identity = StsIdentity(FailingClient(client("sts"), "Throttling"))
         with pytest.raises(TransientError) as caught:
             identity.caller()
     assert caught.value.code == "identity_unavailable"

@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from builders.installations import ACCOUNT, FUNCTION, REGION, STACK, TOPIC, outputs, policy_of
-from builders.moto_aws import AnswersWith, moto_aws
+from builders.moto_aws import FailingClient, moto_aws
 from holdfast.errors import HoldfastError
 from holdfast.installation.aws import AwsInstallation
 from holdfast.models.installation import InstallationFacts
@@ -29,7 +29,7 @@ class StubClient:
         return StubClient(paginate=[self._responses[name]])
 
 
-class RefusingClient(AnswersWith):
+class RefusingClient(FailingClient):
     def get_paginator(self, _: str) -> "RefusingClient":
         return self
 
@@ -180,7 +180,7 @@ def test_broken_resources_are_reported(aws: Account) -> None:
 
 
 def test_similar_stacks_are_named_if_the_stack_does_not_exist(aws: Account) -> None:
-    missing = AnswersWith(aws.client("kms"), "ValidationError", message=f"Stack with id {STACK} does not exist")
+    missing = FailingClient(aws.client("kms"), "ValidationError", message=f"Stack with id {STACK} does not exist")
     descriptions = {"sam-app": "Holdfast - backup and restore", "shop": "A shop", "bare": ""}
     summaries = [{"StackName": name, "TemplateDescription": text} for name, text in descriptions.items()]
     cloudformation = StubClient(list_stacks={"StackSummaries": summaries})

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from builders import kubernetes_proof as proof
+from builders import kubernetes_checks as proof
 from builders.etcd_tls import tls_of
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import TOKEN, KubernetesApiServer
@@ -60,7 +60,7 @@ def facts_error(server: KubernetesApiServer, etcd: LocalEtcd) -> HoldfastError:
 
 
 def test_every_member_gives_a_complete_snapshot(server: KubernetesApiServer, etcd: LocalEtcd) -> None:
-    proof.every_member_gives_a_whole_snapshot(cluster_of(server, etcd.tls))
+    proof.every_member_returns_a_complete_snapshot(cluster_of(server, etcd.tls))
 
     assert count_forwards(server) > 1
 
@@ -105,7 +105,9 @@ def test_control_plane_hosted_in_another_cluster_is_found_by_its_namespace(
     server.remove_pod("etcd-n1")
     spec = SPEC.model_copy(update={"etcd_namespace": "user-1"})
 
-    proof.every_member_gives_a_whole_snapshot(kubernetes_etcd(spec, server.access, etcd.tls, deadlines=SHORT_DEADLINES))
+    proof.every_member_returns_a_complete_snapshot(
+        kubernetes_etcd(spec, server.access, etcd.tls, deadlines=SHORT_DEADLINES)
+    )
 
     assert all("/namespaces/user-1/pods" in request for request in server.requests)
     server.remove_pod("kube-etcd-0")
@@ -147,7 +149,7 @@ def test_closed_port_is_reported_with_the_port_forward_error(server: KubernetesA
 def test_missing_permission_is_named(
     server: KubernetesApiServer, etcd: LocalEtcd, permissions: set[tuple[str, str]], missing: str
 ) -> None:
-    server.rights = permissions
+    server.permissions = permissions
 
     error = facts_error(server, etcd)
 
@@ -172,7 +174,7 @@ def test_token_does_not_leak_into_logs_or_errors(
 ) -> None:
     caplog.set_level(logging.DEBUG)
     cluster_of(server, etcd.tls).facts()
-    server.rights = set()
+    server.permissions = set()
     error: BaseException | None = facts_error(server, etcd)
 
     assert "/api/v1/namespaces/kube-system/pods" in caplog.text  # proves that the libraries' logs are captured

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from builders import kubernetes_proof as proof
+from builders import kubernetes_checks as proof
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer
 from builders.node import Node
@@ -50,18 +50,18 @@ def nodes(server: KubernetesApiServer) -> Iterator[KubernetesNodes]:
 
 
 def step_error(nodes: KubernetesNodes) -> HoldfastError:
-    return proof.error_of(lambda: proof.ended(nodes, "n1", KEY, COMMAND))
+    return proof.error_of(lambda: proof.run_to_completion(nodes, "n1", KEY, COMMAND))
 
 
 def test_step_runs_as_root_and_its_pod_is_removed(nodes: KubernetesNodes, api: KubernetesApi) -> None:
-    proof.a_step_runs_as_root_and_its_pod_goes(nodes, api, "n1", KEY)
+    proof.a_step_runs_as_root_and_its_pod_is_deleted(nodes, api, "n1", KEY)
 
 
 def test_via_pod_never_runs_commands_in_etcd_containers(server: KubernetesApiServer) -> None:
     nodes = KubernetesNodes(SPEC.model_copy(update={"via": "pod"}), server.access)
     try:
         assert "exec" not in nodes.capabilities
-        assert proof.ended(nodes, "n1", KEY, COMMAND).stdout == "hello\n"
+        assert proof.run_to_completion(nodes, "n1", KEY, COMMAND).stdout == "hello\n"
         assert proof.error_of(lambda: nodes.exec("n1", ("true",))).code == "transport_cannot"
     finally:
         nodes.close()
@@ -80,16 +80,16 @@ def test_files_round_trip_byte_for_byte(nodes: KubernetesNodes) -> None:
 
 
 def test_stream_reports_how_its_program_exited(nodes: KubernetesNodes) -> None:
-    proof.a_stream_tells_how_its_program_ended(nodes, "n1")
+    proof.a_stream_reports_its_exit_code(nodes, "n1")
 
 
 def test_closing_removes_the_pods_used_for_file_transfers(nodes: KubernetesNodes, api: KubernetesApi) -> None:
     nodes.upload_file("n1", f"/tmp/{KEY}", b"x")
-    assert len(proof.pods_of_ours(api)) == 1
+    assert len(proof.holdfast_pods(api)) == 1
     nodes.close()
     nodes.close()
 
-    wait_for(lambda: not proof.pods_of_ours(api), "the pods to be removed")
+    wait_for(lambda: not proof.holdfast_pods(api), "the pods to be removed")
 
 
 def test_two_starts_of_a_step_share_one_pod_and_run_it_once(
@@ -100,7 +100,7 @@ def test_two_starts_of_a_step_share_one_pod_and_run_it_once(
     assert isinstance(nodes.run("n1", KEY, command), Running)
     assert isinstance(other.run("n1", KEY, command), Running)
 
-    assert proof.ended(other, "n1", KEY, command).exit_code == 0
+    assert proof.run_to_completion(other, "n1", KEY, command).exit_code == 0
     assert len([request for request in server.requests if request.startswith("POST")]) == 1
     assert node.run("cat", f"/tmp/{KEY}") == "once\n"
 
@@ -109,17 +109,17 @@ def test_result_that_outlived_its_pod_is_read_by_a_new_pod(
     nodes: KubernetesNodes, server: KubernetesApiServer, node: Node
 ) -> None:
     command = Command(f"echo once >>/tmp/{KEY}; echo 1 2 >progress; sleep 1; echo done")
-    proof.runs(nodes, "n1", KEY, command)
+    proof.start_step(nodes, "n1", KEY, command)
     wait_for(lambda: node.path(f"/var/lib/holdfast/steps/{KEY}/code").exists(), "the step to finish")
     (name,) = server.pod_names()
     server.end_pod(name, reason="DeadlineExceeded")
 
-    assert proof.ended(nodes, "n1", KEY, command).stdout == "done\n"
+    assert proof.run_to_completion(nodes, "n1", KEY, command).stdout == "done\n"
     assert node.run("cat", f"/tmp/{KEY}") == "once\n"
 
 
 def test_removing_the_pod_stops_the_step(nodes: KubernetesNodes, server: KubernetesApiServer, node: Node) -> None:
-    proof.runs(nodes, "n1", KEY, Command("echo 1 2 >progress; sleep 600"))
+    proof.start_step(nodes, "n1", KEY, Command("echo 1 2 >progress; sleep 600"))
     (name,) = server.pod_names()
     server.remove_pod(name)
 
@@ -129,7 +129,7 @@ def test_removing_the_pod_stops_the_step(nodes: KubernetesNodes, server: Kuberne
 def test_secret_does_not_leak_into_pods_urls_or_arguments(
     nodes: KubernetesNodes, server: KubernetesApiServer, node: Node, api: KubernetesApi
 ) -> None:
-    proof.a_step_runs_as_root_and_its_pod_goes(nodes, api, "n1", KEY)
+    proof.a_step_runs_as_root_and_its_pod_is_deleted(nodes, api, "n1", KEY)
 
     assert server.bodies
     assert not [text for text in server.requests + server.bodies + node.command_lines() if proof.SECRET_VALUE in text]
@@ -139,7 +139,7 @@ def test_secret_does_not_leak_into_pods_urls_or_arguments(
 def test_pod_has_a_deadline_and_no_service_account_token(nodes: KubernetesNodes, server: KubernetesApiServer) -> None:
     nodes.run("n1", KEY, Command("true", timeout_s=300))
     (name,) = server.pod_names()
-    pod = server.look(name)
+    pod = server.read_pod(name)
 
     assert pod["spec"]["activeDeadlineSeconds"] > 300
     assert pod["spec"]["automountServiceAccountToken"] is False
@@ -189,7 +189,7 @@ def test_pod_that_cannot_start_is_reported_and_removed(
 
     assert (error.family, error.code) == ("permanent", code)
     assert reason in error.message
-    proof.pod_is_gone(api, "n1", KEY)
+    proof.wait_for_pod_deletion(api, "n1", KEY)
 
 
 @pytest.mark.parametrize(
@@ -222,7 +222,7 @@ def test_evicted_pod_is_a_transient_error_and_is_removed(
     error = step_error(nodes)
 
     assert (error.family, error.code) == ("transient", "kubernetes_pod_evicted")
-    proof.pod_is_gone(api, "n1", KEY)
+    proof.wait_for_pod_deletion(api, "n1", KEY)
 
 
 def test_pod_that_never_starts_times_out(server: KubernetesApiServer, api: KubernetesApi) -> None:
@@ -232,7 +232,7 @@ def test_pod_that_never_starts_times_out(server: KubernetesApiServer, api: Kuber
     error = step_error(late)
 
     assert (error.family, error.code) == ("transient", "kubernetes_pod_pending")
-    proof.pod_is_gone(api, "n1", KEY)
+    proof.wait_for_pod_deletion(api, "n1", KEY)
 
 
 def test_overdue_pods_are_removed_and_those_of_other_live_runs_are_kept(server: KubernetesApiServer) -> None:
@@ -249,7 +249,7 @@ def test_overdue_pods_are_removed_and_those_of_other_live_runs_are_kept(server: 
 
 
 def test_missing_permission_is_named_with_its_rbac_rule(nodes: KubernetesNodes, server: KubernetesApiServer) -> None:
-    server.rights = {("get", "nodes"), ("list", "nodes"), ("list", "pods"), ("get", "pods"), ("create", "pods")}
+    server.permissions = {("get", "nodes"), ("list", "nodes"), ("list", "pods"), ("get", "pods"), ("create", "pods")}
 
     error = step_error(nodes)
 

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from builders import kubernetes_proof as proof
+from builders import kubernetes_checks as proof
 from builders.etcd_tls import tls_of
 from builders.kubernetes_api import kubernetes_api
-from builders.kubernetes_state import KubernetesApiServer, Right
+from builders.kubernetes_state import KubernetesApiServer, Permission
 from builders.node import Node
 from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import KubernetesTransport
@@ -23,7 +23,7 @@ DOCUMENT = Path(__file__).parents[2] / "docs/reference/transports.md"
 FORWARD_PERMISSIONS = {("list", "pods"), ("get", "pods/portforward")}
 
 
-def documented_permissions() -> dict[str, set[Right]]:
+def documented_permissions() -> dict[str, set[Permission]]:
     blocks = re.findall(r"```yaml\n(.*?)```", DOCUMENT.read_text(), flags=re.DOTALL)
     objects = [item for block in blocks for item in yaml.safe_load_all(block) if item and "rules" in item]
     return {
@@ -54,7 +54,7 @@ def run_all_pod_operations(server: KubernetesApiServer, key: str) -> None:
     nodes = KubernetesNodes(spec, server.access)
     try:
         with KubernetesApi(server.access) as api:
-            proof.a_step_runs_as_root_and_its_pod_goes(nodes, api, "n1", key)
+            proof.a_step_runs_as_root_and_its_pod_is_deleted(nodes, api, "n1", key)
         nodes.cancel("n1", key)
         nodes.upload_file("n1", "/tmp/x", b"x")
         with nodes.stream("n1", ("true",)) as blobs:
@@ -65,14 +65,16 @@ def run_all_pod_operations(server: KubernetesApiServer, key: str) -> None:
 
 
 def test_pod_permissions_are_sufficient(server: KubernetesApiServer) -> None:
-    server.rights = POD_PERMISSIONS
+    server.permissions = POD_PERMISSIONS
 
     run_all_pod_operations(server, "all")
 
 
 @pytest.mark.parametrize("permission", sorted(POD_PERMISSIONS - NOT_CHECKED), ids=" ".join)
-def test_each_pod_permission_is_needed_and_named_if_missing(server: KubernetesApiServer, permission: Right) -> None:
-    server.rights = POD_PERMISSIONS - {permission}
+def test_each_pod_permission_is_needed_and_named_if_missing(
+    server: KubernetesApiServer, permission: Permission
+) -> None:
+    server.permissions = POD_PERMISSIONS - {permission}
 
     error = proof.error_of(lambda: run_all_pod_operations(server, "-".join(permission).replace("/", "-")))
 
@@ -81,7 +83,7 @@ def test_each_pod_permission_is_needed_and_named_if_missing(server: KubernetesAp
 
 
 @pytest.mark.parametrize("permission", sorted(FORWARD_PERMISSIONS), ids=" ".join)
-def test_each_port_forward_permission_is_needed(server: KubernetesApiServer, permission: Right) -> None:
+def test_each_port_forward_permission_is_needed(server: KubernetesApiServer, permission: Permission) -> None:
     authority = issue_ca()
     tls = tls_of(authority, authority.issue_client())
     spec = KubernetesTransport(
@@ -92,14 +94,14 @@ def test_each_port_forward_permission_is_needed(server: KubernetesApiServer, per
         kubernetes_etcd(spec, server.access, tls).facts()
 
     assert documented_permissions()["holdfast-port-forward"] - NOT_CHECKED == FORWARD_PERMISSIONS
-    server.rights = FORWARD_PERMISSIONS
+    server.permissions = FORWARD_PERMISSIONS
     assert proof.error_of(read).code == "kubernetes_forward_failed"
-    server.rights = FORWARD_PERMISSIONS - {permission}
+    server.permissions = FORWARD_PERMISSIONS - {permission}
     assert proof.error_of(read).code == "kubernetes_forbidden"
 
 
 def test_step_is_not_started_without_permission_to_read_its_pod(server: KubernetesApiServer) -> None:
-    server.rights = POD_PERMISSIONS - {("get", "pods")}
+    server.permissions = POD_PERMISSIONS - {("get", "pods")}
     nodes = KubernetesNodes(
         KubernetesTransport(kind="kubernetes", credentials="holdfast/prod-1/kubernetes", via="pod"), server.access
     )

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.moto_aws import ACCOUNT, REGION, AnswersWith, moto_aws
+from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from builders.runs import NOON, failed, succeeded
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.freshness import Freshness, FreshnessChange
@@ -111,7 +111,7 @@ def test_subscriber_gets_only_messages_that_match_its_filter() -> None:
 def test_a_broken_bus_does_not_silence_the_topic() -> None:
     with moto_aws() as client:
         mailbox = Mailbox(client)
-        notifier = mailbox.notifier(events=AnswersWith(mailbox.events, "AccessDeniedException"))
+        notifier = mailbox.notifier(events=FailingClient(mailbox.events, "AccessDeniedException"))
         with pytest.raises(PermanentError) as caught:
             notifier.publish(failed())
 
@@ -122,7 +122,7 @@ def test_a_broken_bus_does_not_silence_the_topic() -> None:
 def test_a_broken_topic_does_not_silence_the_bus() -> None:
     with moto_aws() as client:
         mailbox = Mailbox(client)
-        notifier = mailbox.notifier(sns=AnswersWith(mailbox.sns, "Throttled"))
+        notifier = mailbox.notifier(sns=FailingClient(mailbox.sns, "Throttled"))
         with pytest.raises(TransientError) as caught:
             notifier.publish(failed())
 

@@ -17,7 +17,16 @@ from pathlib import Path
 import pytest
 
 from builders.openshift_api import PREFIX, OpenShiftApi, openshift_api
-from builders.openshift_contract import CSR, MACHINE, NAMESPACE, ApiContract, ClientContract, kind, machine, request
+from builders.openshift_contract import (
+    CSR,
+    MACHINE,
+    NAMESPACE,
+    ApiContract,
+    ClientContract,
+    kind,
+    machine,
+    signing_request,
+)
 from builders.waiting import wait_for
 from doubles.oc.failures import OcError
 
@@ -100,7 +109,7 @@ def _with_zero_ages(text: str) -> str:
 def test_objects_are_stored_under_the_same_keys_as_in_kubernetes(server: OpenShiftApi) -> None:
     server.api.create(MACHINE, NAMESPACE, machine("where"))
     server.api.create(NODE, "", {"metadata": {"name": "where"}})
-    server.api.create(CSR, "", request("where"))
+    server.api.create(CSR, "", signing_request("where"))
     assert server.etcd is not None
     keys = server.etcd.etcdctl("get", PREFIX, "--prefix", "--keys-only").split()
     folders = ("machine.openshift.io/machines/default", "minions", "certificatesigningrequests")

@@ -14,9 +14,9 @@ from builders.openshift_node import GENERATIONS, RELEASES, OpenShiftCluster, oc,
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
 from doubles.oc.client import Api
-from doubles.openshift.operator_support import AnyApi
+from doubles.openshift.operator_support import FailoverApi
 from doubles.openshift.pods import RESOURCES
-from doubles.openshift.seed import named
+from doubles.openshift.seed import require_kind
 from holdfast.distributions import distribution_of
 from holdfast.engine.nodes.node_facts import NodeFacts, query_nodes
 from holdfast.models.cluster import KubernetesTransport, SshTransport
@@ -144,7 +144,7 @@ def test_healthy_cluster_has_no_findings(facts: NodeFacts) -> None:
 
 
 def test_operator_conditions_produce_findings(cluster: OpenShiftCluster) -> None:
-    api = AnyApi(cluster).answering()
+    api = FailoverApi(cluster).ready_client()
     encrypting = {"type": "Encrypted", "status": "False", "reason": "EncryptionInProgress", "message": "secrets"}
     unavailable = {"type": "EtcdMembersAvailable", "status": "False", "message": "0 of 1 members are available"}
     progressing = {
@@ -174,7 +174,7 @@ def test_operator_conditions_produce_findings(cluster: OpenShiftCluster) -> None
 @contextmanager
 def with_condition(api: Api, kind_name: str, name: str, condition: dict[str, str]) -> Iterator[None]:
     """Temporarily replace the object's condition of the same type. No operator runs here that would revert it."""
-    kind = named(kind_name)
+    kind = require_kind(kind_name)
     before = api.get(kind, "", name).get("status", {}).get("conditions", [])
     others = [item for item in before if item["type"] != condition["type"]]
     api.patch(kind, "", name, {"status": {"conditions": [*others, condition]}}, "status")

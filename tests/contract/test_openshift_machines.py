@@ -15,7 +15,7 @@ from builders.waiting import wait_for
 from doubles.oc.client import Api
 from doubles.oc.failures import UnreachableError
 from doubles.openshift.layout import MANIFESTS, SCRIPTS
-from doubles.openshift.operator_support import AnyApi, Knobs, set_operator
+from doubles.openshift.operator_support import FailoverApi, Knobs, set_operator
 from doubles.openshift.pods import DATA, RESOURCES
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.local.etcd_binaries import etcd_version
@@ -75,7 +75,7 @@ def containers(host: OpenShiftNode, namespace: str) -> set[str]:
 
 def test_etcd_pod_has_the_containers_of_its_generation(host: OpenShiftNode, generation: Generation) -> None:
     extra = {"4.11": {"etcd-readyz"}, "4.18": {"etcd-readyz", "etcd-rev", "etcd-backup-server"}}
-    host.wait_until_runs("etcd")
+    host.wait_until_running("etcd")
     assert containers(host, "openshift-etcd") == {"etcdctl", "etcd", "etcd-metrics"} | extra.get(generation, set())
     (container_id,) = host.run("crictl", "ps", "--label", "io.kubernetes.container.name=etcd", "-q").split()
     assert host.run("crictl", "ps", "--name", "^etcd$", "-q").split() == [container_id]
@@ -135,7 +135,7 @@ def test_unforced_backup_without_an_api_server_is_refused_since_4_6(
     wait_for(lambda: not host.runs("kube-apiserver"), "the API server to stop")
     code, output = run_on(host, "/usr/local/bin/cluster-backup.sh", "/home/core/assets/refused")
     host.crash("kube-apiserver", on=False)
-    host.wait_until_runs("kube-apiserver")
+    host.wait_until_running("kube-apiserver")
     if generation == "4.4":
         assert (code, SUCCESS in output) == (0, True)
     else:
@@ -161,7 +161,7 @@ def test_backup_is_refused_while_an_operator_progresses_since_4_6(
 
 def reachable_api(cluster: OpenShiftCluster) -> Api | None:
     try:
-        return AnyApi(cluster).answering()
+        return FailoverApi(cluster).ready_client()
     except UnreachableError:
         return None
 
@@ -248,7 +248,7 @@ def test_restore_reverts_the_data_and_keeps_the_old_data_until_the_next_restore(
         assert not host.path(f"{OLD_DATA}/snapshot.db").exists()
         assert (host.path(f"{OLD_DATA}/member").stat().st_ino == old) == (attempt == 0)
     cluster.install(host, "etcd", 4)
-    host.wait_until_runs("etcdctl")
+    host.wait_until_running("etcdctl")
     cluster.wait_until_healthy()
     host.run("rm", "-r", "/home/core/backup")
 
@@ -286,7 +286,7 @@ def test_restore_waits_indefinitely_for_a_running_container(host: OpenShiftNode,
     assert output.rstrip(".").endswith("Waiting for container etcd-metrics to stop\n")
     host.hold("etcd-metrics", on=False)
     host.run("sh", "-c", f"mv /home/core/assets/manifests-stopped/*.yaml {MANIFESTS}/; rm -r /home/core/held")
-    host.wait_until_runs("etcd")
+    host.wait_until_running("etcd")
 
 
 @restored_only

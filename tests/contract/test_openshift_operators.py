@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from builders.openshift_node import OpenShiftCluster, OpenShiftNode, Operators, oc, openshift_cluster, operated
+from builders.openshift_node import OpenShiftCluster, OpenShiftNode, Operators, oc, openshift_cluster, run_operators
 from builders.waiting import wait_for
 from doubles.openshift.seed import machine
 from holdfast.errors import HoldfastError, PermanentError
@@ -24,7 +24,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenShiftClust
 
 @pytest.fixture
 def operators(cluster: OpenShiftCluster) -> Iterator[Operators]:
-    with operated(cluster) as running:
+    with run_operators(cluster) as running:
         yield running
     assert running.failures == []
 
@@ -97,7 +97,7 @@ def test_rollout_can_be_stuck_and_an_operator_can_progress_forever(
 def test_new_machine_requests_two_certificates_and_joins_while_the_guard_is_off(
     cluster: OpenShiftCluster, operators: Operators
 ) -> None:
-    operators.knobs.approves = False
+    operators.knobs.auto_approve = False
     first, lost = cluster.nodes[0], cluster.nodes[2]
     lost.stop()
     wait_for(lambda: "NotReady" in oc(first, "get", "node", lost.name), "the node's lease")
@@ -130,7 +130,7 @@ def test_new_machine_requests_two_certificates_and_joins_while_the_guard_is_off(
     wait_for(lambda: query(cluster, "etcd", INSTALLER).startswith("All"), "the rollout", 60)
     oc(first, "patch", "etcd/cluster", "--type=merge", "-p", override_patch(on=False))
     for container_name in ("kube-apiserver", "kube-scheduler"):
-        cluster.node("master-3").wait_until_runs(container_name)
+        cluster.node("master-3").wait_until_running(container_name)
 
 
 def pending_csrs(node: OpenShiftNode) -> list[tuple[str, str]]:

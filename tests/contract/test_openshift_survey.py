@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from builders.openshift_api import OUR_OC, OpenShiftApi, openshift_api
-from builders.openshift_survey_contract import SurveyContract, asked
+from builders.openshift_api import FAKE_OC, OpenShiftApi, openshift_api
+from builders.openshift_survey_contract import SurveyContract, run_survey
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +20,9 @@ class TestSurvey(SurveyContract):
 
 
 def test_user_without_permissions_gets_no_cluster_facts(server: OpenShiftApi, tmp_path: Path) -> None:
-    unprivileged = OpenShiftApi(kubeconfig=server.nobody, nobody=server.nobody)
-    view = asked(tmp_path, unprivileged, OUR_OC)
+    unprivileged = OpenShiftApi(
+        kubeconfig=server.unprivileged_kubeconfig, unprivileged_kubeconfig=server.unprivileged_kubeconfig
+    )
+    view = run_survey(tmp_path, unprivileged, FAKE_OC)
     assert view.cluster is None
     assert "cannot get" in view.silence

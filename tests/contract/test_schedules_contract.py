@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.moto_aws import ACCOUNT, REGION, AnswersWith, moto_aws
+from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.schedule import ScheduleRequest
 from holdfast.schedules.base import Schedules
@@ -160,7 +160,7 @@ def test_scheduler_errors_are_classified_and_keep_their_message(
     call: Callable[[Schedules], object], aws_code: str, status: int, family: type[HoldfastError], code: str
 ) -> None:
     with moto_aws() as client, pytest.raises(family, match="its own words") as caught:
-        call(eventbridge(AnswersWith(client("scheduler"), aws_code, status, "its own words")))
+        call(eventbridge(FailingClient(client("scheduler"), aws_code, status, "its own words")))
 
     assert caught.value.code == code
 

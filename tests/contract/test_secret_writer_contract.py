@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from pydantic import SecretStr
 
-from builders.moto_aws import AnswersWith, moto_aws
+from builders.moto_aws import FailingClient, moto_aws
 from holdfast.credentials.memory import MemorySecretWriter
 from holdfast.credentials.secretsmanager import SecretsManagerCredentials
 from holdfast.credentials.secretsmanager_writer import SecretsManagerWriter
@@ -65,7 +65,7 @@ def test_secret_scheduled_for_deletion_is_reported_with_the_restore_command(secr
     creating = "You can't create this secret because a secret with this name is already scheduled for deletion."
     replacing = "You can't perform this operation on the secret because it was marked for deletion."
     for message, replace in ((creating, False), (replacing, True)):
-        client = AnswersWith(secrets_manager, "InvalidRequestException", message=message)
+        client = FailingClient(secrets_manager, "InvalidRequestException", message=message)
         with pytest.raises(RefusedError, match="secret_exists") as refused:
             SecretsManagerWriter(client, KEY).put("holdfast/going", SecretStr("y"), replace=replace)
         assert "restore-secret --secret-id holdfast/going" in refused.value.hint
@@ -80,7 +80,7 @@ def test_secret_scheduled_for_deletion_is_reported_with_the_restore_command(secr
     ],
 )
 def test_aws_errors_are_classified_without_leaking_the_secret(secrets_manager: Any, aws_code: str, code: str) -> None:
-    writer = SecretsManagerWriter(AnswersWith(secrets_manager, aws_code), KEY)
+    writer = SecretsManagerWriter(FailingClient(secrets_manager, aws_code), KEY)
     with pytest.raises(HoldfastError) as raised:
         writer.put(NAME, SecretStr("very-secret"), replace=True)
     assert raised.value.code == code
@@ -88,7 +88,7 @@ def test_aws_errors_are_classified_without_leaking_the_secret(secrets_manager: A
 
 
 def test_denied_existence_check_does_not_block_storing_a_secret(secrets_manager: Any) -> None:
-    assert not SecretsManagerWriter(AnswersWith(secrets_manager, "AccessDeniedException"), KEY).exists(NAME)
+    assert not SecretsManagerWriter(FailingClient(secrets_manager, "AccessDeniedException"), KEY).exists(NAME)
 
 
 def test_stored_secret_is_read_by_the_credentials_adapter(secrets_manager: Any) -> None:

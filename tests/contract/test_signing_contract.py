@@ -5,7 +5,7 @@ import hashlib
 import pytest
 
 from builders.kms import ARN, KmsClient
-from builders.moto_aws import AnswersWith, moto_aws
+from builders.moto_aws import FailingClient, moto_aws
 from holdfast.errors import PermanentError, TransientError
 from holdfast.signing.base import SigningKey
 from holdfast.signing.kms import KmsSigningKey
@@ -116,7 +116,7 @@ def test_deleted_key_cannot_be_used() -> None:
 def test_kms_errors_are_classified(aws_code: str, code: str, family: str) -> None:
     status = 500 if aws_code in ("KMSInternalException", "KeyUnavailableException") else 400
     with moto_aws() as client:
-        key = KmsSigningKey(AnswersWith(client("kms"), aws_code, status), ARN)
+        key = KmsSigningKey(FailingClient(client("kms"), aws_code, status), ARN)
         for call in (key.refuse_unusable, key.public_key, lambda: key.sign(DIGEST)):
             with pytest.raises((PermanentError, TransientError)) as caught:
                 call()

@@ -12,9 +12,9 @@ import paramiko
 import pytest
 
 from builders.node import Node, Sudo, node_behind_jump_host
-from builders.reached import HOLD, QUICK, over_ssh, ssh_spec
 from builders.ssh_keys import client_key, host_key, other_key
 from builders.tcp_proxy import tcp_proxy
+from builders.transport_targets import HOLD, SHORT_DEADLINES, over_ssh, ssh_spec
 from builders.waiting import wait_for
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.local.etcd_member import free_port
@@ -61,7 +61,7 @@ def run_to_end(transport: SshNodes, key: str, command: Command) -> CommandResult
     return wait_for(poll, f"step {key} to finish")
 
 
-def run_error(spec: SshTransport, deadlines: SshDeadlines = QUICK) -> HoldfastError:
+def run_error(spec: SshTransport, deadlines: SshDeadlines = SHORT_DEADLINES) -> HoldfastError:
     transport = over_ssh(spec, deadlines)
     try:
         return error_of(lambda: transport.run("n1", "refused", TRUE))
@@ -153,7 +153,7 @@ def warnings_in(caplog: pytest.LogCaptureFixture) -> list[str]:
 
 
 def test_unauthorized_client_key_is_rejected(node: Node) -> None:
-    transport = SshNodes(ssh_spec(node), other_key(), client_key(), deadlines=QUICK)
+    transport = SshNodes(ssh_spec(node), other_key(), client_key(), deadlines=SHORT_DEADLINES)
     error = error_of(lambda: transport.run("n1", "refused", TRUE))
     assert (type(error), error.code) == (PermanentError, "ssh_key_rejected")
     assert "~core/.ssh/authorized_keys" in error.hint
@@ -167,7 +167,7 @@ def test_ecdsa_and_rsa_client_keys_work(node: Node, kind: str) -> None:
     before = authorized_keys.read_text()
     authorized_keys.write_text(f"{before}{key.public}\n")
     secret = client_key().model_validate({"private_key": key.private})
-    transport = SshNodes(ssh_spec(node), secret, secret, deadlines=QUICK)
+    transport = SshNodes(ssh_spec(node), secret, secret, deadlines=SHORT_DEADLINES)
     assert run_to_end(transport, f"by-{kind}", TRUE).exit_code == 0
     transport.close()
     authorized_keys.write_text(before)
@@ -199,7 +199,7 @@ def test_a_jump_host_whose_key_changed_is_named(node: Node, jump: Node) -> None:
 
 
 def test_jump_host_uses_its_own_client_key(node: Node, jump: Node) -> None:
-    transport = SshNodes(ssh_spec(node, jump), client_key(), other_key(), deadlines=QUICK)
+    transport = SshNodes(ssh_spec(node, jump), client_key(), other_key(), deadlines=SHORT_DEADLINES)
     error = error_of(lambda: transport.run("n1", "refused", TRUE))
     assert error.code == "ssh_key_rejected"
     assert "jump host" in error.message

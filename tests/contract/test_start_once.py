@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.moto_aws import ACCOUNT, REGION, AnswersWith, moto_aws
+from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.executions.base import Executions
 from holdfast.executions.memory import MemoryExecutions
@@ -71,5 +71,5 @@ def test_repeated_start_returns_the_first_response_while_the_execution_runs(stat
 )
 def test_start_errors_are_classified(states: Any, aws_code: str, family: type[HoldfastError], code: str) -> None:
     with pytest.raises(family) as caught:
-        StepFunctionsExecutions(AnswersWith(states, aws_code, 400), ARN).start_once(NAME, PAYLOAD)
+        StepFunctionsExecutions(FailingClient(states, aws_code, 400), ARN).start_once(NAME, PAYLOAD)
     assert caught.value.code == code

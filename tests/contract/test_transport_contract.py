@@ -10,11 +10,11 @@ import pytest
 from pydantic import SecretStr
 
 from builders.node import Node, node_behind_jump_host
-from builders.reached import (
+from builders.transport_targets import (
     HOLD,
-    PRINTED,
-    PRINTS,
-    Reached,
+    STREAM_COMMAND,
+    STREAM_OUTPUT,
+    TransportTarget,
     by_jump_host,
     by_kubernetes,
     by_ssh,
@@ -55,7 +55,7 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Node, N
 @pytest.fixture(params=ALL)
 def reached(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, etcd: LocalEtcd
-) -> Iterator[Reached]:
+) -> Iterator[TransportTarget]:
     folder = tmp_path_factory.mktemp("reached")
     with ExitStack() as stack:
         if request.param == "memory":
@@ -87,7 +87,7 @@ def error_of(call: Callable[[], object]) -> HoldfastError:
     return error.value
 
 
-def test_a_result_has_exit_code_output_and_errors_byte_for_byte(reached: Reached) -> None:
+def test_a_result_has_exit_code_output_and_errors_byte_for_byte(reached: TransportTarget) -> None:
     values = {"text": 'it\'s {{a}} \\ "b" $c `d`\nand more', "_empty": ""}
     command = Command('printf "%s|%s\\n\\n" "$text" "$_empty"; echo no >&2; exit 3\n', values)
     result = reached.finish(reached.key(), command)
@@ -96,29 +96,29 @@ def test_a_result_has_exit_code_output_and_errors_byte_for_byte(reached: Reached
 
 
 @on_nodes
-def test_a_command_runs_as_root_in_a_directory_of_its_own(reached: Reached) -> None:
+def test_a_command_runs_as_root_in_a_directory_of_its_own(reached: TransportTarget) -> None:
     key = reached.key()
     result = reached.finish(key, Command("id -u; pwd; umask; stat -c %a .\n"))
     assert result.stdout.split() == ["0", f"/var/lib/holdfast/steps/{key}", "0077", "700"]
 
 
-def test_poll_reports_a_running_step_and_later_its_result(reached: Reached) -> None:
-    key, command = (key := reached.key()), reached.counted(key, f"{HOLD}echo done\n")
-    handle = reached.started(key, command)
+def test_poll_reports_a_running_step_and_later_its_result(reached: TransportTarget) -> None:
+    key, command = (key := reached.key()), reached.counted_command(key, f"{HOLD}echo done\n")
+    handle = reached.start_step(key, command)
     again = reached.open().run("n1", key, command, handle)
     assert isinstance(again, Running)
     assert len(again.handle) <= 2000
     reached.release()
     assert reached.finish(key, command, again.handle).stdout == "done\n"
-    assert reached.starts(key) == 1
+    assert reached.start_count(key) == 1
 
 
-def test_running_step_reports_its_last_message(reached: Reached) -> None:
+def test_running_step_reports_its_last_message(reached: TransportTarget) -> None:
     key, command = (
         (key := reached.key()),
-        reached.counted(key, f'echo begun >saying; echo "it is \\"on\\"" >>saying; {HOLD}'),
+        reached.counted_command(key, f'echo begun >saying; echo "it is \\"on\\"" >>saying; {HOLD}'),
     )
-    handle, transport = reached.started(key, command), reached.open()
+    handle, transport = reached.start_step(key, command), reached.open()
 
     def poll_message() -> str:
         nonlocal handle
@@ -132,16 +132,16 @@ def test_running_step_reports_its_last_message(reached: Reached) -> None:
     assert reached.finish(key, command, handle).exit_code == 0
 
 
-def test_a_step_is_found_by_its_key_when_its_handle_was_lost(reached: Reached) -> None:
-    key, command = (key := reached.key()), reached.counted(key, f"{HOLD}echo done\n")
-    reached.started(key, command)
+def test_a_step_is_found_by_its_key_when_its_handle_was_lost(reached: TransportTarget) -> None:
+    key, command = (key := reached.key()), reached.counted_command(key, f"{HOLD}echo done\n")
+    reached.start_step(key, command)
     reached.release()
     assert reached.finish(key, command).stdout == "done\n"
-    assert reached.starts(key) == 1
+    assert reached.start_count(key) == 1
 
 
-def test_step_started_by_two_callers_at_once_runs_once(reached: Reached) -> None:
-    key, command = (key := reached.key()), reached.counted(key, "echo done\n")
+def test_step_started_by_two_callers_at_once_runs_once(reached: TransportTarget) -> None:
+    key, command = (key := reached.key()), reached.counted_command(key, "echo done\n")
     transports = [reached.open(), reached.open()]
     barrier, outputs = threading.Barrier(2), []
 
@@ -155,50 +155,50 @@ def test_step_started_by_two_callers_at_once_runs_once(reached: Reached) -> None
     for item in threads:
         item.join()
     assert outputs == ["done\n", "done\n"]
-    assert reached.starts(key) == 1
+    assert reached.start_count(key) == 1
 
 
-def test_another_key_is_another_step(reached: Reached) -> None:
+def test_another_key_is_another_step(reached: TransportTarget) -> None:
     one, other = reached.key(), reached.key()
     assert reached.finish(one, Command("echo one\n")).stdout == "one\n"
     assert reached.finish(other, Command("echo other\n")).stdout == "other\n"
 
 
-def test_step_is_lost_after_a_reboot_and_can_be_started_again(reached: Reached) -> None:
-    key, command = (key := reached.key()), reached.counted(key, f"{HOLD}echo done\n")
-    handle = reached.started(key, command)
-    wait_for(lambda: reached.starts(key) == 1, "the script's first line")
+def test_step_is_lost_after_a_reboot_and_can_be_started_again(reached: TransportTarget) -> None:
+    key, command = (key := reached.key()), reached.counted_command(key, f"{HOLD}echo done\n")
+    handle = reached.start_step(key, command)
+    wait_for(lambda: reached.start_count(key) == 1, "the script's first line")
     reached.reboot()
     error = error_of(lambda: reached.finish(key, command, handle))
     assert (type(error), error.code) == (TransientError, "node_step_lost")
     reached.release()
     assert reached.finish(key, command).stdout == "done\n"
-    assert reached.starts(key) == 2
+    assert reached.start_count(key) == 2
 
 
-def test_result_of_a_finished_step_survives_a_reboot(reached: Reached) -> None:
-    key, command = (key := reached.key()), reached.counted(key, "echo done\n")
+def test_result_of_a_finished_step_survives_a_reboot(reached: TransportTarget) -> None:
+    key, command = (key := reached.key()), reached.counted_command(key, "echo done\n")
     assert reached.finish(key, command).stdout == "done\n"
     reached.reboot()
     assert reached.finish(key, command).stdout == "done\n"
-    assert reached.starts(key) == 1
+    assert reached.start_count(key) == 1
 
 
-def test_a_cancelled_step_is_forgotten(reached: Reached) -> None:
-    key, command = (key := reached.key()), reached.counted(key, HOLD)
-    reached.started(key, command)
+def test_a_cancelled_step_is_forgotten(reached: TransportTarget) -> None:
+    key, command = (key := reached.key()), reached.counted_command(key, HOLD)
+    reached.start_step(key, command)
     reached.open().cancel("n1", key)
     if reached.node is not None:
         wait_for(lambda: not reached.step(key).exists(), "the step to be removed")
     reached.release()
     assert reached.finish(key, command).exit_code == 0
-    assert reached.starts(key) == 2
+    assert reached.start_count(key) == 2
 
 
 @on_nodes
-def test_cancelling_a_step_removes_its_leftovers_and_processes(reached: Reached) -> None:
+def test_cancelling_a_step_removes_its_leftovers_and_processes(reached: TransportTarget) -> None:
     key = reached.key()
-    reached.started(key, Command(f"echo /left >leftovers; : >/left; {HOLD}"))
+    reached.start_step(key, Command(f"echo /left >leftovers; : >/left; {HOLD}"))
     wait_for(reached.node.path("/left").exists, "the step's leftover file")  # type: ignore[union-attr]
     reached.open().cancel("n1", key)
     wait_for(lambda: not reached.step(key).exists(), "the step to be removed")
@@ -215,11 +215,11 @@ def becomes_true(condition: Callable[[], bool], within_s: float) -> bool:
     return False
 
 
-def test_key_with_a_trailing_dot_cancels_exactly_the_steps_with_that_prefix(reached: Reached) -> None:
+def test_key_with_a_trailing_dot_cancels_exactly_the_steps_with_that_prefix(reached: TransportTarget) -> None:
     other = reached.key("prod-1-20261120T154300Z-m-1a2b3c0")
     run_keys = [reached.key("prod-1-20261120T154300Z-m-1a2b3c") for _ in range(2)]
     for key in (*run_keys, other):
-        reached.started(key, reached.counted(key, f"{HOLD}"))
+        reached.start_step(key, reached.counted_command(key, f"{HOLD}"))
     # Cancellation is asynchronous and may be cut short on a very busy node, so retry it.
     for _ in range(4):
         reached.open().cancel("n1", "prod-1-20261120T154300Z-m-1a2b3c.")
@@ -229,29 +229,29 @@ def test_key_with_a_trailing_dot_cancels_exactly_the_steps_with_that_prefix(reac
         pytest.fail("the steps did not end")
     reached.release()
     for key in (*run_keys, other):
-        assert reached.finish(key, reached.counted(key, HOLD)).exit_code == 0
-    assert [reached.starts(key) for key in (*run_keys, other)] == [2, 2, 1]
+        assert reached.finish(key, reached.counted_command(key, HOLD)).exit_code == 0
+    assert [reached.start_count(key) for key in (*run_keys, other)] == [2, 2, 1]
 
 
-def test_cancelling_a_step_that_never_started_is_not_an_error(reached: Reached) -> None:
+def test_cancelling_a_step_that_never_started_is_not_an_error(reached: TransportTarget) -> None:
     reached.open().cancel("n1", reached.key())
     reached.open().cancel("n1", "nobody.")
 
 
-def test_a_secret_reaches_the_script(reached: Reached) -> None:
+def test_a_secret_reaches_the_script(reached: TransportTarget) -> None:
     command = Command('. ./secrets && rm -f ./secrets; printf %s "$url"\n', {}, {"url": SecretStr(SECRET)})
     assert reached.finish(reached.key(), command).stdout == SECRET
 
 
 @on_nodes
-def test_a_secret_leaves_no_trace(reached: Reached, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_secret_leaves_no_trace(reached: TransportTarget, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     caplog.set_level(logging.DEBUG, logger="paramiko")
     node = reached.node
     assert node is not None
     script = f'. ./secrets && rm -f ./secrets\nprintf %s "$url" | sha256sum >sum\n{HOLD}'
     key, command = reached.key(), Command(script, {}, {"url": SecretStr(SECRET)})
-    handle = reached.started(key, command)
+    handle = reached.start_step(key, command)
     wait_for((reached.step(key) / "sum").exists, "the script to use its secret")
     dump_processes = "cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null | tr '\\0' '\\n' || true"
     processes = node.run("sh", "-c", dump_processes)
@@ -264,7 +264,7 @@ def test_a_secret_leaves_no_trace(reached: Reached, caplog: pytest.LogCaptureFix
     assert [path for path in files if path.exists() and SIGNATURE.encode() in path.read_bytes()] == []
 
 
-def test_output_beyond_the_limit_keeps_its_start_and_is_flagged(reached: Reached) -> None:
+def test_output_beyond_the_limit_keeps_its_start_and_is_flagged(reached: TransportTarget) -> None:
     script = "yes 12345678 | head -c 30000; head -c 5000 /dev/zero | tr '\\0' e >&2\n"
     result = reached.finish(reached.key(), Command(script))
     assert result.truncated
@@ -272,16 +272,16 @@ def test_output_beyond_the_limit_keeps_its_start_and_is_flagged(reached: Reached
     assert result.stderr == "e" * STDERR_LIMIT
 
 
-def test_output_exactly_at_the_limit_is_not_truncated(reached: Reached) -> None:
+def test_output_exactly_at_the_limit_is_not_truncated(reached: TransportTarget) -> None:
     result = reached.finish(reached.key(), Command(f"yes 1234567 | head -c {STDOUT_LIMIT}\n"))
     assert (len(result.stdout), result.truncated) == (STDOUT_LIMIT, False)
 
 
-def test_script_that_times_out_exits_with_124(reached: Reached) -> None:
+def test_script_that_times_out_exits_with_124(reached: TransportTarget) -> None:
     assert reached.finish(reached.key(), Command("sleep 600\n", timeout_s=1)).exit_code == 124
 
 
-def test_node_outside_the_cluster_is_rejected(reached: Reached) -> None:
+def test_node_outside_the_cluster_is_rejected(reached: TransportTarget) -> None:
     transport = reached.open()
     assert transport.nodes == ("n1",)
     for call in (lambda: transport.run("n9", "k", Command("true\n")), lambda: transport.cancel("n9", "k")):
@@ -289,7 +289,7 @@ def test_node_outside_the_cluster_is_rejected(reached: Reached) -> None:
         assert (type(error), error.code) == (InvalidInputError, "node_unknown")
 
 
-def test_unsupported_operations_raise_transport_cannot(reached: Reached) -> None:
+def test_unsupported_operations_raise_transport_cannot(reached: TransportTarget) -> None:
     transport = reached.open()
     calls: dict[Capability, Callable[[], object]] = {
         "upload_file": lambda: transport.upload_file("n1", "/f", b""),
@@ -306,7 +306,7 @@ def test_unsupported_operations_raise_transport_cannot(reached: Reached) -> None
 
 
 @with_files
-def test_file_round_trips_unchanged(reached: Reached) -> None:
+def test_file_round_trips_unchanged(reached: TransportTarget) -> None:
     transport = reached.open()
     for data in (b"", bytes(range(256)) * 5, b"\xff" * (1 << 20)):
         transport.upload_file("n1", "/tmp/it's a file", data)
@@ -314,7 +314,7 @@ def test_file_round_trips_unchanged(reached: Reached) -> None:
 
 
 @with_files
-def test_a_file_larger_than_the_limit_is_not_sent_and_not_fetched(reached: Reached) -> None:
+def test_a_file_larger_than_the_limit_is_not_sent_and_not_fetched(reached: TransportTarget) -> None:
     transport = reached.open()
     error = error_of(lambda: transport.upload_file("n1", "/tmp/large", b"x" * ((1 << 20) + 1)))
     assert (type(error), error.code) == (InvalidInputError, "node_file_too_large")
@@ -326,7 +326,7 @@ def test_a_file_larger_than_the_limit_is_not_sent_and_not_fetched(reached: Reach
 
 
 @with_files_on_nodes
-def test_a_file_belongs_to_root_and_has_its_mode_from_the_start(reached: Reached) -> None:
+def test_a_file_belongs_to_root_and_has_its_mode_from_the_start(reached: TransportTarget) -> None:
     transport, node = reached.open(), reached.node
     assert node is not None
     transport.upload_file("n1", "/etc/holdfast-key", b"key")
@@ -336,7 +336,7 @@ def test_a_file_belongs_to_root_and_has_its_mode_from_the_start(reached: Reached
 
 
 @with_files_on_nodes
-def test_a_file_that_cannot_be_written_leaves_nothing(reached: Reached) -> None:
+def test_a_file_that_cannot_be_written_leaves_nothing(reached: TransportTarget) -> None:
     transport, node = reached.open(), reached.node
     assert node is not None
     assert error_of(lambda: transport.upload_file("n1", "/nowhere/file", b"x")).code == "node_command_failed"
@@ -346,13 +346,13 @@ def test_a_file_that_cannot_be_written_leaves_nothing(reached: Reached) -> None:
 
 
 @with_files
-def test_stream_delivers_all_program_output(reached: Reached) -> None:
-    with reached.open().stream("n1", PRINTS) as blobs:
-        assert b"".join(blobs) == PRINTED
+def test_stream_delivers_all_program_output(reached: TransportTarget) -> None:
+    with reached.open().stream("n1", STREAM_COMMAND) as blobs:
+        assert b"".join(blobs) == STREAM_OUTPUT
 
 
 @with_files_on_nodes
-def test_program_failure_is_raised_after_its_last_byte(reached: Reached) -> None:
+def test_program_failure_is_raised_after_its_last_byte(reached: TransportTarget) -> None:
     seen = bytearray()
 
     def read() -> None:
@@ -369,7 +369,7 @@ def test_program_failure_is_raised_after_its_last_byte(reached: Reached) -> None
 
 @with_files_on_nodes
 @pytest.mark.parametrize("program", ["yes", "sleep 4711"])
-def test_leaving_a_stream_early_ends_its_program(reached: Reached, program: str) -> None:
+def test_leaving_a_stream_early_ends_its_program(reached: TransportTarget, program: str) -> None:
     node = reached.node
     assert node is not None
     with reached.open().stream("n1", ("sh", "-c", f"echo begun; exec {program}")) as blobs:
@@ -378,7 +378,7 @@ def test_leaving_a_stream_early_ends_its_program(reached: Reached, program: str)
 
 
 @with_files
-def test_etcd_api_works_through_a_forwarded_port(reached: Reached, etcd: LocalEtcd) -> None:
+def test_etcd_api_works_through_a_forwarded_port(reached: TransportTarget, etcd: LocalEtcd) -> None:
     transport, port = reached.open(), etcd.members[0].client_port
     cluster = GrpcEtcdCluster(
         etcd.endpoints, etcd.tls, dial=lambda _: transport.port_forward("n1", port), deadlines=EtcdDeadlines(call_s=5)
@@ -389,7 +389,7 @@ def test_etcd_api_works_through_a_forwarded_port(reached: Reached, etcd: LocalEt
 
 
 @with_files
-def test_forwarding_to_a_closed_port_fails_instead_of_hanging(reached: Reached, etcd: LocalEtcd) -> None:
+def test_forwarding_to_a_closed_port_fails_instead_of_hanging(reached: TransportTarget, etcd: LocalEtcd) -> None:
     transport = reached.open()
     cluster = GrpcEtcdCluster(
         etcd.endpoints, etcd.tls, dial=lambda _: transport.port_forward("n1", 1), deadlines=EtcdDeadlines(call_s=3)
@@ -397,7 +397,7 @@ def test_forwarding_to_a_closed_port_fails_instead_of_hanging(reached: Reached, 
     assert error_of(cluster.facts).family == "transient"
 
 
-def test_close_is_idempotent_and_leaves_no_threads(reached: Reached, etcd: LocalEtcd) -> None:
+def test_close_is_idempotent_and_leaves_no_threads(reached: TransportTarget, etcd: LocalEtcd) -> None:
     before = set(threading.enumerate())
     transport = reached.transport()
     reached.finish(reached.key(), Command("true\n"), transport=transport)

@@ -25,11 +25,11 @@ KEYS = {"AWS_ACCESS_KEY_ID": "AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY": "a/secret+k
 
 @dataclass
 class AwsEndpoint:
-    """The double's state. `fails` holds HTTP statuses for the next responses; `events` holds (function, event)."""
+    """The double's state. `error_statuses` are for the next responses; `events` holds (function, event)."""
 
     url: str = ""
     secret: str = ""
-    fails: list[int] = field(default_factory=list)
+    error_statuses: list[int] = field(default_factory=list)
     events: list[tuple[str, dict[str, Any]]] = field(default_factory=list)
     reads: int = 0
 
@@ -37,8 +37,8 @@ class AwsEndpoint:
         service = "lambda" if path.startswith("/2015-03-31/") else "secretsmanager"
         if headers["authorization"] != signature(service, f"{self.url}{path}", headers, body):
             return 403, {"message": "The request signature we calculated does not match the signature you provided."}
-        if self.fails:
-            return self.fails.pop(0), {"message": "on demand"}
+        if self.error_statuses:
+            return self.error_statuses.pop(0), {"message": "on demand"}
         if service == "secretsmanager":
             self.reads += 1
             return 200, {"Name": json.loads(body)["SecretId"], "SecretString": self.secret}

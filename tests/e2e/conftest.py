@@ -15,7 +15,7 @@ from builders.iam_record import Records
 from builders.nodes_on_stack import Site, nodes_on_stack
 from builders.probe import Probe
 from builders.product import TEMPLATE, Product, etcd_from_real_snapshot, product_on
-from builders.stack_roles import physical
+from builders.stack_roles import physical_id
 from holdfast.local import stack
 from holdfast.local.home import Home
 from holdfast.local.localstack import DEFAULT_PORT
@@ -56,7 +56,7 @@ def product(tmp_path_factory: pytest.TempPathFactory, site_lifetime: contextlib.
         try:
             deployed = product_on(info, etcd, home.iam_log)
             # Tests send the scheduler's events themselves.
-            deployed.client("events").disable_rule(Name=physical(deployed, "ScheduleDrillsFunctionTick"))
+            deployed.client("events").disable_rule(Name=physical_id(deployed, "ScheduleDrillsFunctionTick"))
             yield deployed
         finally:
             stack.down(home)

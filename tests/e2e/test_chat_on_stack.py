@@ -23,14 +23,14 @@ from botocore.exceptions import ClientError
 from builders.amazon_q import command_line
 from builders.changes import restore_plan
 from builders.chat_site import ANNA, BEN, PEOPLE
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.http_client import HttpClient
 from builders.iam_record import TRIAL
 from builders.product import Product, now
 from builders.runs import run_record
-from builders.stack_roles import make_role, physical, session_as
+from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
-from doubles.slack import Site, Slack, slack
+from doubles.slack import RequestBuilder, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
 from holdfast.chat.base import Chat
@@ -54,7 +54,7 @@ BACKUP = "20261120T120000Z-r-1a2b3c"
 
 
 @pytest.fixture(scope="module")
-def chat(product: Product) -> Iterator[Site]:
+def chat(product: Product) -> Iterator[RequestBuilder]:
     # The cluster's credentials do not exist, so its backups fail in the first state.
     product.services.clusters.put(nodes_spec(CLUSTER, schedule=None), replace=False)
     text = json.dumps({"signing_secret": SIGNING_SECRET})
@@ -62,7 +62,7 @@ def chat(product: Product) -> Iterator[Site]:
         Name="holdfast-chat/slack", SecretString=text, KmsKeyId=product.info.outputs["SecretsKeyArn"]
     )
     product.services.access.put(AccessSpec.model_validate({"people": PEOPLE, "channel": {"roles": ["operator"]}}))
-    yield Site(Slack(url="http://127.0.0.1:9"), time.time, packed=False)
+    yield RequestBuilder(Slack(url="http://127.0.0.1:9"), time.time, base64_body=False)
     product.client("dynamodb").delete_item(TableName=product.info.outputs["Table"], Key=items.access_key())
 
 
@@ -83,8 +83,8 @@ def send(product: Product, event: dict[str, Any]) -> tuple[int, str]:
         return error.code, error.read().decode()
 
 
-def test_signed_command_starts_one_run_even_if_delivered_twice(product: Product, chat: Site) -> None:
-    command = chat.types(ANNA, f"backup {CLUSTER}")
+def test_signed_command_starts_one_run_even_if_delivered_twice(product: Product, chat: RequestBuilder) -> None:
+    command = chat.slash_command(ANNA, f"backup {CLUSTER}")
     assert send(product, {**command, "body": command["body"].replace("backup", "restore")})[0] == 401
     for _ in range(2):
         status, body = send(product, command)
@@ -121,12 +121,12 @@ def create_waiting_run(product: Product, seed: str) -> str:
     return f"{run} {plan.digest}"
 
 
-def test_worker_role_is_permitted_to_handle_user_commands(product: Product, chat: Site) -> None:
-    session = session_as(product, physical(product, "ChatWorkerRole"), "worker")
+def test_worker_role_is_permitted_to_handle_user_commands(product: Product, chat: RequestBuilder) -> None:
+    session = session_as(product, physical_id(product, "ChatWorkerRole"), "worker")
     services = ServicesWithChat(Settings.from_outputs(product.info.outputs), session, product.info.endpoint)
     with slack() as fake_slack:
         services.chat_client = SlackApi(lambda: TOKEN, api=fake_slack.api, hooks=fake_slack.hooks)
-        people = Site(fake_slack, time.time, packed=False)
+        people = RequestBuilder(fake_slack, time.time, base64_body=False)
 
         def reply_to(event: dict[str, Any], **changes: str) -> str:
             before = len(fake_slack.response_texts)
@@ -136,13 +136,13 @@ def test_worker_role_is_permitted_to_handle_user_commands(product: Product, chat
             )
             return "\n".join(fake_slack.response_texts[before:])
 
-        assert "has no backups yet" in reply_to(people.types(ANNA, f"backups {CLUSTER}"))
-        assert CLUSTER in reply_to(people.types(ANNA, f"status {CLUSTER}"))
-        assert "secret_not_found" in reply_to(people.types(ANNA, f"run {CLUSTER}"))
-        assert "/invite" in reply_to(people.types(ANNA, f"restore {CLUSTER} {BACKUP}", channel="C0ELSE"))
+        assert "has no backups yet" in reply_to(people.slash_command(ANNA, f"backups {CLUSTER}"))
+        assert CLUSTER in reply_to(people.slash_command(ANNA, f"status {CLUSTER}"))
+        assert "secret_not_found" in reply_to(people.slash_command(ANNA, f"run {CLUSTER}"))
+        assert "/invite" in reply_to(people.slash_command(ANNA, f"restore {CLUSTER} {BACKUP}", channel="C0ELSE"))
         for kind, action, seed in (("dialog", "approve", "aaaaaa"), ("button", "deny", "bbbbbb")):
             pressed = {"kind": kind, "action": action, "value": create_waiting_run(product, seed), "text": CLUSTER}
-            assert "question_closed" in reply_to(people.types(BEN, ""), **pressed)
+            assert "question_closed" in reply_to(people.slash_command(BEN, ""), **pressed)
 
 
 class AmazonQ:
@@ -152,12 +152,12 @@ class AmazonQ:
     """
 
     def __init__(self, product: Product, answer: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        keys = session_as(product, physical(product, "AmazonQChannelRole"), "chat").get_credentials()
+        keys = session_as(product, physical_id(product, "AmazonQChannelRole"), "chat").get_credentials()
         names = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ENDPOINT_URL")
         for name, value in zip(names, (*keys.get_frozen_credentials()[:3], product.info.endpoint), strict=True):
             monkeypatch.setenv(name, value)
         self._region, self._answer = product.info.region, answer
-        self._function = physical(product, "AmazonQAnswerFunction")
+        self._function = physical_id(product, "AmazonQAnswerFunction")
         self._run = create_clidriver().main
 
     def __call__(self, alias: str, *typed: str) -> tuple[int, Any]:
@@ -168,12 +168,12 @@ class AmazonQ:
 
 
 def test_amazon_q_can_query_and_start_backups_but_not_restores(
-    product: Product, chat: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    product: Product, chat: RequestBuilder, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sqs, sns = product.client("sqs"), product.client("sns")
     queue = sqs.create_queue(QueueName="heard-by-amazon-q")["QueueUrl"]
     arn = sqs.get_queue_attributes(QueueUrl=queue, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
-    sns.subscribe(TopicArn=physical(product, "AmazonQTopic"), Protocol="sqs", Endpoint=arn)
+    sns.subscribe(TopicArn=physical_id(product, "AmazonQTopic"), Protocol="sqs", Endpoint=arn)
     received: list[dict[str, Any]] = []
 
     def reply_to(run: str) -> dict[str, Any] | None:
@@ -191,11 +191,11 @@ def test_amazon_q_can_query_and_start_backups_but_not_restores(
     assert "(channel_shared)" in amazon_q("holdfast-run", f'x","ask":"restore {CLUSTER}')[1]
     # Double quotes end the payload's string early, which makes it invalid JSON.
     assert "has started" not in str(amazon_q("holdfast-backup", f'"{CLUSTER}"'))
-    other = session_as(product, physical(product, "AmazonQChannelRole"), TRIAL).client(
+    other = session_as(product, physical_id(product, "AmazonQChannelRole"), TRIAL).client(
         "lambda", endpoint_url=product.info.endpoint
     )
     with pytest.raises(ClientError, match="AccessDenied"):
-        other.invoke(FunctionName=physical(product, "StartBackupFunction"), Payload=b"{}")
+        other.invoke(FunctionName=physical_id(product, "StartBackupFunction"), Payload=b"{}")
     finished = wait_for(lambda: reply_to(started.split()[-1]), "the message about the backup", 120)
     assert (finished["source"], finished["content"]["keywords"][0]) == ("custom", CLUSTER)
     assert finished["content"]["title"].startswith(f"Holdfast: backup of {CLUSTER} ")
@@ -203,7 +203,7 @@ def test_amazon_q_can_query_and_start_backups_but_not_restores(
 
 
 def invoke(product: Product, function: str, **event: str) -> Any:
-    response = product.client("lambda").invoke(FunctionName=physical(product, function), Payload=json.dumps(event))
+    response = product.client("lambda").invoke(FunctionName=physical_id(product, function), Payload=json.dumps(event))
     result = json.load(response["Payload"])
     assert "FunctionError" not in response, result
     return result
@@ -221,17 +221,17 @@ def test_scheduler_starts_one_drill_and_it_passes(product: Product) -> None:
 
 
 def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
-    product: Product, chat: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    product: Product, chat: RequestBuilder, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     services, cluster = product.services, product.apply("rotten").id
     key = backup_key(cluster, json.loads(product.run(cluster)["output"])["backup_id"], SNAPSHOT)
     services.writer.put(key, bytes(services.reader.head(key).size))
 
-    session = session_as(product, physical(product, "ChatWorkerRole"), "worker")
+    session = session_as(product, physical_id(product, "ChatWorkerRole"), "worker")
     worker = ServicesWithChat(Settings.from_outputs(product.info.outputs), session, product.info.endpoint)
     with slack() as fake_slack:
         worker.chat_client = SlackApi(lambda: TOKEN, api=fake_slack.api, hooks=fake_slack.hooks)
-        event = Site(fake_slack, time.time, packed=False).types(ANNA, f"drill {cluster}")
+        event = RequestBuilder(fake_slack, time.time, base64_body=False).slash_command(ANNA, f"drill {cluster}")
         request = parse_request(event["body"].encode(), event["headers"]["X-Slack-Signature"])
         handle_event(worker, ChatEvent.model_validate({"request": request}), sleep=time.sleep)
         assert ": failed" in fake_slack.response_texts[-1]
@@ -242,7 +242,7 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
     assert error
     assert error.code in amazon_q("holdfast-drills", cluster)[1]
 
-    role = make_role(product.client("iam"), "drill-caller", physical(product, "ApiCallerPolicy"))
+    role = make_role(product.client("iam"), "drill-caller", physical_id(product, "ApiCallerPolicy"))
     caller = session_as(product, role, "anna")
     arn = caller.client("sts", endpoint_url=product.info.endpoint).get_caller_identity()["Arn"]
     people = [*PEOPLE, {"name": "pipeline", "roles": ["operator"], "iam": [arn]}]

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from builders.command_line import holdfast
-from builders.proc import seen_in_processes
-from builders.real_etcd import raises_revisions
+from builders.proc import scan_processes
+from builders.real_etcd import supports_revision_bump
 from holdfast.local import stack
 from holdfast.local.etcd_binaries import ENV_VAR
 from holdfast.local.home import find
@@ -55,7 +55,7 @@ def processes_of(home: Path) -> list[str]:
         mentions_home = any(str(home).encode() in each for each in (arguments, *others))
         return arguments.replace(b"\0", b" ").decode(errors="replace") if mentions_home else None
 
-    return seen_in_processes(matching_command_line)
+    return scan_processes(matching_command_line)
 
 
 def files_of(folder: Path) -> set[str]:
@@ -82,7 +82,7 @@ def test_demo_restores_a_lost_cluster_and_cleans_up(home: Path) -> None:
     assert "follower" in demo["member_reason"]
     restore = demo["restore"]
     assert {each["hash"] for each in restore["hashes"].values()} == {restore["hash_backup"]["hash"]}
-    assert raises_revisions() or {restore["hash_backup"]["hash"]} == hashes
+    assert supports_revision_bump() or {restore["hash_backup"]["hash"]} == hashes
     assert restore["hashes"].keys() == restore["keys"].keys() == NODES
     assert set(restore["keys"].values()) == {restore["keys_backup"]} == keys
     assert (restore["gone"], restore["back"]) == ("default/made-after-the-backup", "kube-system/kubeadm-config")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from pydantic import SecretStr
 
-from builders.granted import Granted, md5_of, over_s3
+from builders.presigned_urls import PresignedStore, md5_of, over_s3
 from holdfast.engine.backups.stored_head import check_stored
 from holdfast.errors import PermanentError
 from holdfast.models.backup import SnapshotObject
@@ -21,7 +21,7 @@ BODIES = (os.urandom(5 * MIB), b"the rest")
 
 
 @pytest.fixture
-def store(s3_url: str) -> Granted:
+def store(s3_url: str) -> PresignedStore:
     return over_s3(s3_url, versioned=True)
 
 
@@ -37,7 +37,7 @@ def curl(url: SecretStr, body: bytes, folder: Path, *, content_md5: str | None =
     return subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True).stdout
 
 
-def upload_parts(store: Granted, folder: Path) -> tuple[str, tuple[SentPart, ...]]:
+def upload_parts(store: PresignedStore, folder: Path) -> tuple[str, tuple[SentPart, ...]]:
     upload_id = store.grants.begin_upload(KEY, content_type="application/zstd")
     urls = store.grants.part_urls(KEY, upload_id, len(BODIES), expires_s=60)
     assert [curl(url, body, folder) for url, body in zip(urls, BODIES, strict=True)] == ["200", "200"]
@@ -62,7 +62,7 @@ def snapshot_object(checksum: str) -> SnapshotObject:
     )
 
 
-def test_parts_uploaded_with_curl_pass_the_seal_check(store: Granted, tmp_path: Path) -> None:
+def test_parts_uploaded_with_curl_pass_the_seal_check(store: PresignedStore, tmp_path: Path) -> None:
     upload_id, parts = upload_parts(store, tmp_path)
     assert [(part.number, part.size) for part in parts] == [(1, 5 * MIB), (2, 8)]
     completed = store.grants.complete_upload(KEY, upload_id, parts)
@@ -74,13 +74,13 @@ def test_parts_uploaded_with_curl_pass_the_seal_check(store: Granted, tmp_path: 
     assert store.reader.read(KEY) == b"".join(BODIES)
 
 
-def test_completing_an_upload_twice_returns_the_same_object(store: Granted, tmp_path: Path) -> None:
+def test_completing_an_upload_twice_returns_the_same_object(store: PresignedStore, tmp_path: Path) -> None:
     upload_id, parts = upload_parts(store, tmp_path)
     first = store.grants.complete_upload(KEY, upload_id, parts)
     assert store.grants.complete_upload(KEY, upload_id, parts) == first
 
 
-def test_aborted_upload_is_gone(store: Granted, tmp_path: Path) -> None:
+def test_aborted_upload_is_gone(store: PresignedStore, tmp_path: Path) -> None:
     upload_id, parts = upload_parts(store, tmp_path)
     (late_url,) = store.grants.part_urls(KEY, upload_id, 1, expires_s=60)
     store.grants.abort_upload(KEY, upload_id)
@@ -96,14 +96,14 @@ def test_aborted_upload_is_gone(store: Granted, tmp_path: Path) -> None:
     assert store.unfinished() == 0
 
 
-def test_part_corrupted_in_transit_is_refused(store: Granted, tmp_path: Path) -> None:
+def test_part_corrupted_in_transit_is_refused(store: PresignedStore, tmp_path: Path) -> None:
     upload_id = store.grants.begin_upload(KEY, content_type="application/zstd")
     (url,) = store.grants.part_urls(KEY, upload_id, 1, expires_s=60)
     assert curl(url, b"changed", tmp_path, content_md5=md5_of(b"sent")) == "400"
     assert store.grants.sent_parts(KEY, upload_id) == ()
 
 
-def test_expired_and_altered_urls_are_refused(store: Granted, tmp_path: Path) -> None:
+def test_expired_and_altered_urls_are_refused(store: PresignedStore, tmp_path: Path) -> None:
     assert curl(store.grants.put_url(KEY, expires_s=-1), b"late", tmp_path) == "403"
     altered_url = SecretStr(
         store.grants.put_url(KEY, expires_s=60).get_secret_value().replace("some%20backup", "other")
@@ -112,13 +112,13 @@ def test_expired_and_altered_urls_are_refused(store: Granted, tmp_path: Path) ->
     assert list(store.reader.list("")) == []
 
 
-def test_object_is_written_and_read_through_presigned_urls(store: Granted, tmp_path: Path) -> None:
+def test_object_is_written_and_read_through_presigned_urls(store: PresignedStore, tmp_path: Path) -> None:
     assert curl(store.grants.put_url(KEY, expires_s=60), b"a bundle", tmp_path) == "200"
     assert store.reader.read(KEY) == b"a bundle"
     assert store.send(store.grants.read_url(KEY, expires_s=60), None) == (200, b"a bundle")
 
 
-def test_parts_are_listed_across_pages(store: Granted) -> None:
+def test_parts_are_listed_across_pages(store: PresignedStore) -> None:
     upload_id = store.grants.begin_upload(KEY, content_type="application/zstd")
     for url in store.grants.part_urls(KEY, upload_id, 1002, expires_s=600):
         assert store.send(url, b"x")[0] == 200

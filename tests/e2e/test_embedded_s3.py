@@ -35,7 +35,7 @@ def test_store_rejects_a_bit_flip_in_transit_and_nothing_is_left(s3_url: str, di
     flip = HttpFault("PUT", "partNumber=2", "flip")
     with fault_proxy(s3_url, [flip]) as proxy, pytest.raises(TransientError) as error:
         transfer(S3Bucket(client_of(proxy.url), bucket))
-    assert flip.met == 1
+    assert flip.hits == 1
     assert error.value.code == "storage_bytes_changed"
     assert list(S3Bucket(direct, bucket).list("")) == []
     assert unfinished_uploads(direct, bucket) == []

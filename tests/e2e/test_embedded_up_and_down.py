@@ -11,7 +11,7 @@ import pytest
 
 from builders import embedded
 from builders.probe import Probe
-from builders.proc import seen_in_processes
+from builders.proc import scan_processes
 from builders.waiting import wait_for
 from holdfast.errors import RefusedError
 from holdfast.local import processes, stack
@@ -70,9 +70,7 @@ def test_interrupted_up_leaves_nothing_running(tmp_path: Path) -> None:
 
 def _processes_of(home: Home) -> list[str]:
     """Find the stack's processes by working directory: LocalStack and all functions run below `home`."""
-    return seen_in_processes(
-        lambda process: process.name if str(home.path) in str((process / "cwd").readlink()) else None
-    )
+    return scan_processes(lambda process: process.name if str(home.path) in str((process / "cwd").readlink()) else None)
 
 
 UP_SCRIPT = """

@@ -7,14 +7,14 @@ from typing import Any
 
 from builders.command_line import holdfast
 from builders.product import Product, now
-from builders.stack_roles import make_role, physical, services_as, session_as
+from builders.stack_roles import make_role, physical_id, services_as, session_as
 from holdfast.wiring import AwsServices
 
 CLUSTER = "audited"
 
 
 def services_with_policy(product: Product, policy: str) -> AwsServices:
-    policies = (physical(product, f"{name}Policy") for name in ("Auditor", policy))
+    policies = (physical_id(product, f"{name}Policy") for name in ("Auditor", policy))
     role = make_role(product.client("iam"), f"person-evidence-{policy}", *policies)
     return services_as(product, session_as(product, role, "audit"))
 
@@ -26,7 +26,7 @@ def test_a_reviewer_gets_a_signed_report_that_verifies_offline(product: Product,
     assert started.code == 0, started.stderr
     (entry,) = product.services.audit_trail.list(f"_evidence/runs/{CLUSTER}/")
     run_id = json.loads(product.services.audit_trail.read(entry.key))["run_id"]
-    product.end_of(f"{product.info.outputs['StateMachineArn'].replace(':stateMachine:', ':execution:')}:{run_id}")
+    product.wait_for_end(f"{product.info.outputs['StateMachineArn'].replace(':stateMachine:', ':execution:')}:{run_id}")
     comparison = json.loads(product.services.reader.read(f"{CLUSTER}/runs/{run_id}/comparison.json"))
     assert (comparison["result"], len(comparison["members"])) == ("equal", 3)
 

@@ -26,10 +26,10 @@ from builders.drill_scene import etcd_release, sha256, tar_gz
 from builders.http_client import HttpClient
 from builders.iam_record import Records
 from builders.nodes_on_stack import RECORD
-from builders.proc import seen_in_processes
+from builders.proc import scan_processes
 from builders.product import Product
 from builders.runs import run_record
-from builders.stack_roles import make_role, physical, services_as, session_as
+from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.unused_grants import UNUSED, reason_for
 from builders.waiting import wait_for
 from holdfast import __version__
@@ -82,7 +82,7 @@ def backup(product: Product) -> str:
 def as_person(product: Product, role: str, *policies: str) -> AwsServices:
     """Return services that act as a new role with these managed policies from the template."""
     iam = product.client("iam")
-    make_role(iam, role, *(physical(product, f"{each}Policy") for each in policies))
+    make_role(iam, role, *(physical_id(product, f"{each}Policy") for each in policies))
     return services_as(product, session_as(product, role, PERSON))
 
 
@@ -152,14 +152,14 @@ def test_operator_can_start_and_stop_runs_and_hold_and_accept_backups(product: P
     services = as_person(product, "person-operator", "Auditor", "Operator")
     started = start_manual(services, CLUSTER, "seed")
     machine = product.info.outputs["StateMachineArn"]
-    result = product.end_of(f"{machine.replace(':stateMachine:', ':execution:')}:{started.run_id}")
+    result = product.wait_for_end(f"{machine.replace(':stateMachine:', ':execution:')}:{started.run_id}")
     assert result["status"] == "SUCCEEDED", result.get("cause")
     request = ChangeRequest(cluster=CLUSTER, backup=backup, requested_by=services.identity.caller())
     with pytest.raises(RefusedError, match="restore_needs_nodes"):
         start_change(services, request, "seed")
     run = run_id(CLUSTER, backup_id(datetime.now(UTC), "manual", "seed"))
     assert services.restore_executions.start(run, request.model_dump_json(exclude_defaults=True))
-    assert product.end_of(restore_execution_arn(product, run))["status"] == "FAILED", (
+    assert product.wait_for_end(restore_execution_arn(product, run))["status"] == "FAILED", (
         "the cluster has no nodes to restore"
     )
     assert services.restore_executions.view(run).status == "FAILED"
@@ -188,13 +188,13 @@ def test_operator_drill_passes_after_its_function_is_killed_once(product: Produc
         parent = int((process / "stat").read_text().rpartition(")")[2].split()[1])
         return parent if marks <= set(Path(f"/proc/{parent}/environ").read_text().split("\0")) else None
 
-    os.kill(wait_for(lambda: seen_in_processes(drill_function_pid) or None, "the drill's etcd", 120)[0], signal.SIGKILL)
+    os.kill(wait_for(lambda: scan_processes(drill_function_pid) or None, "the drill's etcd", 120)[0], signal.SIGKILL)
     record = wait_for_drill(services, "drilled", drill_id, time.sleep)
     assert (record.error, record.level, record.backup_id, record.attempt) == (None, "restored", backup, 2)
     assert {check.name: check.status for check in record.checks}["decryption"] == "passed"
     assert "restored snapshot" in load_log(services, record)
     executions = product.info.outputs["DrillMachineArn"].replace(":stateMachine:", ":execution:")
-    assert product.end_of(f"{executions}:drilled-{drill_id}")["status"] == "SUCCEEDED"
+    assert product.wait_for_end(f"{executions}:drilled-{drill_id}")["status"] == "SUCCEEDED"
     start_drill(services, DrillRequest(cluster="mistyped"), drill_id)
     with raises_not_found("cluster_unknown"):
         wait_for_drill(services, "mistyped", drill_id, time.sleep)
@@ -229,7 +229,7 @@ def test_only_break_glass_can_release_a_hold(product: Product, backup: str) -> N
     hold(product.services, CLUSTER, backup)
     with pytest.raises(HoldfastError, match="access_denied"):
         unhold(operator, CLUSTER, backup)
-    break_glass = services_as(product, session_as(product, physical(product, "BreakGlassRole"), PERSON))
+    break_glass = services_as(product, session_as(product, physical_id(product, "BreakGlassRole"), PERSON))
     assert unhold(break_glass, CLUSTER, backup).objects
     plan = plan_retention(break_glass, CLUSTER).plan
     assert apply_retention(break_glass, CLUSTER, digest=plan.digest, owner="by-hand").removed == ()
@@ -263,7 +263,7 @@ def create_waiting_run(product: Product, backup: str, requester: str) -> tuple[s
 
 @pytest.mark.parametrize("name", ["SnapshotsBucket", "SecretsBucket"])
 def test_break_glass_can_change_bucket_settings_and_bypass_locks(name: str, product: Product) -> None:
-    s3 = session_as(product, physical(product, "BreakGlassRole"), PERSON).client(
+    s3 = session_as(product, physical_id(product, "BreakGlassRole"), PERSON).client(
         "s3", endpoint_url=product.info.endpoint
     )
     bucket = {"Bucket": product.info.outputs[name]}
@@ -299,7 +299,7 @@ def test_break_glass_can_change_bucket_settings_and_bypass_locks(name: str, prod
         s3.delete_object(**spare, VersionId=version)
     s3.delete_object(**spare, VersionId=version, BypassGovernanceRetention=True)
     s3.delete_object(**spare)
-    _describe_stack(product, physical(product, "BreakGlassRole"))
+    _describe_stack(product, physical_id(product, "BreakGlassRole"))
 
 
 @pytest.mark.timeout(3600)
@@ -307,7 +307,7 @@ def test_template_grants_only_permissions_that_were_used(
     product: Product, records: Records, request: pytest.FixtureRequest
 ) -> None:
     """Check the records of all stacks, waiting for any that another pytest worker is still writing."""
-    records.keep(RECORDED["test_product_on_stack.py"], product.info, product.iam_log)
+    records.save(RECORDED["test_product_on_stack.py"], product.info, product.iam_log)
     missing = uncollected_tests(request.session)
     names = [RECORDED["test_product_on_stack.py"]] if missing else list(RECORDED.values())
     seen = {name: wait_for(lambda name=name: records.read(name), f"the record of {name}", 3000) for name in names}  # type: ignore[misc]
@@ -320,7 +320,7 @@ def test_template_grants_only_permissions_that_were_used(
     used = frozenset[iam_record.Grant]().union(*(each.used for each in seen.values()))
     unused = iam_record.grants() - used
     assert sorted(each for each in unused if reason_for(each) is None) == [], "granted but never used"
-    listed = [entry for entry in UNUSED if not entry.sometimes]
+    listed = [entry for entry in UNUSED if not entry.timing_dependent]
     assert [(entry.owner, grant) for entry in listed for grant in used if entry.covers(grant)] == [], (
         "listed as unused but used"
     )

@@ -8,7 +8,13 @@ from typing import Any
 import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
-from builders.node_snapshot import SnapshotNode, WaitingUpload, list_requests, saving_until, wait_for_list_refresh
+from builders.node_snapshot import (
+    PendingUpload,
+    SnapshotNode,
+    blocking_crictl,
+    count_list_requests,
+    wait_for_list_refresh,
+)
 from builders.real_etcd import RealEtcd, running_etcd
 from builders.s3_server import client_of, new_bucket
 from builders.waiting import wait_for
@@ -34,40 +40,40 @@ def client(s3_url: str) -> Any:
 def test_part_corrupted_in_transit_is_detected_and_sent_again(node: SnapshotNode, client: Any, s3_url: str) -> None:
     flips = HttpFault("PUT", "partNumber=1", "flip", times=2)
     with fault_proxy(s3_url, [flips]) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), new_bucket(client))
+        upload = PendingUpload(client_of(proxy.url), new_bucket(client))
         result = node.program(upload).run()
         assert result.exit_code == 0, result
         assert hashlib.sha256(upload.complete()).hexdigest() == result.report["object_sha256"]
-    assert flips.met == 2
+    assert flips.hits == 2
 
 
 def test_persistent_corruption_in_transit_is_reported(node: SnapshotNode, client: Any, s3_url: str) -> None:
     with fault_proxy(s3_url, [HttpFault("PUT", "partNumber=1", "flip", times=99)]) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), new_bucket(client))
+        upload = PendingUpload(client_of(proxy.url), new_bucket(client))
         assert node.program(upload).run().code == "upload_part_rejected"
         assert upload.parts() == []
 
 
 def test_altered_url_is_denied(node: SnapshotNode, client: Any) -> None:
-    upload = WaitingUpload(client, new_bucket(client))
+    upload = PendingUpload(client, new_bucket(client))
     upload.lines = [line.replace("Expires=900", "Expires=1800") for line in upload.lines]
     assert node.program(upload).run().code == "upload_denied"
 
 
 def test_aborted_upload_is_reported_as_gone(tmp_path: Path, etcd: RealEtcd, client: Any) -> None:
-    upload = WaitingUpload(client, new_bucket(client))
+    upload = PendingUpload(client, new_bucket(client))
     program = SnapshotNode(tmp_path, etcd, "dash").program(upload)
     client.abort_multipart_upload(Bucket=upload.bucket, Key="c/b/snapshot.db.zst", UploadId=upload.upload_id)
     assert program.run().code == "upload_gone"
 
 
 def test_expired_url_is_reported(node: SnapshotNode, client: Any) -> None:
-    upload = WaitingUpload(client, new_bucket(client))
+    upload = PendingUpload(client, new_bucket(client))
     upload.lines = expired_urls(client, upload)
     assert node.program(upload).run().code == "upload_url_expired"
 
 
-def expired_urls(client: Any, upload: WaitingUpload) -> list[str]:
+def expired_urls(client: Any, upload: PendingUpload) -> list[str]:
     """Return a correctly signed URL that expired 60 s ago."""
     parameters = {"Bucket": upload.bucket, "Key": "c/b/snapshot.db.zst", "UploadId": upload.upload_id, "PartNumber": 1}
     return [client.generate_presigned_url("upload_part", Params=parameters, ExpiresIn=-60)]
@@ -78,11 +84,11 @@ def test_urls_that_expire_during_the_snapshot_are_replaced_from_the_current_list
 ) -> None:
     resume_file = tmp_path / "go"
     with fault_proxy(s3_url) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), new_bucket(client))
+        upload = PendingUpload(client_of(proxy.url), new_bucket(client))
         fresh = [*upload.lines, upload.renewal()]
         upload.lines = [*expired_urls(upload.client, upload) * upload.count, upload.renewal()]
-        with node.program(upload, stubs=saving_until(resume_file)).start() as process:
-            wait_for(lambda: list_requests(proxy) >= 1, "the first request for the URL list")
+        with node.program(upload, stubs=blocking_crictl(resume_file)).start() as process:
+            wait_for(lambda: count_list_requests(proxy) >= 1, "the first request for the URL list")
             upload.lines = fresh
             upload.plan_url()
             wait_for_list_refresh(proxy)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.nodes_on_stack import NEEDLES, Site, logged_and_stored_text
+from builders.nodes_on_stack import SECRET_MARKERS, Site, logged_and_stored_text
 from builders.product import DEADLINE_S
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
@@ -68,7 +68,7 @@ def test_no_key_token_or_presigned_url_is_logged_or_stored(site: Site) -> None:
     key = client_key().private_key.get_secret_value().splitlines()
     encryption = site.cluster.nodes[0].encryption_key
     assert encryption is not None
-    needles = {*NEEDLES, key[len(key) // 2]}
+    needles = {*SECRET_MARKERS, key[len(key) // 2]}
     sources = list(logged_and_stored_text(site))
     assert {"an execution's history", "Run Command's history", "the arguments of processes"} <= {
         where for where, _ in sources

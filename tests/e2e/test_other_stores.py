@@ -25,8 +25,8 @@ _KMS_HEADER = ("x-amz-server-side-encryption-aws-kms-key-id", "the-key")
 # Simulates a bucket policy that requires a KMS key header on requests that create an object. As in S3, part uploads and
 # completions do not carry that header.
 POLICY_FAULTS = [
-    HttpFault("PUT", ".json", "answer", 999, 403, "AccessDenied", unless=_KMS_HEADER),
-    HttpFault("POST", "uploads", "answer", 999, 403, "AccessDenied", unless=_KMS_HEADER),
+    HttpFault("PUT", ".json", "answer", 999, 403, "AccessDenied", exempt_header=_KMS_HEADER),
+    HttpFault("POST", "uploads", "answer", 999, 403, "AccessDenied", exempt_header=_KMS_HEADER),
 ]
 
 
@@ -82,7 +82,7 @@ def test_backup_goes_to_an_external_store_with_access_keys_and_a_private_ca(
     assert all(key.startswith("team/etcd/away/") for key in keys)
     assert f"team/etcd/away/{entry.backup_id}/manifest.json" in keys
     assert keys_below(product.client("s3"), product.bucket, "away/") == []
-    assert not [fault for fault in POLICY_FAULTS if fault.met]
+    assert not [fault for fault in POLICY_FAULTS if fault.hits]
 
 
 def create_store_role(product: Product, side: str, bucket: str, external_id: str) -> None:
@@ -143,7 +143,7 @@ def fire_schedule(product: Product, cluster_id: str, moment: datetime) -> dict[s
     response = product.client("lambda").invoke(FunctionName=target["Arn"], Payload=json.dumps(event))
     started = json.loads(response["Payload"].read())
     machine = product.info.outputs["StateMachineArn"].replace(":stateMachine:", ":execution:")
-    return product.end_of(f"{machine}:{started['run_id']}")
+    return product.wait_for_end(f"{machine}:{started['run_id']}")
 
 
 def test_schedule_adopts_snapshots_that_the_cluster_uploaded_to_its_own_store(

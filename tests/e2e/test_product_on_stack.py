@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from builders.history import BEGIN, entry
-from builders.holding_proxy import HoldingProxy, held
+from builders.history import HISTORY_START, entry
+from builders.holding_proxy import HoldingProxy, holding_proxy
 from builders.iam_record import TRIAL
-from builders.proc import seen_in_processes
+from builders.proc import scan_processes
 from builders.product import DEADLINE_S, TEMPLATE, Product, now
 from builders.stored_history import write_backups
 from builders.waiting import wait_for
@@ -71,7 +71,7 @@ def test_backup_of_a_real_etcd_is_verified_and_announced_on_both_channels(produc
     product.apply("whole")
     execution = product.start('{"cluster":"whole"}')
     (run,) = wait_for(lambda: fleet_status(product.services, ["whole"]).clusters[0].runs, "the run in the status")
-    finished = product.end_of(execution)
+    finished = product.wait_for_end(execution)
     assert finished["status"] == "SUCCEEDED", finished.get("cause")
     outcome = json.loads(finished["output"])
     assert run.run_id == outcome["run_id"]
@@ -135,13 +135,13 @@ def test_retention_removes_expired_backups_from_both_buckets_unless_held_or_lock
     services, secrets = product.services, S3Bucket(product.client("s3"), product.info.outputs["SecretsBucket"])
     product.apply("pruned", retention={"keep_last": 1, "keep_at_least": 1})
     at = functools.partial(entry, kind="manual", cluster="pruned", size=7)
-    locked, held, expired = at(BEGIN), at(BEGIN + DAY, held=True), at(BEGIN + 2 * DAY)
+    locked, held, expired = at(HISTORY_START), at(HISTORY_START + DAY, held=True), at(HISTORY_START + 2 * DAY)
     # A raw size of 0 keeps any backup from looking suspicious. The unsealed entry is a leftover.
     history = [each.model_copy(update={"raw_size": 0}) for each in (locked, held, expired)]
-    write_backups(services.writer, secrets, [*history, at(BEGIN + 3 * DAY, "unsealed")])
+    write_backups(services.writer, secrets, [*history, at(HISTORY_START + 3 * DAY, "unsealed")])
     until = now().replace(microsecond=0) + DAY
     services.locks.lock(backup_key("pruned", locked.backup_id, SNAPSHOT), "governance", until)
-    secrets.put(bundle_key("pruned", at(BEGIN + DAY / 2).backup_id, "n1"), b"alone")
+    secrets.put(bundle_key("pruned", at(HISTORY_START + DAY / 2).backup_id, "n1"), b"alone")
     finished = product.run("pruned")
     assert finished["status"] == "SUCCEEDED", finished.get("cause")
     created = json.loads(finished["output"])["backup_id"]
@@ -173,7 +173,7 @@ def test_one_schedule_event_delivered_three_times_makes_one_backup(product: Prod
     name = scheduled_run_id("thrice", moment)
     assert {response["run_id"] for response in responses} == {name}
     machine = product.info.outputs["StateMachineArn"]
-    finished = product.end_of(f"{machine.replace(':stateMachine:', ':execution:')}:{name}")
+    finished = product.wait_for_end(f"{machine.replace(':stateMachine:', ':execution:')}:{name}")
     assert finished["status"] == "SUCCEEDED", finished.get("cause")
     assert deliver(4)["new"] is False
     listed = product.client("stepfunctions").list_executions(stateMachineArn=machine)["executions"]
@@ -194,7 +194,7 @@ def test_version_watch_event_ends_in_unchanged_and_records_no_run(product: Produ
     assert "FunctionError" not in response
     name = scheduled_run_id("watched", moment, "version-changed")
     machine = product.info.outputs["StateMachineArn"]
-    finished = product.end_of(f"{machine.replace(':stateMachine:', ':execution:')}:{name}")
+    finished = product.wait_for_end(f"{machine.replace(':stateMachine:', ':execution:')}:{name}")
     assert finished["status"] == "SUCCEEDED", finished.get("cause")
     assert "no API server" in json.loads(finished["output"])["skipped"]
     assert product.services.executions.view(name).phases == ("Entered", "Started", "StartedDone", "Unchanged")
@@ -214,7 +214,7 @@ def test_version_watch_event_ends_in_unchanged_and_records_no_run(product: Produ
     ],
 )
 def test_invalid_console_input_fails_with_a_readable_error(product: Product, payload: str, code: str) -> None:
-    finished = product.end_of(product.start(payload))
+    finished = product.wait_for_end(product.start(payload))
     assert finished["status"] == "FAILED"
     assert code in finished["error"] + finished["cause"]
 
@@ -229,16 +229,16 @@ def start_stalled_backup(product: Product, cluster_id: str, proxy: HoldingProxy)
 
 
 def test_function_killed_during_upload_leaves_no_parts_and_the_next_run_works(product: Product, events: str) -> None:
-    with held(product.etcd.endpoints[0]) as proxy:
+    with holding_proxy(product.etcd.endpoints[0]) as proxy:
         execution = start_stalled_backup(product, "killed", proxy)
         os.kill(sandbox_of(product, "backup-snapshot"), signal.SIGKILL)
-        finished = product.end_of(execution)
+        finished = product.wait_for_end(execution)
         assert finished["status"] == "FAILED"
         assert product.unfinished_uploads("killed") == []
         assert scan_objects(product.services.reader, "killed") == []
         reported = wait_for_notifications(product, events, execution.rpartition(":")[2])
         assert reported["event"]["detail"]["error"]["code"] == "function_killed"
-        proxy.let_go()
+        proxy.release()
         again = product.run("killed")
     assert again["status"] == "SUCCEEDED", again.get("cause")
     assert [entry.state for entry in list_backups(product.services.reader, "killed")] == ["verified"]
@@ -255,17 +255,17 @@ def sandbox_of(product: Product, function: str) -> int:
         )
         return int(process.name) if on_this_stack and is_function else None
 
-    found = seen_in_processes(matching_pid)
+    found = scan_processes(matching_pid)
     assert found, f"no sandbox of {function} is running"
     return found[0]
 
 
 def test_stopped_execution_is_cleaned_up(product: Product, events: str) -> None:
-    with held(product.etcd.endpoints[0]) as proxy:
+    with holding_proxy(product.etcd.endpoints[0]) as proxy:
         execution = start_stalled_backup(product, "stopped", proxy)
         product.client("stepfunctions").stop_execution(executionArn=execution, cause="by a test")
         # The embedded stack reports a stop only after the running task ends, whereas AWS reports it immediately.
-        proxy.let_go()
+        proxy.release()
         reported = wait_for_notifications(product, events, execution.rpartition(":")[2])
         assert reported["event"]["detail"]["error"]["code"] == "run_aborted"
         assert scan_objects(product.services.reader, "stopped") == []
@@ -278,7 +278,7 @@ def test_unreachable_cluster_fails_with_the_reason(product: Product, events: str
     closed = {"kind": "etcd", "endpoints": ["https://127.0.0.1:1"], "credentials": "holdfast/closed/etcd"}
     product.apply("closed", transport=closed)
     execution = product.start(json.dumps({"cluster": "closed"}))
-    finished = product.end_of(execution)
+    finished = product.wait_for_end(execution)
     assert finished["status"] == "FAILED"
     reported = wait_for_notifications(product, events, execution.rpartition(":")[2])
     assert reported["event"]["detail"]["error"]["hint"]

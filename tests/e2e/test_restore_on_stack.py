@@ -14,12 +14,12 @@ from urllib.parse import urljoin
 
 import pytest
 
-from builders.http_api import Answer
+from builders.http_api import HttpResponse
 from builders.http_client import HttpClient
 from builders.kubeadm_node import DATA
-from builders.nodes_on_stack import NEEDLES, Site, logged_and_stored_text
+from builders.nodes_on_stack import SECRET_MARKERS, Site, logged_and_stored_text
 from builders.specs import cluster_spec
-from builders.stack_roles import make_role, physical, session_as
+from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
 from holdfast.engine.restore.approval import approve
 from holdfast.engine.restore.commands import resume_change
@@ -103,7 +103,7 @@ class Restores:
         return wait_for(outcome, f"the outcome of {run}", DEADLINE_S)
 
     def end_of(self, execution: str) -> dict[str, Any]:
-        return self.site.end_of(execution, DEADLINE_S)
+        return self.site.wait_for_execution(execution, DEADLINE_S)
 
     def arn(self, name: str) -> str:
         return self.site.info.outputs["RestoreMachineArn"].replace(":stateMachine:", ":execution:") + f":{name}"
@@ -144,7 +144,7 @@ def callers(site: Site) -> dict[str, HttpClient]:
 
     The access file lists all but "stranger".
     """
-    role = make_role(site.client("iam"), "caller", physical(site, "ApiCallerPolicy"))
+    role = make_role(site.client("iam"), "caller", physical_id(site, "ApiCallerPolicy"))
     arn = f"arn:aws:sts::000000000000:assumed-role/{role}"
     people = [
         {"name": "lead", "roles": ["restorer"], "iam": [f"{arn}/lead"]},
@@ -295,7 +295,7 @@ def test_restore_stopped_after_the_point_of_no_return_resumes_and_recovers_quoru
     _corrupt_database(restores, "n2")
     execution = restores.start(mode="full")
     run = name_of(execution)
-    with restores.site.watched():
+    with restores.site.record_command_lines():
         restores.approve(run)
         restores.wait_for_step(run, "start-etcd")
         restores.site.client("stepfunctions").stop_execution(executionArn=execution, cause="a test")
@@ -333,10 +333,10 @@ def test_no_call_was_denied_by_iam(restores: Restores) -> None:
 def test_no_presigned_url_or_key_is_logged_or_stored(restores: Restores) -> None:
     sources = list(logged_and_stored_text(restores.site))
     assert any(where.endswith("runbook.md") for where, _ in sources)
-    assert [(where, needle) for where, text in sources for needle in NEEDLES if needle in text] == []
+    assert [(where, needle) for where, text in sources for needle in SECRET_MARKERS if needle in text] == []
 
 
-def _retry_timeouts(request: Callable[[], Answer]) -> Any:
+def _retry_timeouts(request: Callable[[], HttpResponse]) -> Any:
     """Return the response's body. Requests that query nodes may exceed the API's time limit on a busy machine."""
 
     def attempt() -> Any:

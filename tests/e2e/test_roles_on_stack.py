@@ -22,7 +22,7 @@ from builders.attempts import (
     bundle,
     bypass_lock,
     put,
-    release,
+    release_hold,
     snapshot,
     version,
     version_bypassing_lock,
@@ -31,7 +31,7 @@ from builders.command_line import holdfast
 from builders.http_client import HttpClient
 from builders.iam_record import TRIAL
 from builders.product import Product
-from builders.stack_roles import make_role, physical, services_as, session_as
+from builders.stack_roles import make_role, physical_id, services_as, session_as
 from template.stack import functions, stack, statements, text_of
 
 REFUSALS = ("AccessDenied", "AccessDeniedException", "AuthorizationError")
@@ -46,7 +46,7 @@ def ground(product: Product) -> RoleScene:
     key = product.client("kms").create_key()["KeyMetadata"]["Arn"]
     made = RoleScene(product, json.loads(result["output"])["backup_id"], key)
     for name in ("n1/bundle.tar", "n1/certificates.pem"):
-        product.client("s3").put_object(**made.of(name, "SecretsBucket"), Body=b"secret")
+        product.client("s3").put_object(**made.object_params(name, "SecretsBucket"), Body=b"secret")
     made.make_roles()
     return made
 
@@ -100,7 +100,7 @@ ATTEMPTS = [
     Attempt(
         "BackupFailedRole",
         "s3.delete_object",
-        lambda g: {**g.of("manifest.json"), "VersionId": "any"},
+        lambda g: {**g.object_params("manifest.json"), "VersionId": "any"},
         "s3:DeleteObjectVersion",
     ),
     # Roles that read snapshots cannot read secrets, and the role that writes secrets cannot read them back.
@@ -113,7 +113,7 @@ ATTEMPTS = [
     # The Lock role can only lock.
     Attempt("BackupLockRole", "s3.get_object", snapshot, "s3:GetObject"),
     Attempt("BackupLockRole", "s3.put_object", put("manifest.json"), "s3:PutObject"),
-    Attempt("BackupLockRole", "s3.put_object_legal_hold", release, "s3:PutObjectLegalHold", "explicitDeny"),
+    Attempt("BackupLockRole", "s3.put_object_legal_hold", release_hold, "s3:PutObjectLegalHold", "explicitDeny"),
     Attempt("BackupLockRole", "s3.put_object_retention", bypass_lock, "s3:BypassGovernanceRetention", "explicitDeny"),
     Attempt("BackupVerifyRole", "s3.put_object_retention", bypass_lock, "s3:PutObjectRetention", "explicitDeny"),
     Attempt("reader without the key", "s3.get_object", snapshot, "kms:Decrypt"),
@@ -129,7 +129,7 @@ ATTEMPTS = [
     Attempt(
         "admin",
         "s3.put_object_legal_hold",
-        release,
+        release_hold,
         "s3:PutObjectLegalHold",
         "explicitDeny",
     ),
@@ -199,7 +199,7 @@ ATTEMPTS = [
     Attempt(
         "operator",
         "s3.put_object_legal_hold",
-        release,
+        release_hold,
         "s3:PutObjectLegalHold",
         "explicitDeny",
     ),
@@ -255,7 +255,7 @@ ATTEMPTS = [
 @pytest.mark.parametrize("attempt", ATTEMPTS, ids=str)
 def test_forbidden_call_is_denied(attempt: Attempt, ground: RoleScene) -> None:
     with pytest.raises(ClientError) as refused:
-        attempt.make(ground)
+        attempt.send(ground)
     assert refused.value.response["Error"]["Code"] in REFUSALS
     last = ground.last_trial()
     assert (last["action"], last["decision"]) == (attempt.action, attempt.decision)
@@ -268,15 +268,18 @@ PERMITTED = [
     Attempt("BackupSealRole", "s3.put_object", put("trial/manifest.json", ServerSideEncryption="aws:kms"), ""),
     Attempt("admin", "s3.get_object", snapshot, ""),
     Attempt(
-        "admin", "s3.put_object_legal_hold", lambda g: {**g.of("verified.json"), "LegalHold": {"Status": "ON"}}, ""
+        "admin",
+        "s3.put_object_legal_hold",
+        lambda g: {**g.object_params("verified.json"), "LegalHold": {"Status": "ON"}},
+        "",
     ),
-    Attempt("auditor", "s3.get_object", lambda g: g.of("manifest.json"), ""),
+    Attempt("auditor", "s3.get_object", lambda g: g.object_params("manifest.json"), ""),
 ]
 
 
 @pytest.mark.parametrize("attempt", PERMITTED, ids=str)
 def test_similar_permitted_call_succeeds_as_a_control(attempt: Attempt, ground: RoleScene) -> None:
-    attempt.make(ground)
+    attempt.send(ground)
 
 
 def api_of(ground: RoleScene, who: str) -> HttpClient:
@@ -310,7 +313,7 @@ def test_api_lets_operators_start_restores_and_approvers_approve_them(ground: Ro
 
 def test_each_object_policy_adds_one_level_of_access(ground: RoleScene) -> None:
     product, secret = ground.product, ("secret/svc-2-tls", "-n", "team-03")
-    policies = [physical(product, f"{name}Policy") for name in ("Auditor", "ObjectReader", "SecretReveal")]
+    policies = [physical_id(product, f"{name}Policy") for name in ("Auditor", "ObjectReader", "SecretReveal")]
     roles = [make_role(product.client("iam"), f"objects-{count}", *policies[:count]) for count in (1, 2, 3)]
     get = ("get", CLUSTER, ground.backup, *secret)
 
@@ -324,7 +327,7 @@ def test_each_object_policy_adds_one_level_of_access(ground: RoleScene) -> None:
     assert outcome_of(roles[1], "person", *get) == "ok"
     assert outcome_of(roles[1], TRIAL, *get, "--reveal") == "reveal_denied"
     assert outcome_of(roles[2], "person", *get, "--reveal") == "ok"
-    assert outcome_of(physical(product, "BreakGlassRole"), "person", *get, "--reveal") == "ok"
+    assert outcome_of(physical_id(product, "BreakGlassRole"), "person", *get, "--reveal") == "ok"
 
 
 def test_the_api_finds_and_shows_objects(ground: RoleScene) -> None:

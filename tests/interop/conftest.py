@@ -7,10 +7,10 @@ import pytest
 
 from builders.ceph import CephGateway, ceph_gateway, why_no_ceph
 from builders.embedded import bare_localstack
-from builders.kept import Control, StoredCluster, control, kept
 from builders.minio import minio_site, why_no_minio
 from builders.real_etcd import real_snapshot
 from builders.sites import Site, ceph_site, localstack_site
+from builders.stored_backups import StackResources, StoredCluster, create_stack_resources, register_cluster
 from holdfast.local.etcd_cluster import LocalEtcd
 
 pytest.register_assert_rewrite(*(f"contract.test_{each}_contract" for each in ("storage", "grants", "locks")))
@@ -57,24 +57,24 @@ def site(request: pytest.FixtureRequest) -> Site:
 
 
 @pytest.fixture(scope="package")
-def controlled(localstack: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Control]:
+def controlled(localstack: Site, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StackResources]:
     """With a tiny etcd, because these tests take many backups and their content does not matter."""
     with LocalEtcd.start(tmp_path_factory.mktemp("etcd"), members=1) as etcd:
         etcd.writer().put_many([(b"/registry/configmaps/default/a", b"a")])
-        yield control(etcd, localstack.url)
+        yield create_stack_resources(etcd, localstack.url)
 
 
 @pytest.fixture(scope="package")
-def real(controlled: Control, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Control]:
+def real(controlled: StackResources, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StackResources]:
     """The same stack, with an etcd that holds the data of a real cluster."""
     folder = tmp_path_factory.mktemp("real")
     snapshot = folder / "source.db"
     snapshot.write_bytes(real_snapshot("a"))
     with LocalEtcd.start(folder / "e", members=1, snapshot=snapshot) as etcd:
-        yield controlled.of(etcd, "holdfast/interop/real")
+        yield controlled.with_etcd(etcd, "holdfast/interop/real")
 
 
 @pytest.fixture
-def keep(controlled: Control, site: Site) -> StoredCluster:
+def keep(controlled: StackResources, site: Site) -> StoredCluster:
     """A cluster that has no backup yet."""
-    return kept(controlled, site)
+    return register_cluster(controlled, site)

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from builders.kept import Control, StoredCluster, kept
 from builders.sites import Site
+from builders.stored_backups import StackResources, StoredCluster, register_cluster
 from holdfast.local.etcd_cluster import LocalEtcd, restore_throwaway
 from holdfast.storage.s3 import S3Bucket
 
@@ -17,11 +17,13 @@ def keys_at(revision: int, etcd: LocalEtcd) -> list[Any]:
     return list(json.loads(etcd.etcdctl("get", "", "--prefix", f"--rev={revision}", "-w", "json"))["kvs"])
 
 
-def test_backup_is_taken_listed_verified_downloaded_and_restored(real: Control, site: Site, tmp_path: Path) -> None:
-    keep = kept(real, site)
+def test_backup_is_taken_listed_verified_downloaded_and_restored(
+    real: StackResources, site: Site, tmp_path: Path
+) -> None:
+    keep = register_cluster(real, site)
     outcome = keep.backup()
     assert outcome.status == "succeeded", outcome.error
-    (entry,) = keep.listed()
+    (entry,) = keep.list_backups()
     assert (entry["backup_id"], entry["state"]) == (outcome.backup_id, "verified")
     assert entry["live_keys"] > 300
 
@@ -54,15 +56,19 @@ def test_tampered_manifest_is_refused_wherever_it_is_read(keep: StoredCluster, t
         assert (result.code, result.error["code"]) == (3, "manifest_signature_invalid")
 
 
-def test_checksums_can_be_turned_off_on_a_store_that_supports_them(controlled: Control, localstack: Site) -> None:
-    keep = kept(controlled, localstack, storage={"checksums": "none", "conditional_puts": False})
+def test_checksums_can_be_turned_off_on_a_store_that_supports_them(
+    controlled: StackResources, localstack: Site
+) -> None:
+    keep = register_cluster(controlled, localstack, storage={"checksums": "none", "conditional_puts": False})
     assert keep.backup().status == "succeeded"
     manifest = keep.holdfast("backup", "show", keep.cluster, "latest").value["manifest"]
     assert manifest["snapshot"]["checksum"].startswith("etag:")
 
 
-def test_retention_removes_every_version_of_expired_backups_and_nothing_else(controlled: Control, site: Site) -> None:
-    keep = kept(controlled, site, retention={"keep_last": 2, "keep_at_least": 1})
+def test_retention_removes_every_version_of_expired_backups_and_nothing_else(
+    controlled: StackResources, site: Site
+) -> None:
+    keep = register_cluster(controlled, site, retention={"keep_last": 2, "keep_at_least": 1})
     rules = {"Rules": [{"ID": "theirs", "Filter": {"Prefix": "logs/"}, "Status": "Enabled", "Expiration": {"Days": 9}}]}
     keep.client.put_bucket_lifecycle_configuration(Bucket=keep.snapshots, LifecycleConfiguration=rules)
     foreign = [f"{keep.cluster}-2/20200101T000000Z-r-000000/manifest.json", f"{keep.cluster}/notes.txt", "elsewhere"]
@@ -73,11 +79,11 @@ def test_retention_removes_every_version_of_expired_backups_and_nothing_else(con
     outcomes = [keep.backup(now - timedelta(days=days)) for days in (4, 3, 2, 1)]
     assert [outcome.status for outcome in outcomes] == ["succeeded"] * 4
     ids = [str(outcome.backup_id) for outcome in outcomes]
-    assert [entry["backup_id"] for entry in keep.listed()] == [ids[3], ids[2]]
+    assert [entry["backup_id"] for entry in keep.list_backups()] == [ids[3], ids[2]]
     remaining = keep.versions("")
     for removed_id in ids[:2]:
         assert [key for key in remaining if removed_id in key and "/runs/" not in key] == []
-    assert set(foreign) <= set(keep.stored())
+    assert set(foreign) <= set(keep.stored_keys())
     kept_rules = keep.client.get_bucket_lifecycle_configuration(Bucket=keep.snapshots)["Rules"]
     assert [rule["ID"] for rule in kept_rules] == ["theirs"]
 
@@ -87,9 +93,9 @@ def test_unfinished_upload_of_a_dead_run_is_aborted_by_the_next_run(keep: Stored
     upload = keep.services.writer.start_upload(abandoned)
     upload.part(1, b"x" * 5_000_000)
     other = keep.client.create_multipart_upload(Bucket=keep.snapshots, Key="somebody/else")["UploadId"]
-    assert sorted(keep.unfinished()) == sorted([abandoned, "somebody/else"])
+    assert sorted(keep.unfinished_uploads()) == sorted([abandoned, "somebody/else"])
     assert keep.backup().status == "succeeded"
-    assert keep.unfinished() == ["somebody/else"]
+    assert keep.unfinished_uploads() == ["somebody/else"]
     keep.client.abort_multipart_upload(Bucket=keep.snapshots, Key="somebody/else", UploadId=other)
 
 
@@ -99,5 +105,5 @@ def test_second_run_with_the_same_timestamp_overwrites_nothing(keep: StoredClust
     assert first.status == "succeeded"
     assert second.error
     assert second.error.code == "backup_exists"
-    assert [entry["state"] for entry in keep.listed()] == ["verified"]
+    assert [entry["state"] for entry in keep.list_backups()] == ["verified"]
     assert keep.holdfast("backup", "verify", keep.cluster, "latest").code == 0

@@ -5,22 +5,22 @@ from typing import Any
 
 import pytest
 
-from builders.kept import Control, StoredCluster, kept
 from builders.sites import Site
+from builders.stored_backups import StackResources, StoredCluster, register_cluster
 from holdfast.storage.s3 import S3Bucket
 
 KEYS = {"key": "testkey-1", "secrets_key": "testkey-2"}
 
 
 @pytest.fixture(params=["ceph", "localstack"])
-def encrypting(controlled: Control, request: pytest.FixtureRequest) -> StoredCluster:
+def encrypting(controlled: StackResources, request: pytest.FixtureRequest) -> StoredCluster:
     """A cluster with KMS encryption. MinIO is left out: without a key server it has one key, and we need two."""
     site: Site = request.getfixturevalue(request.param)
     keys = KEYS if site.name == "ceph" else localstack_keys(controlled)
-    return kept(controlled, site, storage={"encryption": {"kind": "kms", **keys}})
+    return register_cluster(controlled, site, storage={"encryption": {"kind": "kms", **keys}})
 
 
-def localstack_keys(controlled: Control) -> dict[str, str]:
+def localstack_keys(controlled: StackResources) -> dict[str, str]:
     kms = controlled.client("kms")
     return {name: kms.create_key()["KeyMetadata"]["Arn"] for name in KEYS}
 
@@ -42,37 +42,41 @@ def test_every_backup_object_is_encrypted_with_the_configured_key(encrypting: St
     assert outcome.status == "succeeded", outcome.error
     spec = encrypting.spec.storage
     assert spec
-    heads = [encrypting.client.head_object(Bucket=encrypting.snapshots, Key=key) for key in encrypting.stored()]
+    heads = [encrypting.client.head_object(Bucket=encrypting.snapshots, Key=key) for key in encrypting.stored_keys()]
     assert len(heads) > 5
     assert {(head["ServerSideEncryption"], head["SSEKMSKeyId"]) for head in heads} == {("aws:kms", spec.encryption.key)}
     assert encrypting.holdfast("backup", "verify", encrypting.cluster, "latest").code == 0
 
 
-def test_unknown_key_fails_the_first_put_and_is_named(controlled: Control, ceph: Site) -> None:
-    keep = kept(controlled, ceph, storage={"encryption": {"kind": "kms", "key": "nobody-s", "secrets_key": "other"}})
+def test_unknown_key_fails_the_first_put_and_is_named(controlled: StackResources, ceph: Site) -> None:
+    keep = register_cluster(
+        controlled, ceph, storage={"encryption": {"kind": "kms", "key": "nobody-s", "secrets_key": "other"}}
+    )
     error = keep.backup().error
     assert error
     assert error.code == "storage_key_unusable"
     assert "nobody-s" in error.message
 
 
-def test_encryption_that_the_store_ignores_fails_the_run_and_seals_nothing(controlled: Control, ceph: Site) -> None:
+def test_encryption_that_the_store_ignores_fails_the_run_and_seals_nothing(
+    controlled: StackResources, ceph: Site
+) -> None:
     """Ceph RADOS Gateway 16 has no SSE-S3, but accepts the upload anyway."""
-    keep = kept(controlled, ceph, storage={"encryption": {"kind": "s3"}})
+    keep = register_cluster(controlled, ceph, storage={"encryption": {"kind": "s3"}})
     error = keep.backup().error
     assert error
     assert error.code == "storage_encryption_ignored"
-    assert keep.listed() == []
+    assert keep.list_backups() == []
     with pytest.raises(Exception, match="storage_encryption_ignored"):
         keep.services.grants.begin_upload(f"{keep.cluster}/x", content_type="application/zstd")
-    assert keep.unfinished() == []
+    assert keep.unfinished_uploads() == []
 
 
 def test_policy_that_requires_encryption_headers_blocks_multipart_uploads_on_ceph(
-    controlled: Control, ceph: Site
+    controlled: StackResources, ceph: Site
 ) -> None:
     """Ceph 16 sees the header in a single put but not when a multipart upload starts, so no client can comply."""
-    keep = kept(controlled, ceph, storage={"encryption": {"kind": "kms", **KEYS}})
+    keep = register_cluster(controlled, ceph, storage={"encryption": {"kind": "kms", **KEYS}})
     require_encryption(keep.client, keep.snapshots)
     plain = S3Bucket(keep.client, keep.snapshots, checksums="none")
     with pytest.raises(Exception, match="storage_access_denied"):
@@ -81,4 +85,4 @@ def test_policy_that_requires_encryption_headers_blocks_multipart_uploads_on_cep
     error = keep.backup().error
     assert error
     assert error.code == "storage_access_denied"
-    assert keep.listed() == []
+    assert keep.list_backups() == []

@@ -10,7 +10,7 @@ import pytest
 
 from builders.ceph import CephError, CephGateway, ceph_gateway
 from builders.embedded import PROJECT
-from builders.proc import seen_in_processes
+from builders.proc import scan_processes
 from builders.waiting import wait_for
 
 _START_GATEWAY = """
@@ -31,7 +31,7 @@ def daemons_of(folder: Path) -> list[str]:
         line = (process / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
         return line if f"{folder}/ceph.conf" in line else None
 
-    return seen_in_processes(command_line)
+    return scan_processes(command_line)
 
 
 def test_gateway_runs_three_daemons_and_stops_them_on_exit(gateway: CephGateway, tmp_path: Path) -> None:

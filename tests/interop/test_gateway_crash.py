@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from builders.ceph import CephGateway
-from builders.kept import Control, kept
 from builders.s3_server import new_bucket, unfinished_uploads
 from builders.sites import Site
 from builders.snapshot_stream import blobs
+from builders.stored_backups import StackResources, register_cluster
 from builders.transfers import VALID_SNAPSHOT, transfer
 from holdfast.engine.backups.readback import read_back
 from holdfast.errors import TransientError
@@ -62,9 +62,9 @@ def test_long_outage_fails_the_upload_and_the_next_attempt_cleans_up(gateway: Ce
 
 
 def test_run_continues_after_a_gateway_outage_in_every_phase(
-    gateway: CephGateway, controlled: Control, ceph: Site
+    gateway: CephGateway, controlled: StackResources, ceph: Site
 ) -> None:
-    keep = kept(controlled, ceph)
+    keep = register_cluster(controlled, ceph)
     phases: list[str] = []
 
     def toggle_gateway(phase: str) -> None:
@@ -78,5 +78,5 @@ def test_run_continues_after_a_gateway_outage_in_every_phase(
     outcome = keep.backup(on_phase=toggle_gateway)
     assert outcome.status == "succeeded", outcome.error
     assert phases.count("Snapshot") == phases.count("Seal") == phases.count("Verify") == 2
-    assert [entry["state"] for entry in keep.listed()] == ["verified"]
-    assert keep.unfinished() == []
+    assert [entry["state"] for entry in keep.list_backups()] == ["verified"]
+    assert keep.unfinished_uploads() == []

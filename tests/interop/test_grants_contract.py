@@ -2,11 +2,11 @@
 
 import pytest
 
-from builders.granted import Granted
+from builders.presigned_urls import PresignedStore
 from builders.sites import Site
 from contract.test_grants_contract import *  # noqa: F403 - the tests
 
 
 @pytest.fixture(params=[False, True], ids=["plain", "versioned"])  # type: ignore[no-redef] # overrides the suite's
-def store(request: pytest.FixtureRequest, site: Site) -> Granted:
-    return site.granted(versioned=request.param)
+def store(request: pytest.FixtureRequest, site: Site) -> PresignedStore:
+    return site.bucket_with_grants(versioned=request.param)

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from builders.s3_server import LOCKED, new_bucket
+from builders.s3_server import LOCKED_ERROR, new_bucket
 from builders.sites import Site
 from contract.test_locks_contract import *  # noqa: F403 - the tests
 from contract.test_locks_contract import KEY, Place, in_days, seconds
@@ -57,7 +57,7 @@ def test_compliance_lock_cannot_be_shortened(site: Site) -> None:
     until = in_days(9)
     place.put().locks.lock(KEY, "compliance", until)
     retention = {"Mode": "COMPLIANCE", "RetainUntilDate": seconds(in_days(1))}
-    with pytest.raises(client.exceptions.ClientError, match=LOCKED):
+    with pytest.raises(client.exceptions.ClientError, match=LOCKED_ERROR):
         client.put_object_retention(Bucket=name, Key=KEY, Retention=retention, BypassGovernanceRetention=True)
     assert place.locks.lock_state(KEY) == LockState("compliance", seconds(until))
 

@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from botocore.exceptions import ClientError
 
-from builders.kept import Control, StoredCluster, kept
-from builders.s3_server import LOCKED
+from builders.s3_server import LOCKED_ERROR
 from builders.sites import Site
+from builders.stored_backups import StackResources, StoredCluster, register_cluster
 from holdfast.planning.naming import backup_prefix
 
 
@@ -19,9 +19,9 @@ def site(request: pytest.FixtureRequest) -> Site:
 
 
 @pytest.fixture
-def four_backups(controlled: Control, site: Site) -> tuple[StoredCluster, list[str]]:
+def four_backups(controlled: StackResources, site: Site) -> tuple[StoredCluster, list[str]]:
     """A cluster with four verified backups, oldest first, whose retention rule now keeps only one."""
-    keep = kept(controlled, site)
+    keep = register_cluster(controlled, site)
     now = datetime.now(UTC)
     outcomes = [keep.backup(now - timedelta(days=days)) for days in (4, 3, 2, 1)]
     assert [outcome.status for outcome in outcomes] == ["succeeded"] * 4
@@ -46,7 +46,7 @@ def test_exactly_the_planned_backups_are_removed_once(four_backups: tuple[Stored
     for removed_id in ids[:3]:
         assert keep.versions(backup_prefix(keep.cluster, removed_id)) == []
     assert keep.versions(backup_prefix(keep.cluster, ids[3])) == untouched
-    assert [entry["backup_id"] for entry in keep.listed()] == [ids[3]]
+    assert [entry["backup_id"] for entry in keep.list_backups()] == [ids[3]]
     again = keep.holdfast("retention", "apply", keep.cluster, "--digest", shown["digest"])
     assert (again.code, again.error["code"]) == (3, "retention_plan_changed")
     assert keep.holdfast("retention", "apply", keep.cluster, "--yes").value["applied"]["removed"] == []
@@ -57,7 +57,7 @@ def test_a_held_backup_stays_until_it_is_released(four_backups: tuple[StoredClus
     held = keep.holdfast("backup", "hold", keep.cluster, ids[0], "--reason", "before the upgrade")
     assert held.code == 0, held.stderr
     assert held.value["without_object_lock"] == []
-    assert {item["held"] for item in keep.protected(ids[0])} == {True}
+    assert {item["held"] for item in keep.protections(ids[0])} == {True}
     is_kept, reason = verdicts(keep)[ids[0]]
     assert is_kept
     assert "held" in reason
@@ -65,7 +65,7 @@ def test_a_held_backup_stays_until_it_is_released(four_backups: tuple[StoredClus
     assert keep.holdfast("backup", "verify", keep.cluster, ids[0]).code == 0
 
     version = keep.client.head_object(Bucket=keep.snapshots, Key=keep.manifest_key(ids[0]))["VersionId"]
-    with pytest.raises(ClientError, match=LOCKED):
+    with pytest.raises(ClientError, match=LOCKED_ERROR):
         keep.client.delete_object(Bucket=keep.snapshots, Key=keep.manifest_key(ids[0]), VersionId=version)
 
     assert keep.holdfast("backup", "unhold", keep.cluster, ids[0]).code == 0
@@ -102,17 +102,21 @@ def test_a_backup_that_is_locked_after_the_plan_was_made_loses_nothing(
 
 
 @pytest.mark.parametrize("mode", ["governance", "compliance"])
-def test_configured_lock_protects_every_backup_once_it_is_sealed(controlled: Control, site: Site, mode: str) -> None:
-    keep = kept(controlled, site, lock={"mode": mode, "days": 3}, retention={"keep_last": 1, "keep_at_least": 1})
+def test_configured_lock_protects_every_backup_once_it_is_sealed(
+    controlled: StackResources, site: Site, mode: str
+) -> None:
+    keep = register_cluster(
+        controlled, site, lock={"mode": mode, "days": 3}, retention={"keep_last": 1, "keep_at_least": 1}
+    )
     now = datetime.now(UTC)
     first, second = (str(keep.backup(now - timedelta(hours=hours)).backup_id) for hours in (2, 1))
-    assert [entry["state"] for entry in keep.listed()] == ["verified", "verified"]
-    for row in keep.protected(first):
+    assert [entry["state"] for entry in keep.list_backups()] == ["verified", "verified"]
+    for row in keep.protections(first):
         if row["key"] == keep.manifest_key(first) or row["key"].endswith("snapshot.db.zst"):
             assert row["mode"] == mode
     is_kept, reason = verdicts(keep)[first]
     assert (is_kept, "locked until" in reason) == (True, True)
     key = keep.manifest_key(second)
     version = keep.client.head_object(Bucket=keep.snapshots, Key=key)["VersionId"]
-    with pytest.raises(ClientError, match=LOCKED):
+    with pytest.raises(ClientError, match=LOCKED_ERROR):
         keep.client.delete_object(Bucket=keep.snapshots, Key=key, VersionId=version)

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from builders.ceph import CephGateway, CephUser
-from builders.kept import Control, kept
 from builders.s3_server import new_bucket, unfinished_uploads
 from builders.sites import Site
-from builders.transfers import transfer, when_part
+from builders.stored_backups import StackResources, register_cluster
+from builders.transfers import before_part, transfer
 from holdfast.errors import HoldfastError
 from holdfast.models.run import Outcome
 from holdfast.storage.s3 import S3Bucket
@@ -75,8 +75,8 @@ def test_missing_bucket_is_reported_by_every_operation(site: Site) -> None:
     assert codes_of(site, "test-never-made") == {"bucket_not_found"}
 
 
-def test_a_denied_listing_is_not_treated_as_empty(controlled: Control, ceph: Site, user: CephUser) -> None:
-    owned = kept(controlled, ceph)
+def test_a_denied_listing_is_not_treated_as_empty(controlled: StackResources, ceph: Site, user: CephUser) -> None:
+    owned = register_cluster(controlled, ceph)
     assert owned.backup().status == "succeeded"
     seen = owned.as_seen_by(ceph.as_user(user))
     for denied in ((), ("s3:GetObject", "s3:PutObject")):
@@ -86,7 +86,7 @@ def test_a_denied_listing_is_not_treated_as_empty(controlled: Control, ceph: Sit
             result = seen.holdfast(*arguments, owned.cluster, *backup)
             assert (result.code, result.error["code"]) == (1, "storage_access_denied")
     allow(owned.client, owned.snapshots, user.name, "s3:ListBucket")
-    assert [entry["state"] for entry in seen.listed()] == ["verified"]
+    assert [entry["state"] for entry in seen.list_backups()] == ["verified"]
 
 
 def test_missing_object_is_reported_as_denied_without_list_permission(ceph: Site, user: CephUser) -> None:
@@ -111,16 +111,16 @@ def test_writer_without_delete_permission_cannot_remove_objects(ceph: Site, user
 
 
 def test_a_full_store_fails_the_backup_with_its_reason_and_leaves_nothing(
-    real: Control, ceph: Site, gateway: CephGateway, user: CephUser
+    real: StackResources, ceph: Site, gateway: CephGateway, user: CephUser
 ) -> None:
-    keep = kept(real, ceph.as_user(user))
+    keep = register_cluster(real, ceph.as_user(user))
     quota = ("--quota-scope=user", f"--uid={user.name}")
     gateway.admin("quota", "set", *quota, "--max-size=40960")
     gateway.admin("quota", "enable", *quota)
     outcome = keep.backup()
     assert (outcome.status, code_in(outcome)) == ("failed", "storage_full")
-    assert keep.listed() == []
-    assert keep.unfinished() == []
+    assert keep.list_backups() == []
+    assert keep.unfinished_uploads() == []
     gateway.admin("quota", "disable", *quota)
     assert keep.backup().status == "succeeded"
 
@@ -132,7 +132,7 @@ def test_keys_revoked_mid_upload_seal_nothing_and_new_keys_can_clean_up(
     bucket = new_bucket(user_site.client())
     store = S3Bucket(user_site.client(attempts=1), bucket, checksums="none")
     revoke = ("key", "rm", f"--uid={user.name}", "--key-type=s3", f"--access-key={user.access_key}")
-    refused = code_of(lambda: transfer(when_part(2, store, lambda: gateway.admin(*revoke))))
+    refused = code_of(lambda: transfer(before_part(2, store, lambda: gateway.admin(*revoke))))
     # The gateway returns AccessDenied if the key is still cached but no longer belongs to the user.
     assert refused in {"storage_credentials", "storage_access_denied"}
     renewed = CephUser(user.name, "renewed" + user.access_key[:12], user.secret_key)

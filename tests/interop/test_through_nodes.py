@@ -11,27 +11,27 @@ from pathlib import Path
 
 import pytest
 
-from builders.kept import Control, StoredCluster, kept
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.node_services import ssh_spec
 from builders.sites import Site
 from builders.ssh_keys import CLIENT
+from builders.stored_backups import StackResources, StoredCluster, register_cluster
 
 SSH = "holdfast/interop/ssh"
 FOLDER = "kubernetes/lab"
 
 
 @pytest.fixture(scope="module")
-def node(controlled: Control, tmp_path_factory: pytest.TempPathFactory) -> Iterator[KubeadmCluster]:
+def node(controlled: StackResources, tmp_path_factory: pytest.TempPathFactory) -> Iterator[KubeadmCluster]:
     controlled.put_secret(SSH, json.dumps({"private_key": CLIENT.private}))
     with kubeadm_cluster(tmp_path_factory.mktemp("node"), 1) as cluster:
         yield cluster
 
 
 @pytest.fixture
-def via_node(controlled: Control, site: Site, node: KubeadmCluster) -> StoredCluster:
+def via_node(controlled: StackResources, site: Site, node: KubeadmCluster) -> StoredCluster:
     transport = ssh_spec(node, credentials=SSH).transport.model_dump(mode="json")
-    return kept(controlled, site, storage={"folder": FOLDER}, transport=transport)
+    return register_cluster(controlled, site, storage={"folder": FOLDER}, transport=transport)
 
 
 def leftovers_on(cluster: KubeadmCluster) -> list[Path]:
@@ -50,7 +50,7 @@ def test_node_uploads_its_database_and_secrets_by_presigned_urls(
     via_node.client.put_object(Bucket=via_node.snapshots, Key=f"{via_node.cluster}/of-somebody-else", Body=b"")
     outcome = via_node.backup(on_wait=lambda seconds: time.sleep(min(seconds, 1) * 0.3))
     assert outcome.status == "succeeded", outcome.error
-    (entry,) = via_node.listed()
+    (entry,) = via_node.list_backups()
     assert entry["state"] == "verified"
 
     manifest = via_node.holdfast("backup", "show", via_node.cluster, "latest").value["manifest"]
@@ -59,11 +59,11 @@ def test_node_uploads_its_database_and_secrets_by_presigned_urls(
     fetched = via_node.holdfast("backup", "download", via_node.cluster, "latest", str(tmp_path / "d"))
     assert fetched.code == 0, fetched.stderr
 
-    *ours, other = sorted(via_node.stored(), key=lambda key: not key.startswith(FOLDER))
+    *ours, other = sorted(via_node.stored_keys(), key=lambda key: not key.startswith(FOLDER))
     assert all(key.startswith(f"{FOLDER}/{via_node.cluster}/") for key in ours)
     assert other == f"{via_node.cluster}/of-somebody-else"
     secrets = via_node.client.list_objects_v2(Bucket=via_node.secrets)["Contents"]
     assert {key["Key"].split("/")[-1] for key in secrets} >= {"bundle.tar"}
     assert all(key["Key"].startswith(f"{FOLDER}/{via_node.cluster}/") for key in secrets)
-    assert via_node.unfinished() == []
+    assert via_node.unfinished_uploads() == []
     assert leftovers_on(node) == []

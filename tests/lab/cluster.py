@@ -63,7 +63,7 @@ class KubernetesCluster:
         outputs = [node.run("/opt/etcd/etcdctl", *tls, *command) for node in self.nodes]
         return {int(json.loads(each)[0]["HashKV"]["hash"]) for each in outputs}
 
-    def ready(self) -> bool:
+    def is_ready(self) -> bool:
         """Return whether every node is Ready."""
         try:
             lines = self.kubectl("get", "nodes", "--no-headers").splitlines()
@@ -71,13 +71,13 @@ class KubernetesCluster:
             return False
         return [line.split()[1] for line in lines] == ["Ready"] * len(self.nodes)
 
-    def shows_etcd(self) -> bool:
+    def has_etcd_pods(self) -> bool:
         """Return whether the API lists every member's pod. The kubelet creates mirror pods with a delay."""
         output = self.kubectl("get", "pods", "-n", "kube-system", "-l", "component=etcd", "--no-headers")
         return output.count(" Running ") == len(self.nodes)
 
     def wait_until_ready(self) -> None:
-        wait_for(self.ready, "every node to be ready", _TIMEOUT_S)
+        wait_for(self.is_ready, "every node to be ready", _TIMEOUT_S)
 
 
 @contextmanager
@@ -91,7 +91,7 @@ def kubernetes_cluster(folder: Path, count: int = 1, *, ports: tuple[int, ...] =
         stack.callback(switch.close)
         nodes = []
         for number in range(1, count + 1):
-            network = switch.port(number)
+            network = switch.add_port(number)
             stack.callback(network.close)
             node = KubernetesNode(folder, f"n{number}", network, programs)
             nodes.append(node)
@@ -112,7 +112,7 @@ def kubernetes_cluster(folder: Path, count: int = 1, *, ports: tuple[int, ...] =
             _join(node, f"{switch.address}:{API_PORT}")
         cluster = KubernetesCluster(tuple(nodes), outside.port)
         cluster.wait_until_ready()
-        wait_for(cluster.shows_etcd, "the pods of etcd", _TIMEOUT_S)
+        wait_for(cluster.has_etcd_pods, "the pods of etcd", _TIMEOUT_S)
         yield cluster
 
 

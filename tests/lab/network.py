@@ -64,7 +64,7 @@ class Switch(Namespace):
             self.ip("address", "add", f"{self.address}/24", "dev", "br0")
             self.ip("link", "set", "br0", "up")
 
-    def port(self, number: int) -> Namespace:
+    def add_port(self, number: int) -> Namespace:
         """Create a namespace for one node, connected to the switch."""
         namespace = Namespace(f"{SUBNET}.{10 + number}")
         with namespace.entered():
@@ -81,10 +81,14 @@ class Relay:
     """Forwards connections from `address` in `here` to the first reachable one of `targets` in `there`."""
 
     def __init__(
-        self, here: Namespace, address: tuple[str, int], there: Namespace, targets: Sequence[tuple[str, int]]
+        self,
+        listen_namespace: Namespace,
+        address: tuple[str, int],
+        target_namespace: Namespace,
+        targets: Sequence[tuple[str, int]],
     ) -> None:
-        self._target_namespace, self._targets = there, targets
-        with here.entered():
+        self._target_namespace, self._targets = target_namespace, targets
+        with listen_namespace.entered():
             self._server = socket.create_server(address)
         self.port: int = self._server.getsockname()[1]
         self._thread = threading.Thread(target=self._serve, daemon=True)

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from builders.bolt_writer import etcd_database, put, signed
-from builders.doubled_nodes import DoubledNodes, nodes_spec
+from builders.bolt_writer import etcd_database, put, with_checksum
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -39,7 +39,7 @@ def snapshot(member: str = "etcd-2") -> bytes:
     """Return a snapshot that is too large to fit in any buffer, even when compressed."""
     source = random.Random(1)
     records = [put(each, f"/registry/pods/default/p{each}".encode(), source.randbytes(3000)) for each in range(2, 300)]
-    return signed(etcd_database(records, member=member))
+    return with_checksum(etcd_database(records, member=member))
 
 
 SNAPSHOT = snapshot()
@@ -139,7 +139,7 @@ def test_rke1_zip_is_adopted_without_its_key_file(name: str, taken: datetime) ->
 
 def test_secrets_bundles_of_reachable_nodes_are_included() -> None:
     services = services_with(nodes_spec(CLUSTER, own_snapshots=LOCATION))
-    nodes = DoubledNodes(services)
+    nodes = FakeNodes(services)
     services.transport = nodes.transport()
     send(services.own_bucket, name_of(TAKEN_AT), snapshot("n2"))
     outcome = run_adoption(services, on_wait=lambda seconds: services.clock.advance(timedelta(seconds=seconds)))
@@ -159,7 +159,7 @@ def test_bundle_script_receives_the_name_of_the_adopted_snapshot(monkeypatch: py
     monkeypatch.setattr(Distribution, "bundle", bundle)
     snapshot_names: set[str] = set()
     services = services_with(nodes_spec(CLUSTER, own_snapshots=LOCATION))
-    nodes = DoubledNodes(
+    nodes = FakeNodes(
         services, on_command=lambda _, command: snapshot_names.add(command.values.get("own_snapshot", ""))
     )
     services.transport = nodes.transport()

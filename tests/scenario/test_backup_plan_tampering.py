@@ -2,7 +2,7 @@
 
 import pytest
 
-from builders.doubled_runs import CLUSTER, RUN, run, three_node_cluster
+from builders.fake_node_backups import CLUSTER, RUN, run, three_node_cluster
 from holdfast.planning.naming import run_key
 
 

@@ -5,18 +5,18 @@ from collections.abc import Callable
 
 import pytest
 
-from builders.doubled_nodes import DoubledNodes, failure, node_names, nodes_spec
-from builders.doubled_runs import (
+from builders.fake_node_backups import (
     CLUSTER,
     RUN,
     attach_transport,
     leftovers,
     manifest_of,
     run,
-    states,
+    state_json,
     three_node_cluster,
-    timed,
+    with_advancing_clock,
 )
+from builders.fake_nodes import FakeNodes, failure, node_names, nodes_spec
 from builders.machine import BackupMachine, Killed
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.outcome import stop
@@ -36,7 +36,7 @@ def test_a_backup_through_nodes_is_verified_and_has_every_nodes_bundle() -> None
 @pytest.mark.parametrize("looks", [0, 1, 3])
 def test_every_phase_called_twice_with_the_same_input_ends_in_one_backup(looks: int) -> None:
     services, nodes = three_node_cluster()
-    transport = attach_transport(nodes, looks=looks)
+    transport = attach_transport(nodes, polls=looks)
     manifest_of(services, run(services, repeat=True))
     assert leftovers(services) == []
     keys = [key for key in transport.started if ".snapshot." not in key[1]]
@@ -45,8 +45,8 @@ def test_every_phase_called_twice_with_the_same_input_ends_in_one_backup(looks: 
 
 def test_failed_attempt_is_retried_once_however_often_it_is_polled() -> None:
     services, nodes = three_node_cluster()
-    transport = attach_transport(nodes, looks=0)
-    nodes.snapshot_answers = [failure("upload_unreachable")]
+    transport = attach_transport(nodes, polls=0)
+    nodes.snapshot_results = [failure("upload_unreachable")]
     manifest = manifest_of(services, run(services, repeat=True))
     keys = [key for _, key in transport.started if ".snapshot." in key]
     assert keys == [f"{RUN}.snapshot.snapshot.{attempt}" for attempt in range(1, len(keys) + 1)]
@@ -88,7 +88,7 @@ def kill_next_call(services: MemoryServices, place: str, *, after: bool) -> None
 @pytest.mark.parametrize("looks", [0, 2])
 def test_function_killed_during_a_store_call_is_retried_and_leaves_nothing(place: str, after: bool, looks: int) -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=looks)
+    attach_transport(nodes, polls=looks)
     kill_next_call(services, place, after=after)
     manifest_of(services, run(services))
     assert leftovers(services) == []
@@ -98,7 +98,7 @@ def test_function_killed_during_a_store_call_is_retried_and_leaves_nothing(place
 @pytest.mark.parametrize("nth", [1, 2, 3])
 def test_run_stopped_at_any_poll_leaves_nothing_on_nodes_or_in_buckets(phase: str, nth: int) -> None:
     services, nodes = three_node_cluster()
-    transport = attach_transport(nodes, looks=2)
+    transport = attach_transport(nodes, polls=2)
     calls = 0
 
     def kill(name: str) -> None:
@@ -107,7 +107,7 @@ def test_run_stopped_at_any_poll_leaves_nothing_on_nodes_or_in_buckets(phase: st
         if name == phase and calls == nth:
             raise Killed
 
-    machine = timed(BackupMachine(services, on_phase=kill))
+    machine = with_advancing_clock(BackupMachine(services, on_phase=kill))
     if nth > 1 and phase in ("Seal", "Verify", "Retain"):
         machine.execute(CLUSTER, START)
         return
@@ -124,11 +124,11 @@ def test_run_stopped_at_any_poll_leaves_nothing_on_nodes_or_in_buckets(phase: st
 
 def test_no_presigned_url_is_stored_and_states_stay_small() -> None:
     services = services_with(nodes_spec(count=7))
-    nodes = DoubledNodes(services, count=7, members=7)
-    nodes.snapshot_answers = [failure("upload_unreachable")]
-    attach_transport(nodes, looks=2)
+    nodes = FakeNodes(services, count=7, members=7)
+    nodes.snapshot_results = [failure("upload_unreachable")]
+    attach_transport(nodes, polls=2)
     texts: list[str] = []
-    machine = timed(BackupMachine(services, on_phase=lambda _: texts.append(states(machine))))
+    machine = with_advancing_clock(BackupMachine(services, on_phase=lambda _: texts.append(state_json(machine))))
     outcome = machine.execute(CLUSTER, START)
     manifest_of(services, outcome)
     assert max(map(len, texts)) < 262_144 / 4
@@ -139,7 +139,7 @@ def test_no_presigned_url_is_stored_and_states_stay_small() -> None:
 
 def test_snapshot_progress_from_the_node_appears_in_the_run_record() -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=3).last_lines = dict.fromkeys(node_names(3), "Snapshot saved at ./work/pair")
+    attach_transport(nodes, polls=3).last_lines = dict.fromkeys(node_names(3), "Snapshot saved at ./work/pair")
     updates: list[tuple[str, dict[str, str]]] = []
 
     def record_progress(_seconds: int) -> None:

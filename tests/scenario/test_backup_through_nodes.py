@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from builders.compared import compared
+from builders.comparison import run_comparison
 from builders.kubeadm_node import KubeadmNode
 from builders.node_services import CLUSTER, NodeServices, Scene, scene
 from builders.pod_services import services_by_pod
@@ -47,7 +47,7 @@ def short_retries(made: Scene) -> Iterator[Callable[[str], None]]:
 
 
 def chosen_node(services: NodeServices) -> str:
-    (plan,) = (key for key in services.stored() if key.endswith("plan.json"))
+    (plan,) = (key for key in services.stored_keys() if key.endswith("plan.json"))
     return BackupPlan.model_validate_json(services.reader.read(plan)).member.node
 
 
@@ -64,7 +64,7 @@ def leftovers_on(made: Scene) -> list[str]:
 
 def test_a_container_without_a_shell_reports_the_hash_of_the_backup(three: Scene) -> None:
     with services_by_pod(three.url, three.cluster.nodes[:1], "kubeadm", via="exec") as services:
-        comparison = compared(services, three.backup(services)).comparison
+        comparison = run_comparison(services, three.backup(services)).comparison
     assert comparison
     assert [each.hash_kv for each in comparison.members] == [comparison.snapshot], comparison
 
@@ -82,7 +82,7 @@ def complete(three: Scene) -> tuple[NodeServices, Outcome]:
 
 
 def test_every_node_reports_the_hash_of_the_backup(complete: tuple[NodeServices, Outcome]) -> None:
-    comparison = compared(*complete).comparison
+    comparison = run_comparison(*complete).comparison
     assert comparison
     assert (comparison.result, len(comparison.members)) == ("equal", 3), comparison
 
@@ -142,7 +142,7 @@ def test_store_that_is_unreachable_from_the_nodes_is_reported(one: Scene) -> Non
     assert outcome.error.code == "upload_unreachable"
     assert "node" in outcome.error.hint
     assert services.leases.holder(CLUSTER) is None
-    assert services.unfinished() == []
+    assert services.unfinished_uploads() == []
     assert leftovers_on(one) == []
 
 
@@ -176,8 +176,8 @@ def test_snapshot_command_that_silently_writes_nothing_fails_the_run(one: Scene)
         for node in one.cluster.nodes:
             node.break_crictl("")
     assert outcome.status in ("failed", "refused")
-    assert [key for key in services.stored() if key.endswith((".zst", ".gz", "manifest.json"))] == []
-    assert services.stored(1) == []
+    assert [key for key in services.stored_keys() if key.endswith((".zst", ".gz", "manifest.json"))] == []
+    assert services.stored_keys(1) == []
 
 
 def test_run_fails_if_the_chosen_member_stops_after_planning(one: Scene) -> None:
@@ -198,4 +198,4 @@ def test_run_fails_if_the_chosen_member_stops_after_planning(one: Scene) -> None
     assert outcome.error.code == "node_etcd_not_running"
     assert stopped[0].name in outcome.error.message
     assert leftovers_on(one) == []
-    assert services.unfinished() == []
+    assert services.unfinished_uploads() == []

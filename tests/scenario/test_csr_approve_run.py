@@ -12,7 +12,7 @@ import pytest
 
 from builders.csrs import W1, W2, client, pem, serving, subject_of
 from builders.node_services import CLUSTER
-from builders.openshift_csrs import Joining
+from builders.openshift_csrs import JoiningMachines
 from builders.openshift_scene import OpenShiftScene, openshift_scene
 from builders.restore_faults import Fault, Run
 from builders.restore_machine import ChangeMachine, Killed, Stopped
@@ -40,19 +40,19 @@ QUIET_S = "20"
 
 
 @pytest.fixture(scope="module")
-def joining(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Joining]:
+def joining(tmp_path_factory: pytest.TempPathFactory) -> Iterator[JoiningMachines]:
     with openshift_scene(tmp_path_factory.mktemp("joining"), members=1) as scene:
-        scene.purpose = {"csrs": True}
-        yield Joining(scene)
+        scene.request_fields = {"csrs": True}
+        yield JoiningMachines(scene)
 
 
 @pytest.fixture(autouse=True)
-def waiting(joining: Joining) -> None:
+def waiting(joining: JoiningMachines) -> None:
     """Create requests from a returning machine, an unknown machine, and a node that impersonates another."""
     joining.clear(W1, W2)
     now = datetime.now(UTC)
     stolen = pem(subject_of("worker-2"), ["worker-2"], ["192.0.2.11"])
-    joining.ask(
+    joining.submit(
         client("worker-1", FIRST, at=now),
         client("worker-9", UNKNOWN, at=now),
         serving(W2, IMPOSTOR, request=stolen, at=now),
@@ -60,10 +60,10 @@ def waiting(joining: Joining) -> None:
 
 
 @pytest.fixture
-def scene(joining: Joining) -> OpenShiftScene:
+def scene(joining: JoiningMachines) -> OpenShiftScene:
     """Return the scene with a plan from Started, whose first wave waits a little for the kubelet."""
     planned = joining.scene.plan()
-    joining.scene.first = with_longer_wait(planned)
+    joining.scene.cached_plan = with_longer_wait(planned)
     return joining.scene
 
 
@@ -81,20 +81,20 @@ class Interruption(Fault):
     "stopped" ends the execution. "killed" ends only the function, which is then called again.
     """
 
-    way: str = "stopped"  # type: ignore[assignment]
+    kind: str = "stopped"  # type: ignore[assignment]
     step: str = "csrs-client"
     after: bool = False
 
     def run(self, node: str, command: Command, run: Run) -> Running | CommandResult:
-        if self.met or not command.values.get("approve"):
+        if self.hits or not command.values.get("approve"):
             return run(command)
-        self.met.append(node)
+        self.hits.append(node)
         while self.after and not isinstance(run(command), CommandResult):
             time.sleep(0.05)
-        raise Stopped if self.way == "stopped" else Killed
+        raise Stopped if self.kind == "stopped" else Killed
 
 
-def assert_both_waves_done(joining: Joining, outcome: Outcome) -> None:
+def assert_both_waves_done(joining: JoiningMachines, outcome: Outcome) -> None:
     assert outcome.status == "succeeded", outcome.error
     assert outcome.job == "approve-csrs"
     assert joining.approvals == [[FIRST], [SECOND]]
@@ -106,7 +106,7 @@ def assert_both_waves_done(joining: Joining, outcome: Outcome) -> None:
 
 
 def test_valid_requests_are_approved_in_two_waves_and_others_are_reported(
-    joining: Joining, scene: OpenShiftScene
+    joining: JoiningMachines, scene: OpenShiftScene
 ) -> None:
     with joining.kubelet(W1, FIRST, SECOND):
         outcome = scene.restore_as_planned(NO_FAULT)
@@ -119,13 +119,13 @@ def test_valid_requests_are_approved_in_two_waves_and_others_are_reported(
     assert approved == {"csrs-client": [FIRST], "csrs-serving": [SECOND]}
 
 
-def test_declined_plan_approves_nothing(joining: Joining) -> None:
+def test_declined_plan_approves_nothing(joining: JoiningMachines) -> None:
     def decline_plan(services: Services, run: ChangeRun) -> None:
         decline(services, run.cluster_id, run.run_id, declined_by="ops")
 
     scene = joining.scene
     machine = ChangeMachine(scene.services, on_wait=scene.wait, approve=decline_plan)
-    outcome = machine.execute(scene.name(), scene.request())
+    outcome = machine.execute(scene.next_run_name(), scene.request())
     assert outcome.error
     assert (outcome.status, outcome.error.code) == ("refused", "approval_declined")
     assert "Nothing was changed." in outcome.error.hint
@@ -135,29 +135,31 @@ def test_declined_plan_approves_nothing(joining: Joining) -> None:
 
 @pytest.mark.parametrize("after", [False, True])
 def test_run_stopped_between_decision_and_approval_can_be_resumed(
-    joining: Joining, scene: OpenShiftScene, *, after: bool
+    joining: JoiningMachines, scene: OpenShiftScene, *, after: bool
 ) -> None:
     interruption = Interruption(after=after)
     with joining.kubelet(W1, FIRST, SECOND):
         stopped = scene.restore_as_planned(interruption)
-        assert interruption.met
+        assert interruption.hits
         assert stopped.error
         assert f"holdfast restore resume {stopped.run_id}" in stopped.error.hint
         assert joining.approvals == ([[FIRST]] if after else [])
         assert scene.services.leases.holder(CLUSTER) is None
-        outcome = scene.again(stopped.run_id, 2, "resume")
+        outcome = scene.resume_or_abort(stopped.run_id, 2, "resume")
     assert_both_waves_done(joining, outcome)
 
 
-def test_function_killed_before_recording_an_approval_is_retried(joining: Joining, scene: OpenShiftScene) -> None:
-    interruption = Interruption(way="killed", after=True)
+def test_function_killed_before_recording_an_approval_is_retried(
+    joining: JoiningMachines, scene: OpenShiftScene
+) -> None:
+    interruption = Interruption(kind="killed", after=True)
     with joining.kubelet(W1, FIRST, SECOND):
         outcome = scene.restore_as_planned(interruption)
-    assert interruption.met
+    assert interruption.hits
     assert_both_waves_done(joining, outcome)
 
 
-def test_inspection_lists_pending_requests_with_verdicts_and_approves_nothing(joining: Joining) -> None:
+def test_inspection_lists_pending_requests_with_verdicts_and_approves_nothing(joining: JoiningMachines) -> None:
     services = joining.scene.services
     found = inspect_csrs(
         services, services.clusters.get(CLUSTER), "csrs-1", wait=lambda pending: joining.scene.wait(pending.wait_s)

@@ -47,9 +47,9 @@ def verdict_codes(page: CsrPage) -> dict[str, str]:
 
 def test_a_kubelet_gets_both_certificates_in_two_waves(cluster: CsrCluster) -> None:
     """An unknown node that sends a request at the same time gets no certificate."""
-    cluster.between = cluster.kubelets(W1)
+    cluster.before_round = cluster.kubelets(W1)
     cluster.put(client("mallory", "csr-m", at=now()))
-    cluster.scene(csr_steps("n1"), **NO_WAIT).go_through("Finished")
+    cluster.scene(csr_steps("n1"), **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == {"csr-a-worker-1", "csr-b-worker-1"}
 
 
@@ -79,9 +79,9 @@ def test_many_requests_are_approved_page_by_page(cluster: CsrCluster) -> None:
     ]
     cluster.put(*map(node_object, nodes), *(client(each.name, f"csr-{each.name}", at=now()) for each in nodes))
     cluster.put(*(client("worker-9", f"csr-hostile-{number}", at=now()) for number in range(30)))
-    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).go_through("Finished")
+    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == {f"csr-{each.name}" for each in nodes}
-    assert 5000 < cluster.longest < 22_000
+    assert 5000 < cluster.longest_report < 22_000
 
 
 def test_oversized_request_is_reported_and_does_not_block_others(cluster: CsrCluster) -> None:
@@ -89,9 +89,9 @@ def test_oversized_request_is_reported_and_does_not_block_others(cluster: CsrClu
 
     noise = base64.b64encode(random.Random(7).randbytes(60_000))
     cluster.put(client(name="csr-a", request=noise, at=now()), client(name="csr-b", at=now()))
-    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).go_through("Finished")
+    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == {"csr-b"}
-    assert ["csr-a"] in [each["too_large"] for each in cluster.answers]
+    assert ["csr-a"] in [each["too_large"] for each in cluster.reports]
 
 
 def test_request_with_an_unusual_name_is_never_approved_or_executed(cluster: CsrCluster) -> None:
@@ -108,7 +108,7 @@ def test_request_with_an_unusual_name_is_never_approved_or_executed(cluster: Csr
     ]
     earlier = now() - timedelta(seconds=1)
     cluster.put(client(name="csr-good", at=now()), *(client("worker-1", name, at=earlier) for name in names))
-    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).go_through("Finished")
+    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == {"csr-good"}
     assert list(cluster.folder.rglob("pwned")) == []
 
@@ -182,13 +182,13 @@ def test_request_recreated_under_the_same_name_is_not_approved(cluster: CsrClust
     cluster.put(good)
 
     def recreate_request(cluster: CsrCluster) -> None:
-        if cluster.count == 2:
+        if cluster.rounds == 2:
             cluster.put(client("worker-2", "csr-1", uid="00000000-0000-4000-8000-00000000000b", at=now()))
 
-    cluster.between = recreate_request
-    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).go_through("Finished")
+    cluster.before_round = recreate_request
+    cluster.scene(csr_steps("n1")[:1], **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == set()
-    assert cluster.answers[1]["gone"] == ["csr-1"]
+    assert cluster.reports[1]["gone"] == ["csr-1"]
 
 
 def test_approval_by_an_earlier_attempt_counts(cluster: CsrCluster) -> None:
@@ -251,15 +251,15 @@ def test_rejected_approval_reports_the_api_error(cluster: CsrCluster, tmp_path: 
 def test_a_new_machine_gets_its_certificate_before_it_has_a_node(cluster: CsrCluster) -> None:
     new = CsrNode(name="worker-3", addresses=("worker-3", "192.0.2.13"))
     cluster.put(machine_object("m3", "", *new.addresses))
-    cluster.between = cluster.kubelets(new)
-    cluster.scene(csr_steps("n1"), **NO_WAIT).go_through("Finished")
+    cluster.before_round = cluster.kubelets(new)
+    cluster.scene(csr_steps("n1"), **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == {"csr-a-worker-3", "csr-b-worker-3"}
 
 
 def test_only_machines_named_by_the_operator_get_certificates(cluster: CsrCluster) -> None:
     new, other = (CsrNode(name=f"worker-{each}", addresses=(f"worker-{each}",)) for each in (3, 4))
-    cluster.between = cluster.kubelets(new, other)
-    cluster.scene(csr_steps("n1", expected_nodes=["worker-3"]), **NO_WAIT).go_through("Finished")
+    cluster.before_round = cluster.kubelets(new, other)
+    cluster.scene(csr_steps("n1", expected_nodes=["worker-3"]), **NO_WAIT).run_phase("Finished")
     assert cluster.approved() == {"csr-a-worker-3", "csr-b-worker-3"}
 
 
@@ -318,7 +318,7 @@ def test_serving_request_for_the_address_of_another_node_is_refused_and_reported
     request = pem(subject_of("worker-1"), ["worker-1"], ["192.0.2.12"])
     cluster.put(serving(request=request, at=now()))
     scene = cluster.scene(csr_steps("n1")[1:], **NO_WAIT)
-    scene.go_through("Finished")
+    scene.run_phase("Finished")
     assert cluster.approved() == set()
     records = [each for each in scene.journal.records() if each.status == "done" and each.node == "n1"]
     verdict = records[-1].report["verdicts"][0]
@@ -329,12 +329,12 @@ def test_serving_request_for_the_address_of_another_node_is_refused_and_reported
 @pytest.mark.parametrize("serves", [False, True])
 def test_requests_from_the_kubelet_double_pass_the_checks(cluster: CsrCluster, tmp_path: Path, serves: bool) -> None:
     """Here the API sets the requester, rather than the test."""
-    request = csrs.request("worker-1", "192.0.2.11", csrs.new_key(tmp_path / "kubelet.key"), serving=serves)
+    request = csrs.build_csr("worker-1", "192.0.2.11", csrs.new_key(tmp_path / "kubelet.key"), serving=serves)
     groups = ("system:serviceaccounts", "system:serviceaccounts:openshift-machine-config-operator")
     user, user_groups = ("system:node:worker-1", ("system:nodes",)) if serves else (BOOTSTRAPPER, groups)
     kind = kind_by_name("csr")
     assert kind
-    made = cluster.server.api.acting_as(user, *user_groups).create(kind, "", request)
+    made = cluster.server.api.impersonate(user, *user_groups).create(kind, "", request)
     assert verdict_codes(page_of(cluster)) == {made["metadata"]["name"]: "own_addresses" if serves else "returns"}
 
 

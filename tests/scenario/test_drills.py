@@ -17,11 +17,11 @@ from typing import Any
 import pytest
 import zstandard
 
-from builders.backed_up import CLUSTER, doctor_manifest, rewrite_manifest, unverified
 from builders.drill_scene import DrillScene, drill_scene, sha256, snapshot_of
-from builders.proc import seen_in_processes
+from builders.proc import scan_processes
 from builders.real_etcd import DATA, real_snapshot, running_etcd
 from builders.services import START
+from builders.single_backup import CLUSTER, mark_unverified, rewrite_manifest, tamper_with_manifest
 from builders.waiting import wait_for
 from holdfast.engine.drills.lookup import load_log
 from holdfast.engine.drills.records import find_record, list_drills
@@ -37,7 +37,7 @@ KEYS = (DATA / "kubeadm-134-d.encryption.yaml").read_bytes()
 
 
 def programs_in(folder: Path) -> list[int]:
-    return seen_in_processes(lambda each: int(each.name) if (each / "cwd").readlink().is_relative_to(folder) else None)
+    return scan_processes(lambda each: int(each.name) if (each / "cwd").readlink().is_relative_to(folder) else None)
 
 
 @pytest.fixture
@@ -185,7 +185,7 @@ def test_data_that_differs_from_the_record_fails(scene: DrillScene, check: str, 
 def test_a_hashkv_that_was_never_recorded_is_computed_from_the_snapshot(scene: DrillScene) -> None:
     scene.change_report(hash_kv=None, living_crc=None)
     assert "hashkv" in checks(scene.run(), "passed")
-    unverified(scene.services, scene.backup)
+    mark_unverified(scene.services, scene.backup)
     assert "hashkv" in checks(scene.run(), "passed")
 
 
@@ -197,7 +197,7 @@ def test_a_damaged_or_lost_snapshot_fails(scene: DrillScene) -> None:
     assert verdict(scene.run())[:2] == ("failed", "stored")
     bucket.remove([key])
     assert verdict(scene.run()) == ("failed", "none", "object_not_found")
-    doctor_manifest(scene.services, scene.backup, kind="manual", warnings=["changed"])
+    tamper_with_manifest(scene.services, scene.backup, kind="manual", warnings=["changed"])
     assert verdict(scene.run()) == ("failed", "none", "manifest_signature_invalid")
 
 

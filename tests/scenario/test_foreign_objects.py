@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices
+from builders.single_backup import CLUSTER, one_backup, only_backup
 from holdfast.engine.backups.verification import find_report, verify_and_record
 from holdfast.engine.backups.version_watch import last_backup
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects

@@ -13,7 +13,7 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.machine import BackupMachine
-from builders.node import need_nodes
+from builders.node import require_nodes
 from builders.node_services import CLUSTER, NodeServices, spec_over_ssh
 from builders.product import etcd_from_real_snapshot
 from builders.restore_machine import ChangeMachine
@@ -35,7 +35,7 @@ DOUBLES = Path(__file__).parents[1] / "doubles/gke"
 
 @pytest.fixture(scope="module")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalEtcd]:
-    need_nodes()
+    require_nodes()
     with etcd_from_real_snapshot(tmp_path_factory.mktemp("gke")) as made:
         yield made
 
@@ -64,7 +64,7 @@ def spec_of(workstation: Machine, **gkectl: str) -> ClusterSpec:
 @pytest.fixture
 def services(workstation: Machine) -> Iterator[NodeServices]:
     with s3_server() as url:
-        made = NodeServices().at(url)
+        made = NodeServices().with_s3(url)
         made.clusters.put(spec_of(workstation), replace=True)
         yield made
     workstation.write("/run/gkectl.fault", "")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from builders.hosted_objects import OWNER, member_names
 from builders.node_services import CLUSTER
-from builders.pods_restored import doubled_pods_scene
+from builders.pods_restore_scene import fake_pods_scene
 from doubles.gke.pods import VOLUMES
 from holdfast.engine.catalogue.catalog import load_manifest
 
@@ -15,7 +15,7 @@ KEPT, ADDED_LATER = "/registry/configmaps/default/kept", "/registry/configmaps/d
 
 
 def test_members_with_destroyed_data_are_restored_in_their_volumes(tmp_path: Path) -> None:
-    with doubled_pods_scene(tmp_path) as scene:
+    with fake_pods_scene(tmp_path) as scene:
         scene.put(KEPT)
         outcome = scene.back_up()
         assert outcome.status == "succeeded", outcome.error

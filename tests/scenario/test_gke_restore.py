@@ -7,7 +7,7 @@ import pytest
 
 from builders.kubeadm_node import DATA, KubeadmNode, kubeadm_cluster
 from builders.node_services import spec_over_ssh
-from builders.restored import KEPT, MADE, RestoreScene, backed_up, shorten_sleeps
+from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, scene_with_backup, shorten_sleeps
 from builders.s3_server import s3_server
 
 DISK = "/opt/data"
@@ -31,7 +31,7 @@ def scene(tmp_path: Path) -> Iterator[RestoreScene]:
         shorten_sleeps(cluster.nodes)
         move_data(node)
         cluster.wait_until_healthy()
-        with backed_up(RestoreScene, cluster, spec_over_ssh("gke-onprem-admin", cluster.nodes), url) as made:
+        with scene_with_backup(RestoreScene, cluster, spec_over_ssh("gke-onprem-admin", cluster.nodes), url) as made:
             yield made
 
 
@@ -39,7 +39,7 @@ def test_restore_keeps_the_location_and_owner_of_the_data(scene: RestoreScene) -
     scene.change()
     outcome = scene.restore()
     assert outcome.status == "succeeded", outcome.error
-    assert (scene.counts(KEPT), scene.counts(MADE)) == ({3}, {0})
+    assert (scene.counts(BACKED_UP_PREFIX), scene.counts(ADDED_PREFIX)) == ({3}, {0})
     (node,) = scene.cluster.nodes
     assert node.path(DATA).is_symlink()
     member = node.path(f"{DISK}{DATA}/member")

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from builders.compared import compared
+from builders.comparison import run_comparison
 from builders.k3s_services import K3sScene, k3s_scene
 from builders.node_services import CLUSTER, NodeServices
-from builders.pod_services import Way, direct, services_by_pod, through_rancher
-from builders.real_etcd import raises_revisions
+from builders.pod_services import Route, direct, services_by_pod, through_rancher
+from builders.real_etcd import supports_revision_bump
 from holdfast.distributions.k3s.token import token_key
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import find_backup, load_manifest
@@ -73,15 +73,15 @@ def assert_backup_is_complete(made: K3sScene) -> tuple[NodeServices, Outcome]:
 
 def assert_no_leftovers(made: K3sScene, services: NodeServices) -> None:
     assert [node.snapshots() for node in made.cluster.nodes] == [[] for _ in made.cluster.nodes]
-    assert services.unfinished() == []
+    assert services.unfinished_uploads() == []
 
 
 def test_backup_includes_the_server_token_and_is_compared_with_the_members(tmp_path: Path) -> None:
     with k3s_scene(tmp_path, 3, form="quoted") as three:
-        comparison = compared(*assert_backup_is_complete(three)).comparison
+        comparison = run_comparison(*assert_backup_is_complete(three)).comparison
     assert comparison
     assert len(comparison.members) == 3
-    if raises_revisions():  # only a recent etcd has HashKV over HTTP
+    if supports_revision_bump():  # only a recent etcd has HashKV over HTTP
         assert comparison.result == "equal", comparison
     else:
         assert all("Not Found" in each.error for each in comparison.members), comparison
@@ -137,7 +137,7 @@ def test_server_snapshot_is_adopted_even_when_the_cluster_is_down(k3s: K3sScene)
 
 
 @pytest.mark.parametrize("through", [direct, through_rancher])
-def test_a_privileged_pod_makes_the_same_backup_as_ssh(k3s: K3sScene, through: Way) -> None:
+def test_a_privileged_pod_makes_the_same_backup_as_ssh(k3s: K3sScene, through: Route) -> None:
     with services_by_pod(k3s.url, k3s.cluster.nodes, "k3s", through=through) as services:
         manifest = manifest_of(services, k3s.backup(services))
         assert manifest.source.transport == "kubernetes"

@@ -15,7 +15,7 @@ import pytest
 import zstandard
 from rich.console import Console
 
-from builders.k3s_restored import ServerScene, server_scene
+from builders.k3s_restore_scene import ServerScene, server_scene
 from builders.node_services import CLUSTER
 from builders.restore_faults import Fault
 from builders.runbook_reader import RunbookReader
@@ -36,7 +36,7 @@ def k3s(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerScene]:
 def test_failure_before_the_old_data_is_moved_leaves_the_cluster_unchanged(k3s: ServerScene) -> None:
     k3s.change()
     before = k3s.cluster.client().facts()
-    outcome = k3s.restore(Fault("hangs", "stop-servers", late="s1", early="s3"))
+    outcome = k3s.restore(Fault("hangs", "stop-servers", late_node="s1", early_node="s3"))
     assert outcome.error
     assert "stop-servers" in outcome.error.message
     assert k3s.services.leases.holder(CLUSTER) is None
@@ -58,11 +58,11 @@ def test_restore_of_an_etcd_only_backup_resumes_after_a_failed_reset(
     assert outcome.error
     assert outcome.error.code == "server_reset_failed"
     assert f"holdfast restore resume {outcome.run_id}" in outcome.error.hint
-    resumed = k3s.again(outcome.run_id, 2, "resume")
+    resumed = k3s.resume_or_abort(outcome.run_id, 2, "resume")
     assert resumed.status == "succeeded", resumed.error
-    k3s.is_restored()
+    k3s.assert_restored()
     assert {node.path(node.encryption_file).read_text().strip() for node in k3s.cluster.nodes} == {keys}
-    refused = k3s.machine().execute(k3s.name(), k3s.request(mode="new-hosts"))
+    refused = k3s.machine().execute(k3s.next_run_name(), k3s.request(mode="new-hosts"))
     assert refused.error
     assert refused.error.code == "bundle_missing"
     k3s.backup = server_backup
@@ -80,11 +80,11 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
         demo.destroy(view)
     assert lost.isdisjoint(demo.instances())
     assert [node.token() for node in k3s.cluster.nodes] == ["", "", ""]
-    k3s.reach()
-    name = k3s.name()
+    k3s.connect()
+    name = k3s.next_run_name()
     outcome = k3s.machine().execute(name, k3s.request(mode=demo.mode))
     assert outcome.status == "succeeded", outcome.error
-    k3s.is_restored()
+    k3s.assert_restored()
     assert demo.is_added_absent()
     assert demo.is_deleted_restored()
     assert "token" in demo.run_extra_checks()
@@ -103,8 +103,8 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
 def test_new_machines_with_an_older_release_are_refused_with_the_required_version(k3s: ServerScene) -> None:
     k3s.cluster.destroy()
     k3s.cluster.replace("v1.30.9+k3s1")
-    k3s.reach()
-    outcome = k3s.machine().execute(k3s.name(), k3s.request(mode="new-hosts"))
+    k3s.connect()
+    outcome = k3s.machine().execute(k3s.next_run_name(), k3s.request(mode="new-hosts"))
     assert outcome.error
     assert outcome.error.code == "server_release_older"
     assert "v1.31.3+k3s1" in outcome.error.message
@@ -144,7 +144,7 @@ def test_manual_rke2_restore_stops_pods_that_outlive_the_service(rke2: ServerSce
     (old_api_server,) = server.processes("kube-apiserver")
     server.run("kill", "-KILL", *server.processes("etcd"))
     ServerRunbookReader(page, tmp_path, tmp_path, {}, {server.name: server}).steps()
-    rke2.is_restored()
+    rke2.assert_restored()
     assert old_api_server not in server.processes("kube-apiserver")
 
 
@@ -152,8 +152,8 @@ def test_new_rke2_server_gets_its_settings_and_survives_a_reboot(rke2: ServerSce
     """The installer enables no service, and an environment file and a config file set the data directory."""
     rke2.cluster.destroy()
     rke2.cluster.replace()
-    rke2.reach()
-    outcome = rke2.machine().execute(rke2.name(), rke2.request(mode="new-hosts"))
+    rke2.connect()
+    outcome = rke2.machine().execute(rke2.next_run_name(), rke2.request(mode="new-hosts"))
     assert outcome.status == "succeeded", outcome.error
     rke2.cluster.nodes[0].reboot()
-    rke2.is_restored()
+    rke2.assert_restored()

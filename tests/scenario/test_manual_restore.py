@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import in_gzip, one_backup, only_backup
-from builders.doubled_restores import restorable
-from builders.doubled_runs import CLUSTER
+from builders.fake_node_backups import CLUSTER
+from builders.fake_node_restores import restorable_cluster
 from builders.machine import BackupMachine
 from builders.real_etcd import real_snapshot
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import convert_to_gzip, one_backup, only_backup
 from holdfast.engine.backups.inspect import unpack_stream
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.catalogue.signing import public_key_info
@@ -45,7 +45,7 @@ def fetched(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     services.member.snapshot_file = real_snapshot("a")
     BackupMachine(services).execute("prod-1", START)
     if request.param == "gzip":
-        in_gzip(services, only_backup(services))
+        convert_to_gzip(services, only_backup(services))
     for key, stored in services.bucket.objects.items():
         if not key.startswith("prod-1/runs/"):
             (tmp_path / key.rpartition("/")[2]).write_bytes(stored.body)
@@ -128,7 +128,7 @@ def run_verification_block(folder: Path, services: MemoryServices, page: str) ->
 
 
 def test_runbook_of_a_backup_detects_tampering(tmp_path: Path) -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     page = services.bucket.read(backup_key(CLUSTER, backup, "runbook.md")).decode()
     snapshot = services.bucket.read(load_manifest(services.bucket, CLUSTER, backup)[0].snapshot.key)
     with (tmp_path / "snapshot.db").open("wb") as raw:

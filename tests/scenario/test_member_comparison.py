@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.compared import compared
+from builders.comparison import run_comparison
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -36,7 +36,7 @@ class Backup:
         self.outcome = BackupMachine(self.services).execute("prod-1", START)
 
     def compare(self) -> tuple[Comparison, tuple[str, ...]]:
-        warnings = compared(self.services, self.outcome).warnings
+        warnings = run_comparison(self.services, self.outcome).warnings
         stored = self.services.reader.read(run_key("prod-1", self.outcome.run_id, "comparison.json"))
         return Comparison.model_validate_json(stored), warnings
 
@@ -97,9 +97,9 @@ def test_stopped_member_is_incomplete_and_corrupted_member_is_different(etcd: Lo
     # Neither a compaction nor a failing bucket hides the difference.
     compact(etcd, earlier)
     backup.services.store = FaultyBucket(backup.services.bucket, [Fault("put", access_denied)])
-    assert etcd.endpoints[2] in compared(backup.services, backup.outcome).warnings[0]
+    assert etcd.endpoints[2] in run_comparison(backup.services, backup.outcome).warnings[0]
 
 
 def test_the_comparison_can_be_turned_off(etcd: LocalEtcd) -> None:
     backup = Backup(etcd, compare_members=False)
-    assert compared(backup.services, backup.outcome).comparison is None
+    assert run_comparison(backup.services, backup.outcome).comparison is None

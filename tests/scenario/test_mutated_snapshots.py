@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from builders.bolt_writer import SMALL_BUCKETS, BoltWriter, Items, delete, etcd_buckets, put, signed
-from builders.compressed import packed
+from builders.bolt_writer import SMALL_BUCKETS, BoltWriter, Items, delete, etcd_buckets, put, with_checksum
+from builders.compression import compress_snapshot
 from builders.mutations import mutate
 from builders.real_etcd import DATA, real_snapshot, restore, running_etcd
 from holdfast.engine.backups.inspect import inspect_file, unpack_stream
@@ -61,16 +61,16 @@ FRAME_BYTES = 40_000
 
 
 def plain(seed: int) -> bytes:
-    return mutate(seed, signed(small_database()))
+    return mutate(seed, with_checksum(small_database()))
 
 
 def plain_resigned(seed: int) -> bytes:
-    return signed(mutate(seed, small_database()))
+    return with_checksum(mutate(seed, small_database()))
 
 
 @cache
 def sound_compressed(compression: Compression) -> bytes:
-    return packed(signed(small_database()), FRAME_BYTES, compression)[0]
+    return compress_snapshot(with_checksum(small_database()), FRAME_BYTES, compression)[0]
 
 
 def compressed(seed: int) -> bytes:
@@ -88,11 +88,11 @@ def gzipped_at_its_end(seed: int) -> bytes:
 
 
 def resigned_then_compressed(seed: int) -> bytes:
-    return packed(plain_resigned(seed), FRAME_BYTES)[0]
+    return compress_snapshot(plain_resigned(seed), FRAME_BYTES)[0]
 
 
 def resigned_then_gzipped(seed: int) -> bytes:
-    return packed(plain_resigned(seed), FRAME_BYTES, "gzip")[0]
+    return compress_snapshot(plain_resigned(seed), FRAME_BYTES, "gzip")[0]
 
 
 def real_compressed(seed: int) -> bytes:
@@ -100,7 +100,7 @@ def real_compressed(seed: int) -> bytes:
 
 
 def real_resigned(seed: int) -> bytes:
-    return signed(mutate(seed, real_snapshot("b")[:-32]))
+    return with_checksum(mutate(seed, real_snapshot("b")[:-32]))
 
 
 @contextmanager
@@ -203,7 +203,7 @@ def test_damage_to_a_real_snapshot_is_accepted_only_if_etcd_accepts_it(make: Mak
 
 
 def test_base_snapshots_are_valid_before_mutation(tmp_path: Path) -> None:
-    forms = [signed(small_database()), sound_compressed("zstd"), sound_compressed("gzip")]
+    forms = [with_checksum(small_database()), sound_compressed("zstd"), sound_compressed("gzip")]
     for number, snapshot in enumerate(forms):
         path = tmp_path / "case"
         path.write_bytes(snapshot)

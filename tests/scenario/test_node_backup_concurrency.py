@@ -5,19 +5,19 @@ from datetime import timedelta
 
 import pytest
 
-from builders.doubled_nodes import DoubledNodes, failure, nodes_spec
-from builders.doubled_runs import (
+from builders.etcd_facts import endpoint
+from builders.fake_node_backups import (
     CLUSTER,
     RUN,
     attach_transport,
-    failed_after_secrets,
     leftovers,
     manifest_of,
     run,
+    run_failing_at_seal,
     three_node_cluster,
-    timed,
+    with_advancing_clock,
 )
-from builders.etcd_facts import endpoint
+from builders.fake_nodes import FakeNodes, failure, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from holdfast.errors import PermanentError, TransientError
@@ -36,7 +36,7 @@ def forget_spec(services: MemoryServices) -> None:
 @pytest.mark.parametrize("phase", ["Snapshot", "Secrets"])
 def test_transport_change_fails_only_a_run_without_a_stored_spec(phase: str, kept: bool) -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=2)
+    attach_transport(nodes, polls=2)
     direct = {"kind": "etcd", "endpoints": [endpoint(1)], "credentials": "holdfast/prod-1/etcd"}
     calls = 0
 
@@ -55,7 +55,7 @@ def test_transport_change_fails_only_a_run_without_a_stored_spec(phase: str, kep
 
 def test_cluster_removed_during_a_run_still_gets_that_backup() -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=2)
+    attach_transport(nodes, polls=2)
 
     def remove(name: str) -> None:
         if name == "Secrets":
@@ -71,7 +71,7 @@ def test_cluster_removed_during_a_run_still_gets_that_backup() -> None:
 
 def test_snapshot_without_any_bundle_is_kept_with_a_warning() -> None:
     services, nodes = three_node_cluster()
-    nodes.bundle_answers = {name: [failure("node_tool_missing")] for name in ("n1", "n2", "n3")}
+    nodes.bundle_results = {name: [failure("node_tool_missing")] for name in ("n1", "n2", "n3")}
     outcome = run(services)
     assert outcome.status == "succeeded"
     assert len([warning for warning in outcome.warnings if "no secrets bundle for" in warning]) == 3
@@ -82,7 +82,7 @@ def test_cleanup_failure_on_one_node_does_not_skip_the_others() -> None:
     services, nodes = three_node_cluster()
     transport = attach_transport(nodes)
     transport.fail("cancel", PermanentError("ssh_host_key_changed", "n1 shows another key"))
-    outcome = failed_after_secrets(services)
+    outcome = run_failing_at_seal(services)
     assert {node for node, _ in transport.cancelled} == {"n2", "n3"}
     assert [warning for warning in outcome.warnings if "ssh_host_key_changed" in warning]
     assert leftovers(services) == []
@@ -90,10 +90,10 @@ def test_cleanup_failure_on_one_node_does_not_skip_the_others() -> None:
 
 def test_slow_node_cleanup_does_not_prevent_the_notification() -> None:
     services = services_with(nodes_spec(count=9))
-    nodes = DoubledNodes(services, count=9, members=9)
+    nodes = FakeNodes(services, count=9, members=9)
     transport = attach_transport(nodes)
     slow = _Slow(transport, services)
-    nodes.snapshot_answers = [failure("node_tool_missing")]
+    nodes.snapshot_results = [failure("node_tool_missing")]
 
     def on_phase(name: str) -> None:
         if name == "Snapshot":
@@ -133,7 +133,7 @@ class _SlowPolls(_Slow):
 
 def test_polling_unreachable_nodes_stays_within_the_function_timeout() -> None:
     services = services_with(nodes_spec(count=7))
-    nodes = DoubledNodes(services, count=7, members=7)
+    nodes = FakeNodes(services, count=7, members=7)
     services.transport = _SlowPolls(attach_transport(nodes), services)  # type: ignore[assignment]
     entered_at = services.clock.now
     longest = timedelta(0)
@@ -154,9 +154,9 @@ def test_polling_unreachable_nodes_stays_within_the_function_timeout() -> None:
 
 def test_two_clusters_that_share_a_node_do_not_interfere() -> None:
     services, nodes = three_node_cluster()
-    transport = attach_transport(nodes, looks=1)
+    transport = attach_transport(nodes, polls=1)
     services.clusters.put(nodes_spec("prod-10"), replace=True)
-    other = timed(BackupMachine(services))
+    other = with_advancing_clock(BackupMachine(services))
     first = run(services, on_phase=_once("Secrets", lambda: _assert_ok(other.execute("prod-10", START))))
     manifest_of(services, first)
     assert {key.split("/")[0] for key in services.secrets.objects} == {"prod-1", "prod-10"}
@@ -181,11 +181,11 @@ def _once(phase: str, work: Callable[[], None]) -> Callable[[str], None]:
 
 def test_run_that_is_refused_the_lease_leaves_the_steps_of_the_holder_alone() -> None:
     services, nodes = three_node_cluster()
-    transport = attach_transport(nodes, looks=2)
+    transport = attach_transport(nodes, polls=2)
     refused: list[Outcome] = []
 
     def second() -> None:
-        other = timed(BackupMachine(services))
+        other = with_advancing_clock(BackupMachine(services))
         refused.append(other.execute(CLUSTER, START + timedelta(minutes=1)))
 
     first = run(services, on_phase=_once("Secrets", second))

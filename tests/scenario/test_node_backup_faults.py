@@ -5,16 +5,16 @@ from datetime import timedelta
 
 import pytest
 
-from builders.doubled_runs import (
+from builders.fake_node_backups import (
     CLUSTER,
     RUN,
     attach_transport,
     leftovers,
     manifest_of,
     run,
-    states,
+    state_json,
     three_node_cluster,
-    timed,
+    with_advancing_clock,
 )
 from builders.machine import BackupMachine
 from builders.services import START
@@ -31,7 +31,7 @@ def test_node_lost_during_the_snapshot_fails_the_run_clearly_and_leaves_nothing(
         if name == "Snapshot":
             transport.fail("run", unreachable)
 
-    machine = timed(BackupMachine(services, on_phase=lose_node))
+    machine = with_advancing_clock(BackupMachine(services, on_phase=lose_node))
     outcome = machine.execute(CLUSTER, START)
     assert outcome.status == "failed"
     assert outcome.error
@@ -42,7 +42,7 @@ def test_node_lost_during_the_snapshot_fails_the_run_clearly_and_leaves_nothing(
 
 def test_brief_outage_late_in_a_long_snapshot_is_tolerated() -> None:
     services, nodes = three_node_cluster()
-    transport = attach_transport(nodes, looks=0)
+    transport = attach_transport(nodes, polls=0)
     unreachable = TransientError("node_unreachable", "n2: no route to host")
     began, misses = services.clock.now, 0
 
@@ -66,16 +66,16 @@ def test_brief_outage_late_in_a_long_snapshot_is_tolerated() -> None:
 @pytest.mark.parametrize("jump", [timedelta(hours=-3), timedelta(minutes=14)], ids=["back", "ahead"])
 def test_clock_jump_keeps_the_snapshot_times_in_order(jump: timedelta) -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=2)
+    attach_transport(nodes, polls=2)
     jumped = False
 
     def on_phase(name: str) -> None:
         nonlocal jumped
-        if name == "Snapshot" and not jumped and states(machine).count('"stage":"snapshot"'):
+        if name == "Snapshot" and not jumped and state_json(machine).count('"stage":"snapshot"'):
             jumped = True
             services.clock.advance(jump)
 
-    machine = timed(BackupMachine(services, on_phase=on_phase))
+    machine = with_advancing_clock(BackupMachine(services, on_phase=on_phase))
     manifest = manifest_of(services, machine.execute(CLUSTER, START))
     assert jumped
     assert manifest.snapshot.finished_at >= manifest.snapshot.started_at
@@ -121,7 +121,7 @@ def test_invalid_node_report_ends_in_a_valid_backup_or_a_clear_error(name: str) 
 @pytest.mark.parametrize("code", [0, 1])
 def test_malicious_node_output_becomes_a_holdfast_error(text: str, code: int) -> None:
     services, nodes = three_node_cluster()
-    nodes.snapshot_answers = [CommandResult(code, text)] * 3
+    nodes.snapshot_results = [CommandResult(code, text)] * 3
     outcome = run(services)
     assert outcome.error
     assert outcome.error.code == ("node_script_failed" if code else "node_answer_lost")
@@ -129,7 +129,7 @@ def test_malicious_node_output_becomes_a_holdfast_error(text: str, code: int) ->
 
 def test_control_characters_from_a_node_never_reach_the_terminal() -> None:
     services, nodes = three_node_cluster()
-    nodes.snapshot_answers = [
+    nodes.snapshot_results = [
         CommandResult(1, json.dumps({"code": "node_tool_failed", "message": "\x1b[31mred\x07\r\n"}), "\x1b[2Jgone")
     ]
     outcome = run(services)
@@ -138,7 +138,7 @@ def test_control_characters_from_a_node_never_reach_the_terminal() -> None:
 
 
 def test_broken_zstd_falls_back_to_gzip() -> None:
-    services, _ = three_node_cluster(packs_with="gzip")
+    services, _ = three_node_cluster(compression="gzip")
     manifest = manifest_of(services, run(services))
     assert manifest.snapshot.compression == "gzip"
     assert manifest.snapshot.key.endswith("snapshot.db.gz")
@@ -154,7 +154,7 @@ def test_compressor_that_changes_on_every_attempt_fails_the_run_cleanly() -> Non
 
     def flip(_node: str, command: Command) -> None:
         if "plan_url" in command.secrets:
-            nodes.packs_with = "gzip" if nodes.packs_with == "zstd" else "zstd"
+            nodes.compression = "gzip" if nodes.compression == "zstd" else "zstd"
 
     nodes.on_command = flip
     outcome = run(services)

@@ -4,17 +4,17 @@ import json
 from datetime import timedelta
 
 from builders.command_line import holdfast
-from builders.doubled_nodes import DoubledNodes, nodes_spec
-from builders.doubled_runs import (
+from builders.fake_node_backups import (
     CLUSTER,
     RUN,
     attach_transport,
-    failed_after_secrets,
     manifest_of,
     run,
+    run_failing_at_seal,
     three_node_cluster,
-    timed,
+    with_advancing_clock,
 )
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, services_with
 from holdfast.errors import TransientError
@@ -32,9 +32,9 @@ def test_secrets_are_removed_with_their_backup_and_other_clusters_are_untouched(
     services, _ = three_node_cluster()
     services.clusters.put(spec_keeping(1), replace=True)
     services.clusters.put(nodes_spec("prod-10"), replace=True)
-    other = timed(BackupMachine(services)).execute("prod-10", START)
-    first = timed(BackupMachine(services)).execute(CLUSTER, START)
-    second = timed(BackupMachine(services)).execute(CLUSTER, START + timedelta(hours=1))
+    other = with_advancing_clock(BackupMachine(services)).execute("prod-10", START)
+    first = with_advancing_clock(BackupMachine(services)).execute(CLUSTER, START)
+    second = with_advancing_clock(BackupMachine(services)).execute(CLUSTER, START + timedelta(hours=1))
     owners = {tuple(key.split("/")[:2]) for key in services.secrets.objects}
     assert owners == {("prod-10", other.backup_id), (CLUSTER, second.backup_id)}
     assert first.backup_id != second.backup_id
@@ -43,14 +43,14 @@ def test_secrets_are_removed_with_their_backup_and_other_clusters_are_untouched(
 def test_orphaned_secrets_are_removed_by_the_next_run() -> None:
     """The orphan arrived after cleanup. A bundle older than every backup is kept, as its snapshot may be elsewhere."""
     services, _ = three_node_cluster()
-    timed(BackupMachine(services)).execute(CLUSTER, START)
+    with_advancing_clock(BackupMachine(services)).execute(CLUSTER, START)
     orphan = f"{CLUSTER}/20261120T160000Z-r-1a2b3c/n1/bundle.tar"
     older = f"{CLUSTER}/20200101T000000Z-r-1a2b3c/n1/bundle.tar"
     neighbour = "prod-10/20200101T000000Z-r-1a2b3c/n1/bundle.tar"
     foreign = f"{CLUSTER}/notes/of/an-operator.txt"
     for key in (orphan, older, neighbour, foreign):
         services.secrets.put(key, b"x")
-    timed(BackupMachine(services)).execute(CLUSTER, START + timedelta(hours=1))
+    with_advancing_clock(BackupMachine(services)).execute(CLUSTER, START + timedelta(hours=1))
     assert orphan not in services.secrets.objects
     assert {older, neighbour, foreign} <= set(services.secrets.objects)
 
@@ -78,7 +78,7 @@ class _UnreachableNode:
 
 def test_members_on_unlisted_nodes_are_reported_once() -> None:
     services = services_with(nodes_spec(count=2))
-    nodes = DoubledNodes(services, count=2, members=3)
+    nodes = FakeNodes(services, count=2, members=3)
     attach_transport(nodes)
     run(services)
     plan = json.loads(services.bucket.objects[f"{CLUSTER}/runs/{RUN}/plan.json"].body)
@@ -89,16 +89,16 @@ def test_members_on_unlisted_nodes_are_reported_once() -> None:
 
 def test_failed_run_notifies_once() -> None:
     services, _ = three_node_cluster()
-    outcome = failed_after_secrets(services)
+    outcome = run_failing_at_seal(services)
     assert services.notifier.outcomes == [outcome]
 
 
 def test_cluster_check_exits_with_3_if_a_backup_would_be_refused() -> None:
     services, nodes = three_node_cluster()
-    attach_transport(nodes, looks=0)
+    attach_transport(nodes, polls=0)
     assert holdfast("cluster", "check", CLUSTER, services=services).code == 0
-    nodes.swaps = {"curl=": "no-curl="}
-    attach_transport(nodes, looks=0)
+    nodes.replacements = {"curl=": "no-curl="}
+    attach_transport(nodes, polls=0)
     result = holdfast("cluster", "check", CLUSTER, services=services)
     assert result.code == 3
     assert "node_tool_missing" in result.stdout
@@ -122,7 +122,7 @@ def test_member_whose_status_times_out_over_exec_gets_no_further_commands() -> N
         return CommandResult(1, "", "Failed to get the status (context deadline exceeded)")
 
     services, nodes = three_node_cluster()
-    surveyed = nodes.transport(looks=0)
+    surveyed = nodes.transport(polls=0)
     surveyed.capabilities |= {"exec"}
     surveyed.program = lambda node, command: (nodes.program if "tool_names" in command.values else time_out)(
         node, command

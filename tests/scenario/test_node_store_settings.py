@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from builders.changes import NODES, restore_plan, step
-from builders.doubled_runs import attach_transport, manifest_of, run, three_node_cluster
+from builders.fake_node_backups import attach_transport, manifest_of, run, three_node_cluster
 from builders.phases import phase_scene
 from holdfast.models.command import Command, CommandResult
 from holdfast.storage.base import UrlSettings
@@ -61,6 +61,6 @@ def test_restore_scripts_get_store_settings_that_are_not_in_the_plan(grant: Any,
         return CommandResult(0, json.dumps({"bytes": 544} if grant == "snapshot" else {"files": 1, "kept": 0}))
 
     scene.services.transport = MemoryTransport(NODES, program, polls=0)
-    scene.go_through("Restore")
+    scene.run_phase("Restore")
     assert [store_settings(each) for each in commands] == [wanted] * len(NODES)
     assert "store_ca" not in scene.plan.model_dump_json()

@@ -40,8 +40,8 @@ def manifest_of(services: NodeServices, outcome: Outcome) -> Manifest:
 
 
 def assert_no_leftovers(made: OpenShiftScene, services: NodeServices) -> None:
-    assert made.left() == []
-    assert services.unfinished() == []
+    assert made.leftovers() == []
+    assert services.unfinished_uploads() == []
 
 
 def assert_no_backup(made: OpenShiftScene, services: NodeServices, outcome: Outcome) -> None:
@@ -49,7 +49,7 @@ def assert_no_backup(made: OpenShiftScene, services: NodeServices, outcome: Outc
     assert_no_leftovers(made, services)
     assert outcome.backup_id
     assert find_backup(services.reader, CLUSTER, outcome.backup_id) is None
-    assert services.stored(1) == []
+    assert services.stored_keys(1) == []
 
 
 @contextmanager
@@ -122,7 +122,7 @@ def test_failed_run_kills_the_running_vendor_script(scene: OpenShiftScene) -> No
 
     def die(machine: BackupMachine) -> None:
         if machine.state and machine.state.pending and machine.state.pending.stage == "snapshot":
-            wait_for(lambda: any("cluster-backup" in line for line in scene.left()), "the running script")
+            wait_for(lambda: any("cluster-backup" in line for line in scene.leftovers()), "the running script")
             raise PermanentError("storage_access_denied", "no more")
 
     with replaced_script(scene.cluster.nodes[0], "sleep 300"):
@@ -150,4 +150,4 @@ def test_a_privileged_pod_makes_the_same_backup_as_ssh(scene: OpenShiftScene) ->
         assert (manifest.source.transport, manifest.source.platform_version) == ("kubernetes", scene.version)
         (bundle,) = manifest.bundles
         assert (bundle.node, bundle.encryption_keys) == (manifest.source.node, ("aescbc:key1",))
-        assert services.unfinished() == []
+        assert services.unfinished_uploads() == []

@@ -1,6 +1,6 @@
 """Replacing an OpenShift etcd member, with a fault injected at one step after another.
 
-The hosts are test machines with real members and an operator double (builders/openshift_replaced.py).
+The hosts are test machines with real members and an operator double (builders/openshift_replace_scene.py).
 unit/engine/test_restore_openshift_faults.py covers every fault at every step in memory.
 
 Before the member is removed, a run rolls back automatically or on abort. Afterwards it can be resumed. After every
@@ -13,12 +13,12 @@ from collections.abc import Iterator
 import pytest
 
 from builders.node_services import CLUSTER
-from builders.openshift_replaced import ReplaceScene, StepFault, kept_on, replace_scene
-from builders.restore_faults import FaultKind, in_turn
+from builders.openshift_replace_scene import ReplaceScene, StepFault, kept_files, replace_scene
+from builders.restore_faults import FaultKind, round_robin
 from builders.waiting import wait_for
 from doubles.openshift.layout import MANIFESTS
 from doubles.openshift.pods import DATA
-from doubles.openshift.seed import named
+from doubles.openshift.seed import require_kind
 from holdfast.models.run import Outcome
 
 # Each kind of fault, and whether it occurs after the step has done its work.
@@ -60,43 +60,46 @@ def written_key_count(scene: ReplaceScene, host: str) -> int:
         found.append(client.key_count(scene.hosts.node(host).host.client_url, WRITTEN))
         return True
 
-    wait_for(lambda: scene.quietly(told), f"the member on {host}", 60)
+    wait_for(lambda: scene.try_check(told), f"the member on {host}", 60)
     return found[-1]
 
 
 def helper_of(scene: ReplaceScene) -> str:
-    assert scene.first
-    return scene.first.step("still-lost").commands[0].node
+    assert scene.cached_plan
+    return scene.cached_plan.step("still-lost").commands[0].node
 
 
 def fail_and_roll_back(scene: ReplaceScene, steps: tuple[str, ...]) -> None:
     """Inject a fault at each of these steps, and assert that the cluster is unchanged."""
     before, members = scene.nodes(), scene.member_names()
-    for step, (way, late) in in_turn(steps, FAULT_KINDS):
-        fault = StepFault(way, step, cut=scene.cut, worked=late)
+    for step, (way, late) in round_robin(steps, FAULT_KINDS):
+        fault = StepFault(way, step, disconnect=scene.disconnect, after_work=late)
         outcome = scene.replace(fault)
-        assert fault.met, f"{way} at {step} was not injected: {outcome.error}"
+        assert fault.hits, f"{way} at {step} was not injected: {outcome.error}"
         assert_failed_safely(scene, outcome, step, helper_of(scene))
         if way == "stopped":
             assert outcome.error
             assert f"holdfast restore abort {outcome.run_id}" in outcome.error.hint
-            scene.again(outcome.run_id, 2, "abort")
+            scene.resume_or_abort(outcome.run_id, 2, "abort")
         assert (scene.nodes(), scene.member_names()) == (before, members)
         assert scene.guard_is_on()
-        assert [path for node in scene.hosts.nodes for path in kept_on(node)] == []
+        assert [path for node in scene.hosts.nodes for path in kept_files(node)] == []
 
 
 def fail_and_resume(scene: ReplaceScene, steps: tuple[str, ...]) -> Outcome:
     """Inject a fault at each of these steps of one run, resume after each, and return the final outcome."""
-    faults = [StepFault(way, step, cut=scene.cut, worked=late) for step, (way, late) in in_turn(steps, FAULT_KINDS)]
+    faults = [
+        StepFault(way, step, disconnect=scene.disconnect, after_work=late)
+        for step, (way, late) in round_robin(steps, FAULT_KINDS)
+    ]
     outcome = scene.replace(faults[0])
     for number, (fault, following) in enumerate(zip(faults, [*faults[1:], None], strict=True), start=2):
-        told = f"{fault.way}{' late' if fault.worked else ''} at {fault.step}"
-        assert fault.met, f"{told} was not injected: {outcome.error}"
+        told = f"{fault.kind}{' late' if fault.after_work else ''} at {fault.step}"
+        assert fault.hits, f"{told} was not injected: {outcome.error}"
         assert_failed_safely(scene, outcome, fault.step, helper_of(scene))
         assert outcome.error
         assert ADVICE.findall(outcome.error.hint)[0] == ("resume", outcome.run_id)
-        outcome = scene.again(outcome.run_id, number, "resume", following)
+        outcome = scene.resume_or_abort(outcome.run_id, number, "resume", following)
     return outcome
 
 
@@ -123,12 +126,12 @@ def test_a_crashing_member_is_replaced_on_its_own_node(scene: ReplaceScene) -> N
 
 
 def test_lost_machine_is_recreated_from_its_manifest(scene: ReplaceScene) -> None:
-    scene.forget()
+    scene.delete_kept_data()
     scene.lose_host("master-2")
     fail_and_roll_back(scene, ("save-machine",))
     outcome = fail_and_resume(scene, ("delete-secrets", "create-machine"))
     assert outcome.status == "succeeded", outcome.error
     assert_replaced(scene, {"master-0", "master-1", "master-3"})
     assert scene.machines() == {"test-x7k2p-master-0", "test-x7k2p-master-1", "test-x7k2p-master-3"}
-    made = scene.api.get(named("machine"), "openshift-machine-api", "test-x7k2p-master-3")
+    made = scene.api.get(require_kind("machine"), "openshift-machine-api", "test-x7k2p-master-3")
     assert made["status"]["nodeRef"]["name"] == "master-3"

@@ -5,8 +5,8 @@ Faults are injected as in test_openshift_restore_faults.py, at the steps that on
 
 import pytest
 
-from builders.openshift_scene import KEPT, MADE, OpenShiftScene, kept_members, openshift_scene
-from builders.restore_faults import Fault, FaultKind, KillAtEveryStep, in_turn
+from builders.openshift_scene import ADDED_PREFIX, BACKED_UP_PREFIX, OpenShiftScene, data_inodes, openshift_scene
+from builders.restore_faults import Fault, FaultKind, KillAtEveryStep, round_robin
 from builders.waiting import wait_for
 from doubles.openshift.pods import DATA
 from holdfast.errors import HoldfastError
@@ -33,9 +33,9 @@ def test_single_host_is_restored_although_the_function_is_killed_at_every_step(
         assert outcome.status == "succeeded", outcome.error
         assert deaths.steps == steps
         scene.settle()
-        assert scene.counts(MADE) == {0}
-        assert scene.counts(KEPT) == {3}
-        assert data_inode in kept_members(scene.cluster.nodes[0])
+        assert scene.counts(ADDED_PREFIX) == {0}
+        assert scene.counts(BACKED_UP_PREFIX) == {3}
+        assert data_inode in data_inodes(scene.cluster.nodes[0])
         scene.back_up()  # the operator has rolled out a revision that can be backed up
 
 
@@ -48,7 +48,7 @@ def count(scene: OpenShiftScene, prefix: str) -> int:
 
 
 def fault(scene: OpenShiftScene, way: FaultKind, step: str) -> Fault:
-    return Fault(way, step, of="n1", late="n1", early="n1", cut=scene.cut)
+    return Fault(way, step, unreachable_node="n1", late_node="n1", early_node="n1", disconnect=scene.disconnect)
 
 
 def test_quorum_is_restored_with_all_data_of_the_surviving_host(
@@ -57,23 +57,23 @@ def test_quorum_is_restored_with_all_data_of_the_surviving_host(
     with openshift_scene(tmp_path_factory.mktemp("quorum")) as scene:
         scene.change()
         first, lost = scene.cluster.nodes[0], scene.cluster.nodes[1:]
-        wait_for(lambda: count(scene, MADE) == 3, "all data on the first host")
+        wait_for(lambda: count(scene, ADDED_PREFIX) == 3, "all data on the first host")
         for node in lost:
             node.stop()
         wait_for(lambda: no_leader(scene), "the loss of the quorum")
-        scene.purpose = {"quorum": True, "allow": ("no_emergency_snapshot",)}
+        scene.request_fields = {"quorum": True, "allow": ("no_emergency_snapshot",)}
         steps = [step.name for step in scene.plan().steps if step.commands]
         data_inode = (first.path(DATA) / "member").stat().st_ino
         assert {*REVERSIBLE_STEPS, *IRREVERSIBLE_STEPS} <= set(steps)
-        for step, way in in_turn(REVERSIBLE_STEPS, FAULT_KINDS):
+        for step, way in round_robin(REVERSIBLE_STEPS, FAULT_KINDS):
             outcome = scene.restore_as_planned(fault(scene, way, step))
             assert outcome.error
             assert step in outcome.error.message
             if f"holdfast restore abort {outcome.run_id}" in outcome.error.hint:
-                scene.again(outcome.run_id, 2, "abort")
-            first.wait_until_runs("etcd")
+                scene.resume_or_abort(outcome.run_id, 2, "abort")
+            first.wait_until_running("etcd")
             assert (first.path(DATA) / "member").stat().st_ino == data_inode
-        faults = [(way, step) for step, way in in_turn(IRREVERSIBLE_STEPS, FAULT_KINDS)]
+        faults = [(way, step) for step, way in round_robin(IRREVERSIBLE_STEPS, FAULT_KINDS)]
         outcome = scene.restore_as_planned(fault(scene, *faults[0]))
         run = outcome.run_id
         for number, (_, step) in enumerate(faults, start=2):
@@ -81,11 +81,11 @@ def test_quorum_is_restored_with_all_data_of_the_surviving_host(
             assert step in outcome.error.message
             assert f"holdfast restore resume {run}" in outcome.error.hint
             injected = fault(scene, *faults[number - 1]) if number <= len(faults) else Fault("fails", "none")
-            outcome = scene.again(run, number, "resume", injected)
+            outcome = scene.resume_or_abort(run, number, "resume", injected)
         assert outcome.status == "succeeded", outcome.error
         # No acknowledged write is lost, because a quorum restore does not use a backup.
-        assert count(scene, MADE) == 3
-        assert count(scene, KEPT) == 0
+        assert count(scene, ADDED_PREFIX) == 3
+        assert count(scene, BACKED_UP_PREFIX) == 0
         assert [each.name for each in scene.cluster.client().facts().members] == [first.name]
         assert len(list(first.path("/var/lib/holdfast-old").glob("*/**/member"))) > 0
 

@@ -17,12 +17,12 @@ import pytest
 
 from builders.node_services import CLUSTER
 from builders.openshift_node import RELEASES, OpenShiftNode
-from builders.openshift_scene import KEPT, MADE, OpenShiftScene, kept_members, openshift_scene
+from builders.openshift_scene import ADDED_PREFIX, BACKED_UP_PREFIX, OpenShiftScene, data_inodes, openshift_scene
 from builders.restore_checks import Baseline, assert_failed_safely, assert_unchanged
-from builders.restore_faults import Fault, FaultKind, in_turn
+from builders.restore_faults import Fault, FaultKind, round_robin
 from builders.waiting import wait_for
 from doubles.openshift.pods import COMPONENTS, DATA
-from doubles.openshift.seed import CUSTOM, named
+from doubles.openshift.seed import OPERATOR_RESOURCES, require_kind
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.models.command import Command
 from holdfast.models.restore import RestoreStep
@@ -57,10 +57,10 @@ def scene(generation: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 @pytest.fixture(autouse=True)
 def between(scene: OpenShiftScene) -> Iterator[None]:
-    scene.heal()
+    scene.repair()
     scene.change()
     yield
-    scene.forget()
+    scene.delete_kept_data()
 
 
 def assert_rolled_back(scene: OpenShiftScene, before: Baseline) -> None:
@@ -73,8 +73,8 @@ def assert_rolled_back(scene: OpenShiftScene, before: Baseline) -> None:
 
 def assert_restored(scene: OpenShiftScene, before: Baseline) -> None:
     scene.settle()
-    assert scene.counts(MADE) == {0}
-    assert scene.counts(KEPT) == {3}
+    assert scene.counts(ADDED_PREFIX) == {0}
+    assert scene.counts(BACKED_UP_PREFIX) == {3}
     assert scene.cluster.client().facts().cluster_id != before.facts.cluster_id
     wait_for(lambda: everything_runs(scene), "every container on every host")
     assert guard_overrides(scene) == {}
@@ -90,7 +90,7 @@ def everything_runs(scene: OpenShiftScene) -> bool:
 
 def guard_overrides(scene: OpenShiftScene) -> dict[str, bool]:
     assert scene.operators
-    spec = scene.operators.api.answering().get(named(CUSTOM["etcd"]), "", "cluster")["spec"]
+    spec = scene.operators.api.ready_client().get(require_kind(OPERATOR_RESOURCES["etcd"]), "", "cluster")["spec"]
     return dict(spec.get("unsupportedConfigOverrides") or {})
 
 
@@ -103,7 +103,9 @@ def assert_no_leftovers(scene: OpenShiftScene) -> None:
 
 def fault(scene: OpenShiftScene, way: FaultKind, step: str) -> Fault:
     nodes = [each.node for each in planned_step(scene, step).commands]
-    return Fault(way, step, of=nodes[-1], late=nodes[0], early=nodes[-1], cut=scene.cut)
+    return Fault(
+        way, step, unreachable_node=nodes[-1], late_node=nodes[0], early_node=nodes[-1], disconnect=scene.disconnect
+    )
 
 
 def planned_step(scene: OpenShiftScene, step: str) -> RestoreStep:
@@ -113,7 +115,7 @@ def planned_step(scene: OpenShiftScene, step: str) -> RestoreStep:
 class ShortLimit(Fault):
     """Give the step's script 15 seconds in this execution."""
 
-    def _spoiled(self, node: str, command: Command) -> Command:
+    def _with_fault(self, node: str, command: Command) -> Command:
         del node
         return replace(command, values={**command.values, "limit_s": "15"})
 
@@ -151,7 +153,7 @@ def test_stray_file_in_the_data_directory_is_detected_before_anything_stops(scen
     host = recovery_host(scene)
     before = container_ids(host, "etcd")
     stray = host.write(f"{DATA}/snapshot-of-last-year.db", "x")
-    refused = scene.machine().execute(scene.name(), scene.request())
+    refused = scene.machine().execute(scene.next_run_name(), scene.request())
     assert refused.error
     assert refused.error.code == "openshift_data_stray"
     assert "snapshot-of-last-year.db" in refused.error.message
@@ -162,42 +164,42 @@ def test_stray_file_in_the_data_directory_is_detected_before_anything_stops(scen
     assert "snapshot-of-last-year.db" in late.error.message
     assert [container_ids(node, "etcd") for node in scene.cluster.nodes if node is host] == [before]
     scene.settle()
-    assert scene.counts(MADE) == {3}
+    assert scene.counts(ADDED_PREFIX) == {3}
 
 
 @pytest.mark.timeout(TIMEOUT_S)
 def test_fault_before_the_vendor_script_leaves_the_cluster_unchanged(scene: OpenShiftScene, generation: str) -> None:
-    for step, way in in_turn(REVERSIBLE_STEPS[generation], FAULT_KINDS):
+    for step, way in round_robin(REVERSIBLE_STEPS[generation], FAULT_KINDS):
         before = Baseline.of(scene)
         injected = fault(scene, way, step)
         outcome = scene.restore_as_planned(injected)
-        assert injected.met
-        assert_failed_safely(scene, before, outcome, step, kept_members)
+        assert injected.hits
+        assert_failed_safely(scene, before, outcome, step, data_inodes)
         assert outcome.error
         if f"holdfast restore abort {outcome.run_id}" in outcome.error.hint:
-            rolled_back = scene.again(outcome.run_id, 2, "abort")
+            rolled_back = scene.resume_or_abort(outcome.run_id, 2, "abort")
             assert rolled_back.error
             assert rolled_back.error.code == "run_aborted"
         assert_rolled_back(scene, before)
-        scene.forget()
+        scene.delete_kept_data()
 
 
 @pytest.mark.timeout(TIMEOUT_S)
 def test_run_completes_when_resumed_after_each_fault(scene: OpenShiftScene, generation: str) -> None:
     before = Baseline.of(scene)
-    faults = [(way, step) for step, way in in_turn(IRREVERSIBLE_STEPS[generation], FAULT_KINDS)]
+    faults = [(way, step) for step, way in round_robin(IRREVERSIBLE_STEPS[generation], FAULT_KINDS)]
     injected = fault(scene, *faults[0])
     if generation == "4.18":
-        outcome = scene.again(restore_whose_script_hangs(scene).run_id, 2, "resume", injected)
+        outcome = scene.resume_or_abort(restore_whose_script_hangs(scene).run_id, 2, "resume", injected)
     else:
         outcome = scene.restore_as_planned(injected)
     run = outcome.run_id
     for number, ((way, step), following) in enumerate(zip_longest(faults, faults[1:]), start=3):
-        assert injected.met, f"{way} at {step} was not injected: {outcome.error}"
-        assert_failed_safely(scene, before, outcome, step, kept_members)
+        assert injected.hits, f"{way} at {step} was not injected: {outcome.error}"
+        assert_failed_safely(scene, before, outcome, step, data_inodes)
         assert outcome.error
         assert f"holdfast restore resume {run}" in outcome.error.hint
         injected = fault(scene, *following) if following else NO_FAULT
-        outcome = scene.again(run, number, "resume", injected)
+        outcome = scene.resume_or_abort(run, number, "resume", injected)
     assert outcome.status == "succeeded", outcome.error
     assert_restored(scene, before)

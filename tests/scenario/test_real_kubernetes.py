@@ -16,7 +16,7 @@ from builders.machine import BackupMachine
 from builders.node_services import CLUSTER, spec_over_ssh
 from builders.object_restores import outcomes, sample_scene
 from builders.restore_machine import ChangeMachine
-from builders.restored import RestoreServices
+from builders.restore_scene import RestoreServices
 from builders.s3_server import s3_server
 from holdfast.credentials.formats import parse_kubernetes_access
 from holdfast.engine.backups.verification import load_report
@@ -91,13 +91,13 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     if why := why_no_kubernetes():
         pytest.skip(why)
     with s3_server() as url, _cluster(tmp_path_factory.mktemp("kubernetes"), url) as cluster:
-        services = RestoreServices().at(url)
+        services = RestoreServices().with_s3(url)
         spec = spec_over_ssh("kubeadm", cluster.nodes)
         assert isinstance(spec.transport, SshTransport)
-        services.reach(spec.transport)
+        services.connect(spec.transport)
         services.clusters.put(spec, replace=True)
         yield Scene(cluster, services)
-        services.reached.disconnect()
+        services.ssh_nodes.disconnect()
 
 
 def _cluster(folder: Path, url: str) -> Any:
@@ -142,7 +142,7 @@ def test_backup_matches_the_member_is_restorable_and_leaves_nothing_behind(
     assert "SECRETS=secrets" in page
     assert "## Nodes that lost their files" in page
     assert scene.files() == files
-    assert services.unfinished() == []
+    assert services.unfinished_uploads() == []
     assert [path for path in node.path("/var/lib/holdfast").rglob("*") if path.name in SECRET_FILES] == []
     assert [line for line in node.command_lines() if "holdfast-step" in line] == []
 
@@ -166,7 +166,7 @@ def test_a_deleted_namespace_is_restored_over_ssh_and_its_pod_runs_with_its_data
     wait_for(lambda: not kubectl("get", "namespace", "shop", "--ignore-not-found"), "the deletion", 240)
     # Authorize the key as `holdfast cluster init` does: without port forwarding.
     scene.node.run("sh", "-c", "sed -i 's/^/restrict /' ~core/.ssh/authorized_keys")
-    scene.services.reached.disconnect()
+    scene.services.ssh_nodes.disconnect()
     diff = holdfast("object", "diff", CLUSTER, backup, "live", "-o", "json", services=scene.services)
     assert diff.value["unreadable"] == []
     assert {each["change"] for each in diff.value["changes"] if each["namespace"] == "shop"} == {"removed"}

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from builders.changes import restore_plan
-from builders.doubled_restores import restorable
+from builders.fake_node_restores import restorable_cluster
 from builders.phases import STEPS, PhaseScene, phase_scene
 from builders.runs import run_record
 from builders.services import START, MemoryServices
@@ -23,7 +23,7 @@ LEASE_DURATION = timedelta(minutes=5)
 
 
 def awaiting_approval() -> tuple[MemoryServices, ChangeRun]:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     (spec,) = services.clusters.list()
     request = ChangeRequest(cluster=spec.id, backup=backup, allow=("cluster_healthy",))
     state = start(services, request, NAME, START, None)
@@ -81,7 +81,7 @@ def test_an_approved_restore_does_not_wait_for_another_change(job: str) -> None:
     """The other change may fix the cluster, and the restore would then take it down again."""
     scene = scene_with_lease_held("another-change", job)
     with pytest.raises(RefusedError, match="lease_held") as caught:
-        scene.look("Shutdown")
+        scene.poll("Shutdown")
     assert "another-change" in caught.value.message
     assert scene.nodes.ran == []
 
@@ -89,7 +89,7 @@ def test_an_approved_restore_does_not_wait_for_another_change(job: str) -> None:
 def test_a_phase_without_steps_waits_for_a_backup_too() -> None:
     """Empty hosts have nothing to stop, so their Shutdown phase has no steps."""
     scene = scene_with_lease_held("a-backup", "backup", STEPS[2:])
-    waiting = scene.look("Shutdown")
+    waiting = scene.poll("Shutdown")
     assert waiting.pending is not None
     scene.services.leases.release("prod-1", "a-backup")
-    assert scene.look("Shutdown", waiting).pending is None
+    assert scene.poll("Shutdown", waiting).pending is None

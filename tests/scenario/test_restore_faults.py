@@ -1,4 +1,4 @@
-"""A three-member restore on real nodes (builders/restored.py), with a fault injected at each step in turn.
+"""A three-member restore on real nodes (builders/restore_scene.py), with a fault injected at each step in turn.
 
 unit/engine/test_restore_kubeadm_faults.py covers every fault at every step in memory.
 
@@ -16,8 +16,8 @@ import pytest
 from builders.kubeadm_node import DATA, KubeadmNode
 from builders.node_services import CLUSTER
 from builders.restore_checks import Baseline, assert_failed_safely, assert_unchanged, hashes, manifests, secrets_on
-from builders.restore_faults import STARTS, Fault, FaultKind, KillAtEveryStep, in_turn
-from builders.restored import KEPT, MADE, RestoreScene, members_of, restore_scene
+from builders.restore_faults import START_LOG, Fault, FaultKind, KillAtEveryStep, round_robin
+from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, data_inodes, restore_scene
 from builders.waiting import wait_for
 from holdfast.models.run import Outcome
 
@@ -49,10 +49,10 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestoreScene]:
 
 @pytest.fixture(autouse=True)
 def between(scene: RestoreScene) -> Iterator[None]:
-    scene.heal()
+    scene.repair()
     scene.change()
     yield
-    scene.forget()
+    scene.delete_kept_data()
 
 
 def assert_rolled_back(scene: RestoreScene, before: Baseline) -> None:
@@ -63,8 +63,8 @@ def assert_rolled_back(scene: RestoreScene, before: Baseline) -> None:
 
 
 def assert_restored(scene: RestoreScene, before: Baseline) -> None:
-    assert scene.counts(MADE) == {0}
-    assert scene.counts(KEPT) == {3}
+    assert scene.counts(ADDED_PREFIX) == {0}
+    assert scene.counts(BACKED_UP_PREFIX) == {3}
     expected = scene.plan().expected_hash
     assert expected
     assert hashes(scene, expected.revision) == {expected.hash}
@@ -100,22 +100,22 @@ def suggested_command(outcome: Outcome) -> tuple[str, str] | None:
 
 
 def fault(scene: RestoreScene, way: FaultKind, step: str) -> Fault:
-    return Fault(way, step, of="n1" if step in ON_N1 else "n2", cut=scene.cut)
+    return Fault(way, step, unreachable_node="n1" if step in ON_N1 else "n2", disconnect=scene.disconnect)
 
 
-@pytest.mark.parametrize(("step", "way"), in_turn(REVERSIBLE_STEPS, ("fails", "hangs", "unreachable")))
+@pytest.mark.parametrize(("step", "way"), round_robin(REVERSIBLE_STEPS, ("fails", "hangs", "unreachable")))
 def test_fault_before_the_point_of_no_return_leaves_the_cluster_unchanged(
     way: FaultKind, step: str, scene: RestoreScene
 ) -> None:
     before = Baseline.of(scene)
     injected = fault(scene, way, step)
     outcome = scene.restore_as_planned(injected)
-    assert injected.met
-    assert_failed_safely(scene, before, outcome, step, members_of)
+    assert injected.hits
+    assert_failed_safely(scene, before, outcome, step, data_inodes)
     if suggestion := suggested_command(outcome):
         action, run = suggestion
         assert (action, way) == ("abort", "unreachable")
-        rolled_back = scene.again(run, 2, action)
+        rolled_back = scene.resume_or_abort(run, 2, action)
         assert rolled_back.error
         assert rolled_back.error.code == "run_aborted"
     assert_rolled_back(scene, before)
@@ -125,12 +125,12 @@ def test_fault_before_the_point_of_no_return_leaves_the_cluster_unchanged(
 def test_abort_rolls_back_a_stopped_run_even_if_its_cluster_was_removed(step: str, scene: RestoreScene) -> None:
     before, registered = Baseline.of(scene), scene.services.clusters.get(CLUSTER)
     outcome = scene.restore_as_planned(fault(scene, "stopped", step))
-    assert_failed_safely(scene, before, outcome, step, members_of)
+    assert_failed_safely(scene, before, outcome, step, data_inodes)
     assert outcome.error
     assert f"holdfast restore abort {outcome.run_id}" in outcome.error.hint
     scene.services.clusters.remove(CLUSTER)
     try:
-        scene.again(outcome.run_id, 2, "abort")
+        scene.resume_or_abort(outcome.run_id, 2, "abort")
     finally:
         scene.services.clusters.put(registered, replace=True)
     assert_rolled_back(scene, before)
@@ -140,7 +140,10 @@ def test_abort_rolls_back_a_stopped_run_even_if_its_cluster_was_removed(step: st
 def test_run_can_be_resumed_after_a_fault_at_any_step(scene: RestoreScene) -> None:
     """A stopped run can be resumed from any step. Other faults in the early steps roll back instead."""
     ways: tuple[FaultKind, ...] = ("unreachable", "stopped", "fails", "hangs")
-    faults: list[tuple[str, FaultKind]] = [("stop-api", "stopped"), *in_turn((*IRREVERSIBLE_STEPS, *FINAL_STEPS), ways)]
+    faults: list[tuple[str, FaultKind]] = [
+        ("stop-api", "stopped"),
+        *round_robin((*IRREVERSIBLE_STEPS, *FINAL_STEPS), ways),
+    ]
     before = Baseline.of(scene)
     injected = fault(scene, "stopped", "stop-api")
     outcome = scene.restore_as_planned(injected)
@@ -148,11 +151,11 @@ def test_run_can_be_resumed_after_a_fault_at_any_step(scene: RestoreScene) -> No
     for number, ((step, way), (following, next_way)) in enumerate(
         zip(faults, [*faults[1:], ("none", "fails")], strict=True), start=2
     ):
-        assert injected.met, f"{way} at {step} was not injected: {outcome.error}"
-        assert_failed_safely(scene, before, outcome, step, members_of)
+        assert injected.hits, f"{way} at {step} was not injected: {outcome.error}"
+        assert_failed_safely(scene, before, outcome, step, data_inodes)
         assert suggested_command(outcome) == ("resume", run)
         injected = fault(scene, next_way, following)
-        outcome = scene.again(run, number, "resume", injected)
+        outcome = scene.resume_or_abort(run, number, "resume", injected)
     assert outcome.status == "succeeded", outcome.error
     assert_restored(scene, before)
 
@@ -165,10 +168,10 @@ def test_function_killed_after_each_command_does_not_repeat_it(scene: RestoreSce
     assert outcome.status == "succeeded", outcome.error
     assert deaths.steps == [*REVERSIBLE_STEPS, *IRREVERSIBLE_STEPS, *FINAL_STEPS]
     for node in scene.cluster.nodes:
-        started_steps = node.path(STARTS).read_text().split()
+        started_steps = node.path(START_LOG).read_text().split()
         assert started_steps == [step for step in deaths.steps if node.name == "n1" or step not in ON_N1]
     assert_restored(scene, before)
     for node, member in zip(scene.cluster.nodes, before.members, strict=True):
-        assert member in members_of(node)
+        assert member in data_inodes(node)
         assert secrets_on(node) == []
     assert scene.services.leases.holder(CLUSTER) is None

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from typing import Any
 
 from builders.chat_site import ANNA, BEN, ChatSite, chat_site
-from builders.doubled_nodes import nodes_spec
-from builders.doubled_restores import RestorableNodes
-from builders.doubled_runs import attach_transport
-from builders.doubled_runs import run as run_backup
+from builders.fake_node_backups import attach_transport
+from builders.fake_node_backups import run as run_backup
+from builders.fake_node_restores import RestorableNodes
+from builders.fake_nodes import nodes_spec
 from builders.messages import mentions
 from builders.services import services_with
 from holdfast import node
@@ -92,29 +92,29 @@ def test_two_people_restore_a_cluster_from_their_phones() -> None:
     nodes = RestoredNodes(services)
     attach_transport(nodes)
     backup = run_backup(services).backup_id
-    nodes.dead = frozenset({"n1", "n2", "n3"})
+    nodes.etcd_down = frozenset({"n1", "n2", "n3"})
     services.notifier.outcomes.clear()
     with chat_site(services) as site:
-        assert site.types(ANNA, "Restore prod-1") == ""
+        assert site.type_command(ANNA, "Restore prod-1") == ""
         assert all(fact in site.message["text"] for fact in ("anna", "restore of prod-1", "2026-11-20 15:43 UTC"))
         ((run_id, payload),) = services.restore_executions.payloads.items()
         request = ChangeRequest.model_validate_json(payload)
         assert (request.backup, request.requested_by) == (backup, "slack:T0HOME/U0ANNA")
 
         run = plan_restore(site, nodes, run_id, request)
-        site.hears_all()
+        site.deliver_outcomes()
         assert "Nothing has been changed yet." in site.message["text"]
-        assert "access_denied" in site.approves(ANNA, "prod-1")
+        assert "access_denied" in site.approve(ANNA, "prod-1")
         work = execute_restore(site, run)
         site.on_sleep = lambda _: next(work, None)
-        assert site.approves(BEN, "Prod-1") == ""
+        assert site.approve(BEN, "Prod-1") == ""
 
-        site.hears_all()
+        site.deliver_outcomes()
         texts = [each["text"] for each in site.slack.history]
         assert any("steps are done" in text for text in texts)
         assert mentions(texts[-1], "restore", "prod-1", "succeeded", "were checked")
         assert len(site.slack.messages) == 1
-        assert site.slack.mentioned == []
+        assert site.slack.mentions == []
     assert services.leases.holder(CLUSTER) is None
     assert [(each.what, each.person) for each in services.runs.decisions(CLUSTER, run_id)] == [
         ("start", "anna"),

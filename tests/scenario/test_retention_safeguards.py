@@ -6,10 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from builders.history import BEGIN, entry, every, ids
+from builders.history import HISTORY_START, entry, every, ids
 from builders.machine import BackupMachine
 from builders.services import START, Clock, MemoryServices
-from builders.stored_history import CLUSTER, after_each_removal, keeping, store
+from builders.stored_history import CLUSTER, after_each_removal, services_with_backups, store
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
 from holdfast.engine.catalogue.catalog_index import rebuild_catalog
 from holdfast.engine.catalogue.holds import hold
@@ -45,11 +45,11 @@ def planned_removals(services: MemoryServices) -> list[str]:
 
 def test_bundles_are_kept_if_all_snapshots_are_gone() -> None:
     """The snapshots were deleted (a versioned bucket still has them), or the cluster file names another bucket."""
-    services = keeping(*days(9))
+    services = services_with_backups(*days(9))
     services.bucket = MemoryBucket(clock=services.clock)
     before = set(services.secrets.objects)
     assert current_plan(services).orphans == ()
-    store(services, [new := backup_entry(BEGIN + 30 * DAY)])
+    store(services, [new := backup_entry(HISTORY_START + 30 * DAY)])
     apply_plan(services)
     assert before <= set(services.secrets.objects)
     assert [finding.code for finding in current_plan(services).findings] == ["secrets_alone"]
@@ -57,15 +57,17 @@ def test_bundles_are_kept_if_all_snapshots_are_gone() -> None:
 
 
 def test_no_secrets_are_removed_without_a_verified_backup() -> None:
-    services = keeping(backup_entry(BEGIN, "sealed"), backup_entry(BEGIN + 2 * DAY, "sealed"))
-    services.secrets.put(bundle_key(CLUSTER, backup_entry(BEGIN + DAY).backup_id, "n1"), b"bundle")
+    services = services_with_backups(
+        backup_entry(HISTORY_START, "sealed"), backup_entry(HISTORY_START + 2 * DAY, "sealed")
+    )
+    services.secrets.put(bundle_key(CLUSTER, backup_entry(HISTORY_START + DAY).backup_id, "n1"), b"bundle")
     assert current_plan(services).orphans == ()
 
 
 def test_index_marks_a_backup_without_a_manifest_as_damaged_and_not_unsealed() -> None:
     """A versioned bucket may still have the manifest, and an unsealed backup would be removed immediately."""
     backups = days(6)
-    services = keeping(*backups, keep_last=6)
+    services = services_with_backups(*backups, keep_last=6)
     del services.bucket.objects[backup_key(CLUSTER, backups[4].backup_id, MANIFEST)]
     assert planned_removals(services) == []
     result = rebuild_catalog(services, CLUSTER)
@@ -80,7 +82,7 @@ def test_index_marks_a_backup_without_a_manifest_as_damaged_and_not_unsealed() -
 def test_backup_that_reappears_after_planning_is_kept() -> None:
     """An operator restores the versions that a delete marker hid."""
     backups = days(12)
-    services = keeping(*backups)
+    services = services_with_backups(*backups)
     objects = {key: body for key, body in services.bucket.objects.items() if f"/{backups[0].backup_id}/" in key}
     for key in objects:
         del services.bucket.objects[key]
@@ -93,7 +95,7 @@ def test_backup_that_reappears_after_planning_is_kept() -> None:
 
 def test_hold_placed_while_locks_are_checked_is_respected() -> None:
     backups = days(6)
-    services = keeping(*backups, keep_last=5)
+    services = services_with_backups(*backups, keep_last=5)
     verdict = current_plan(services).removals[0]
     lock_state = services.secrets.lock_state
 
@@ -115,14 +117,14 @@ def test_hold_placed_while_locks_are_checked_is_respected() -> None:
 def test_backup_that_the_catalogue_lists_as_sealed_is_not_mistaken_for_empty() -> None:
     """The function was killed after storing the verification but before cataloguing it, so no counts are known."""
     backups = days(6)
-    services = keeping(*backups, keep_last=6)
-    newest = backup_entry(BEGIN + 9 * DAY)
+    services = services_with_backups(*backups, keep_last=6)
+    newest = backup_entry(HISTORY_START + 9 * DAY)
     store(services, [newest])
     del services.bucket.objects[catalog_key(newest)]
     sealed = newest.model_copy(update={"state": "sealed", "live_keys": 0, "resources": ""})
     services.bucket.put(catalog_key(sealed), b"")
     # Enough uncatalogued backups to force a scan of all objects.
-    store(services, many := every(timedelta(minutes=1), 60, begin=BEGIN - 9 * DAY, cluster=CLUSTER))
+    store(services, many := every(timedelta(minutes=1), 60, start=HISTORY_START - 9 * DAY, cluster=CLUSTER))
     for each in many:
         del services.bucket.objects[catalog_key(each)]
     assert current_plan(services).findings == ()
@@ -132,7 +134,7 @@ def test_backup_that_the_catalogue_lists_as_sealed_is_not_mistaken_for_empty() -
 def test_backup_dated_in_the_future_does_not_hide_an_emptied_cluster(kind: str) -> None:
     healthy = [each.model_copy(update={"live_keys": 900_000}) for each in days(40)]
     ahead = backup_entry(START + 365 * DAY, kind=kind, live_keys=900_000)  # type: ignore[arg-type]
-    services = keeping(*healthy, ahead)
+    services = services_with_backups(*healthy, ahead)
     BackupMachine(services).execute(CLUSTER, START)
     assert len(list_backups(services.bucket, CLUSTER)) == 42
     assert [finding.level for finding in current_plan(services).findings] == ["refuse"] * 3
@@ -151,8 +153,8 @@ class SlowBucket(MemoryBucket):
 
 
 def test_retain_stops_before_the_function_times_out() -> None:
-    old = every(timedelta(hours=1), 90, begin=BEGIN, cluster=CLUSTER)
-    services = keeping(keep_last=3, keep_at_least=20)
+    old = every(timedelta(hours=1), 90, start=HISTORY_START, cluster=CLUSTER)
+    services = services_with_backups(keep_last=3, keep_at_least=20)
     services.bucket = SlowBucket(services.clock, timedelta(milliseconds=500))
     store(services, [each.model_copy(update={"raw_size": 0}) for each in old])
     began: dict[str, object] = {}
@@ -165,7 +167,7 @@ def test_retain_stops_before_the_function_times_out() -> None:
 
 
 def test_failure_after_verification_reports_that_the_backup_exists() -> None:
-    services = keeping()
+    services = services_with_backups()
 
     def deny_retain(phase: str) -> None:
         if phase == "Retain":
@@ -180,10 +182,15 @@ def test_failure_after_verification_reports_that_the_backup_exists() -> None:
 def test_many_old_locks_do_not_block_removal_of_newer_backups() -> None:
     """There are more locks than one run tries, as after the lock period is shortened and old locks outlast new ones."""
     old = every(
-        timedelta(minutes=1), MAX_REMOVALS * CANDIDATES_PER_REMOVAL + MAX_LOCK_CHECKS + 20, begin=BEGIN, cluster=CLUSTER
+        timedelta(minutes=1),
+        MAX_REMOVALS * CANDIDATES_PER_REMOVAL + MAX_LOCK_CHECKS + 20,
+        start=HISTORY_START,
+        cluster=CLUSTER,
     )
-    unlocked = every(timedelta(hours=1), 20, begin=BEGIN + 30 * DAY, cluster=CLUSTER)
-    services = keeping(*(each.model_copy(update={"raw_size": 0}) for each in (*old, *unlocked)), keep_last=3)
+    unlocked = every(timedelta(hours=1), 20, start=HISTORY_START + 30 * DAY, cluster=CLUSTER)
+    services = services_with_backups(
+        *(each.model_copy(update={"raw_size": 0}) for each in (*old, *unlocked)), keep_last=3
+    )
     for each in old:
         services.bucket.hold(backup_key(CLUSTER, each.backup_id, SNAPSHOT))
     BackupMachine(services).execute(CLUSTER, START)
@@ -192,7 +199,7 @@ def test_many_old_locks_do_not_block_removal_of_newer_backups() -> None:
 
 def test_verified_backup_counts_as_verified_even_if_catalogued_as_sealed() -> None:
     backups = days(12)
-    services = keeping(*backups, keep_last=12)
+    services = services_with_backups(*backups, keep_last=12)
     for each in backups[:2]:
         del services.bucket.objects[catalog_key(each)]
         services.bucket.put(catalog_key(each.model_copy(update={"state": "sealed"})), b"")
@@ -202,7 +209,7 @@ def test_verified_backup_counts_as_verified_even_if_catalogued_as_sealed() -> No
 
 def test_newest_backup_counts_towards_the_floor_even_if_catalogued_as_sealed() -> None:
     backups = days(6)
-    services = keeping(*backups, keep_last=3)
+    services = services_with_backups(*backups, keep_last=3)
     newest = backups[-1]
     del services.bucket.objects[catalog_key(newest)]
     services.bucket.put(catalog_key(newest.model_copy(update={"state": "sealed"})), b"")
@@ -211,7 +218,7 @@ def test_newest_backup_counts_towards_the_floor_even_if_catalogued_as_sealed() -
 
 def test_bucket_that_locks_every_object_does_not_fail_the_run() -> None:
     """Default retention also locks catalogue entries. Superseded entries are removed once their lock expires."""
-    services = keeping(keep_last=3)
+    services = services_with_backups(keep_last=3)
     put, until = services.bucket.put, services.clock() + 30 * DAY
 
     def put_and_lock(key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
@@ -230,7 +237,7 @@ def test_bucket_that_locks_every_object_does_not_fail_the_run() -> None:
 
 def test_large_floor_is_also_checked_before_each_removal() -> None:
     backups = days(MAX_SPOT_CHECKS + 20)
-    services = keeping(*backups, keep_last=1, keep_at_least=MAX_SPOT_CHECKS + 10)
+    services = services_with_backups(*backups, keep_last=1, keep_at_least=MAX_SPOT_CHECKS + 10)
     del services.bucket.objects[backup_key(CLUSTER, backups[-1].backup_id, SNAPSHOT)]
     assert planned_removals(services) == ids(backups[:9])
 

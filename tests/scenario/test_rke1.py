@@ -19,9 +19,9 @@ from builders.command_line import holdfast
 from builders.machine import BackupMachine
 from builders.node_services import CLUSTER
 from builders.pod_services import services_by_pod, through_rancher
-from builders.real_docker import PROGRAMS, why_no_docker
-from builders.restored import KEPT, MADE
-from builders.rke1_restored import RkeScene, rke_scene
+from builders.real_docker import PROGRAMS, docker_skip_reason
+from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX
+from builders.rke1_restore_scene import RkeScene, rke_scene
 from doubles.rke1.node import CONTAINERS, DATA, SSL, RkeCluster, new_hosts
 from doubles.rke1.rke import rke as run_rke
 from holdfast import node as scripts
@@ -37,7 +37,7 @@ ORIGINAL_CONTAINERS = dict.fromkeys(CONTAINERS, "true always:0")
 @pytest.fixture(scope="module", params=["a real Docker", "its double"])
 def rke(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RkeScene]:
     real = request.param == "a real Docker"
-    if real and (why := why_no_docker()):
+    if real and (why := docker_skip_reason()):
         pytest.skip(why)
     hosts, docker = (1, PROGRAMS) if real else (3, None)
     with rke_scene(tmp_path_factory.mktemp("rke1"), hosts, docker=docker) as made:
@@ -58,7 +58,7 @@ def test_a_backup_has_the_database_the_certificates_and_the_keys(rke: RkeScene) 
     }
     assert all(f"{SSL}/kube-ca.pem" in {each.path for each in bundle.certificates} for bundle in manifest.bundles)
     assert [path for node in rke.cluster.nodes for path in node.path(DATA).glob("holdfast-*")] == []
-    assert rke.services.unfinished() == []
+    assert rke.services.unfinished_uploads() == []
 
 
 def test_check_lists_the_members_and_reports_end_of_life(rke: RkeScene) -> None:
@@ -77,7 +77,7 @@ def test_hosts_with_destroyed_data_are_restored(rke: RkeScene) -> None:
     outcome = rke.restore()
     assert outcome.status == "succeeded", outcome.error
     assert rke.cluster.client().facts().cluster_id != before
-    assert (rke.counts(MADE), rke.counts(KEPT)) == ({0}, {3})
+    assert (rke.counts(ADDED_PREFIX), rke.counts(BACKED_UP_PREFIX)) == ({0}, {3})
     assert_containers_unchanged(rke)
 
 
@@ -106,7 +106,7 @@ def test_rancher_cluster_that_lost_all_hosts_is_restored_on_new_ones(
     with services_by_pod(rke.url, rke.cluster.nodes[:1], "rke1", through=through_rancher) as services:
         machine = BackupMachine(services, on_wait=lambda _seconds: time.sleep(0.2))
         made = machine.execute(CLUSTER, datetime.now(UTC))
-    assert (made.status, services.unfinished()) == ("succeeded", []), made.error
+    assert (made.status, services.unfinished_uploads()) == ("succeeded", []), made.error
     planned = holdfast("restore", "plan", CLUSTER, made.backup_id or "", "--new-hosts", services=services)
     _, fetch, _edit, copy, restore = (line.strip() for line in planned.stderr.splitlines()[1:])
 
@@ -128,4 +128,4 @@ def test_rancher_cluster_that_lost_all_hosts_is_restored_on_new_ones(
         run_rke(hosts, tmp_path, shlex.split(restore)[1:])
         cluster = RkeCluster(hosts, rke.cluster.tls, rke.cluster.state)
         cluster.wait_until_healthy()
-        assert {cluster.client().key_count(each, KEPT) for each in cluster.endpoints} == {3}
+        assert {cluster.client().key_count(each, BACKED_UP_PREFIX) for each in cluster.endpoints} == {3}

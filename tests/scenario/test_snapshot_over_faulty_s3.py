@@ -25,7 +25,7 @@ from holdfast.storage.s3 import S3Bucket
 def test_transient_fault_is_retried(s3_url: str, direct: Any, bucket: str, faults: list[HttpFault]) -> None:
     with fault_proxy(s3_url, faults) as proxy:
         sent = transfer(S3Bucket(client_of(proxy.url), bucket))
-    assert all(fault.met == fault.times for fault in faults)
+    assert all(fault.hits == fault.times for fault in faults)
     out = io.BytesIO()
     read_back(S3Bucket(direct, bucket), sent, out)
     assert out.getvalue() == VALID_SNAPSHOT

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup, rewrite_manifest
-from builders.doubled_nodes import DoubledNodes, nodes_spec
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.messages import mentions
-from builders.openshift_host import ANSWERS, openshift_host, survey_of
+from builders.openshift_host import OC_OUTPUTS, openshift_host, run_survey
 from builders.services import START, MemoryServices
+from builders.single_backup import CLUSTER, one_backup, only_backup, rewrite_manifest
 from holdfast.engine.backups import backup
 from holdfast.engine.backups.version_watch import last_backup, start_if_changed
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -30,7 +30,7 @@ OPERATORS = "clusteroperators"
 
 
 @dataclass
-class OpenShift(DoubledNodes):
+class OpenShift(FakeNodes):
     """One host. `answers` overrides the default responses of its API."""
 
     folder: Path = Path()
@@ -40,7 +40,7 @@ class OpenShift(DoubledNodes):
     def _survey(self, node: str) -> CommandResult:
         del node
         self.asked += 1
-        return survey_of(self.folder / f"ask-{self.asked}", self.folder / "root", answers=self.answers)
+        return run_survey(self.folder / f"ask-{self.asked}", self.folder / "root", outputs=self.answers)
 
 
 def version_row(version: str, progressing: str = "False") -> str:
@@ -136,7 +136,10 @@ def test_started_backup_continues_whatever_version_a_retry_sees(host: OpenShift,
         ({VERSION: version_row("4.18.11")}, "current version 4.18.11"),
         ({VERSION: version_row("4.18.12", "True")}, "upgrading to 4.18.12"),
         ({VERSION: None}, "no API server"),
-        ({OPERATORS: ANSWERS[OPERATORS].replace("etcd\tTrue\tFalse", "etcd\tTrue\tTrue")}, "[openshift_progressing]"),
+        (
+            {OPERATORS: OC_OUTPUTS[OPERATORS].replace("etcd\tTrue\tFalse", "etcd\tTrue\tTrue")},
+            "[openshift_progressing]",
+        ),
     ],
 )
 def test_check_skips_quietly_if_the_version_is_unchanged_or_the_cluster_is_not_ready(

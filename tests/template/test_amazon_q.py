@@ -5,8 +5,8 @@ from typing import cast
 import pytest
 
 from builders.amazon_q import aliases, command_line
-from builders.backed_up import one_backup
 from builders.changes import RUN, begin, wait_for_approval
+from builders.single_backup import one_backup
 from holdfast.engine.chat.channel import answer
 from holdfast.engine.services import Services
 from holdfast.models.access import AccessSpec

@@ -2,11 +2,11 @@
 
 from typing import cast
 
-from builders.backed_up import one_backup
 from builders.changes import RUN, begin, end, restore_plan, wait_for_approval
 from builders.chat_site import ANNA, BEN, CARL, DORA, PEOPLE, chat_site
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices
+from builders.single_backup import one_backup
 from holdfast.models.access import AccessSpec
 from template.handlers import USES, Watched
 
@@ -23,13 +23,13 @@ def test_worker_uses_exactly_the_listed_services() -> None:
         watched = Watched(services)
         site.services = cast("MemoryServices", watched)
         for text in ("", "backups prod-1", "backup prod-1", "restore prod-1 20261120T120000Z-r-1a2b3c", "run prod-1"):
-            site.types(ANNA, text)
-        site.types(ANNA, "drill prod-1")
-        site.hears(outcomes[-1])
-        site.presses(DORA, "steps")
-        site.approves(CARL, "prod-1", reason="nobody else is awake")
+            site.type_command(ANNA, text)
+        site.type_command(ANNA, "drill prod-1")
+        site.deliver_outcome(outcomes[-1])
+        site.press(DORA, "steps")
+        site.approve(CARL, "prod-1", reason="nobody else is awake")
         site.on_sleep = lambda _: end(services)
-        site.approves(BEN, "prod-1")
+        site.approve(BEN, "prod-1")
     assert len(services.restore_executions.payloads) == 2, "includes the restore that was requested in the chat"
     assert services.runs.get("prod-1", RUN).status == "succeeded"
     assert watched.used - {"clock", "chat_channel"} == USES["chat_worker"]

@@ -7,9 +7,9 @@ from typing import Any, cast
 
 import pytest
 
-from builders.doubled_nodes import nodes_spec
-from builders.doubled_restores import RestorableNodes
-from builders.doubled_runs import attach_transport, timed
+from builders.fake_node_backups import attach_transport, with_advancing_clock
+from builders.fake_node_restores import RestorableNodes
+from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from holdfast import node
@@ -105,11 +105,11 @@ def site() -> Site:
     services.clock.now = TAKEN
     nodes = NodesWithPods(services)
     attach_transport(nodes)
-    outcome = timed(BackupMachine(services)).execute(CLUSTER, TAKEN)
+    outcome = with_advancing_clock(BackupMachine(services)).execute(CLUSTER, TAKEN)
     assert outcome.backup_id == sample("console-restore")["backup"], outcome.error
     services.notifier.outcomes.clear()
     services.clock.now = BEGUN
-    nodes.dead = frozenset({"n2", "n3"})
+    nodes.etcd_down = frozenset({"n2", "n3"})
     return Site(services, nodes)
 
 

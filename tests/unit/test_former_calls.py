@@ -10,7 +10,18 @@ import pytest
 
 from builders import openshift_facts
 from builders.node_facts import survey as kubeadm_survey
-from builders.restore_shapes import KUBEADM, NOW, Shape, backup, facts, one_down, replacement, request, seen, spec
+from builders.restore_shapes import (
+    KUBEADM,
+    NOW,
+    Shape,
+    backup,
+    facts,
+    observed_cluster,
+    one_down,
+    replacement,
+    request,
+    spec,
+)
 from builders.services import services_with
 from holdfast.distributions import distribution_of
 from holdfast.errors import RefusedError
@@ -20,7 +31,7 @@ from holdfast.planning.runbooks.runbook import Buckets
 
 OPENSHIFT = distribution_of("openshift")
 SHAPE = Shape()
-CLUSTER, SEEN, LOST, BACKUP = spec(SHAPE), seen(SHAPE), one_down(SHAPE), backup(SHAPE)
+CLUSTER, SEEN, LOST, BACKUP = spec(SHAPE), observed_cluster(SHAPE), one_down(SHAPE), backup(SHAPE)
 RUN = {"run_id": "run-1", "emergency": None, "findings": (), "now": NOW}
 HOST = openshift_facts.openshift_survey(1)
 LAYOUT = openshift_facts.openshift_layout(1)

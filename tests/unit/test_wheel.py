@@ -74,7 +74,7 @@ from holdfast.local import template
 from holdfast.local.demo.workspace import prepare
 folder = prepare(print)
 paths = list(template.local_paths(template.read(folder.home.template), folder.home.root))
-print(folder.home.root, folder.data.stat().st_size, len(paths))
+print(folder.home.root, folder.sample_snapshot.stat().st_size, len(paths))
 """
     root, size, paths = run(installed / "python", "-c", code, cwd=tmp_path).split()
     assert Path(root).is_relative_to(tmp_path / ".cache" / "holdfast")

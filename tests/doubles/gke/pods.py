@@ -63,7 +63,7 @@ class Cluster:
         temporary.write_text(json.dumps(list(self.objects.values())))
         temporary.rename(OBJECTS)
 
-    def of(self, kind: str) -> list[Object]:
+    def of_kind(self, kind: str) -> list[Object]:
         return [each for (each_kind, _), each in sorted(self.objects.items()) if each_kind == kind]
 
     def put(self, value: Object) -> None:
@@ -79,9 +79,9 @@ class Cluster:
         if kind == "Pod":
             self._start(value)
 
-    def control(self) -> None:
+    def reconcile(self) -> None:
         """Start or stop pods until each workload has its desired number of replicas."""
-        for workload in (*self.of("StatefulSet"), *self.of("Deployment")):
+        for workload in (*self.of_kind("StatefulSet"), *self.of_kind("Deployment")):
             kind, name, replicas = workload["kind"], workload["metadata"]["name"], workload["spec"]["replicas"]
             owner = {"kind": kind, "name": name}
             if kind == "Deployment":
@@ -92,14 +92,14 @@ class Cluster:
             for number, pod in enumerate(names):
                 existing = self.objects.get(("Pod", pod))
                 if existing and number >= replicas:
-                    self.end(existing)
+                    self.delete_pod(existing)
                 elif not existing and number < replicas:
                     spec = json.loads(json.dumps(workload["spec"]["template"]["spec"]))
                     claims = [each["metadata"]["name"] for each in workload["spec"].get("volumeClaimTemplates", [])]
                     spec["volumes"] = [*spec["volumes"], *_claim_volumes(claims, pod)]
                     self.put({"kind": "Pod", "metadata": {"name": pod, "ownerReferences": [owner]}, "spec": spec})
 
-    def end(self, pod: Object) -> None:
+    def delete_pod(self, pod: Object) -> None:
         del self.objects["Pod", pod["metadata"]["name"]]
         pid = pod["status"]["pid"]
         try:
@@ -149,7 +149,7 @@ def _user(spec: Object) -> list[str]:
 def get(cluster: Cluster, options: argparse.Namespace) -> None:
     kinds, _, name = options.words[1].partition("/")
     name = name or "".join(options.words[2:3])
-    objects = [each for kind in kinds.split(",") for each in cluster.of(_KINDS[kind])]
+    objects = [each for kind in kinds.split(",") for each in cluster.of_kind(_KINDS[kind])]
     if name:
         objects = [each for each in objects if each["metadata"]["name"] == name]
         if not objects and options.ignore_not_found:
@@ -185,7 +185,7 @@ def create(cluster: Cluster, _options: argparse.Namespace) -> None:
 def delete(cluster: Cluster, options: argparse.Namespace) -> None:
     for name in options.words[2:]:
         if pod := cluster.objects.get(("Pod", name)):
-            cluster.end(pod)
+            cluster.delete_pod(pod)
             _print(f'pod "{name}" deleted')
         elif not options.ignore_not_found:
             raise KubectlError(f'Error from server (NotFound): pods "{name}" not found')
@@ -224,7 +224,7 @@ def kubectl(argv: list[str]) -> int:
         cluster = Cluster()
         _VERBS[options.words[0]](cluster, options)
         if options.words[0] != "get":
-            cluster.control()
+            cluster.reconcile()
             cluster.save()
     return 0
 

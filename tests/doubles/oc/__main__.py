@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 from doubles.oc import verbs
-from doubles.oc.adm import adm, help_of
+from doubles.oc.adm import adm, help_text
 from doubles.oc.arguments import parse
 from doubles.oc.client import Api
 from doubles.oc.failures import OcError
@@ -36,9 +36,9 @@ def main() -> int:
         if verb is None:
             raise OcError(f'Error: unknown command "{" ".join(options.words[:1])}" for "oc"')
         if options.help:
-            sys.stdout.write(help_of(options.words))
+            sys.stdout.write(help_text(options.words))
             return 0
-        verb(Api.of(options.kubeconfig, options.request_timeout or None), options)
+        verb(Api.from_kubeconfig(options.kubeconfig, options.request_timeout or None), options)
     except OcError as error:
         sys.stderr.write(f"{error}\n")
         return 1

@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from doubles.oc.arguments import kind_of
+from doubles.oc.arguments import resolve_kind
 from doubles.oc.client import Api, Object
-from doubles.oc.failures import OcError, RefusedError
+from doubles.oc.failures import ApiStatusError, OcError
 
 # The real oc polls every ten seconds, which would slow down the tests.
 _POLL_S = 0.5
@@ -27,7 +27,7 @@ def adm(api: Api, options: argparse.Namespace) -> None:
             raise OcError(f'error: unknown command "{" ".join(words)}" for "oc adm"')
 
 
-def help_of(words: list[str]) -> str:
+def help_text(words: list[str]) -> str:
     """Return the help of the deepest known command. An unknown subcommand gets its parent's help."""
     if words[:2] == ["adm", "wait-for-stable-cluster"]:
         options = "    --minimum-stable-period=5m0s\n    --timeout=1h0m0s\n"
@@ -38,7 +38,7 @@ def help_of(words: list[str]) -> str:
 
 
 def _decide(api: Api, name: str, verdict: str) -> None:
-    kind = kind_of("csr")
+    kind = resolve_kind("csr")
     condition, past_tense, verb = _VERDICTS[verdict]
     for _ in range(_MAX_ATTEMPTS):
         csr = api.get(kind, "", name)
@@ -50,7 +50,7 @@ def _decide(api: Api, name: str, verdict: str) -> None:
         try:
             api.replace(kind, "", csr, "approval")
             break
-        except RefusedError as error:
+        except ApiStatusError as error:
             if error.reason != "Conflict":
                 raise
     else:
@@ -86,7 +86,7 @@ def _wait_until_stable(api: Api, options: argparse.Namespace, clock: Callable[[]
 
 def _unstable_operators(api: Api) -> list[str]:
     try:
-        operators = api.items(kind_of("clusteroperator"))
+        operators = api.items(resolve_kind("clusteroperator"))
     except OcError as error:
         return [f"failed to list clusteroperators: {error}"]
     reasons_by_name = [(each["metadata"]["name"], _reasons(each)) for each in operators]

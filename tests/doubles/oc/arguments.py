@@ -42,12 +42,12 @@ def _parser() -> _Parser:
     parser.add_argument("--ignore-not-found", nargs="?", const="true", default="false")
     parser.add_argument("--wait", nargs="?", const="true", default="true")
     for name, default in (("--request-timeout", "0"), ("--timeout", "1h"), ("--minimum-stable-period", "5m")):
-        parser.add_argument(name, default=default, type=seconds)
+        parser.add_argument(name, default=default, type=parse_duration)
     parser.add_argument("words", nargs="*")
     return parser
 
 
-def seconds(text: str) -> float:
+def parse_duration(text: str) -> float:
     """Parse a Go duration such as 15s, 1m30s or 0."""
     parts = re.findall(r"(\d+(?:\.\d+)?)(ms|[hms]|$)", text)
     if "".join(number + unit for number, unit in parts) != text or not text:
@@ -55,21 +55,21 @@ def seconds(text: str) -> float:
     return sum(float(number) * _UNITS[unit] for number, unit in parts)
 
 
-def kind_of(word: str) -> Kind:
-    kind = kind_by_name(word)
+def resolve_kind(name: str) -> Kind:
+    kind = kind_by_name(name)
     if kind is None:
-        raise OcError(f'error: the server doesn\'t have a resource type "{word}"')
+        raise OcError(f'error: the server doesn\'t have a resource type "{name}"')
     return kind
 
 
-def subject(words: list[str]) -> tuple[Kind, list[str]]:
+def parse_resources(words: list[str]) -> tuple[Kind, list[str]]:
     """Parse `etcd cluster`, `etcd/cluster` or `secret a b` into a kind and names. No names means all objects."""
     if not words:
         raise OcError("error: You must specify the type of resource to get.")
     if "/" not in words[0]:
-        return kind_of(words[0]), words[1:]
+        return resolve_kind(words[0]), words[1:]
     pairs = [each.partition("/") for each in words]
-    kinds = {kind_of(kind) for kind, _, _ in pairs}
+    kinds = {resolve_kind(kind) for kind, _, _ in pairs}
     if len(kinds) > 1 or not all(name for _, _, name in pairs):
         raise OcError("error: this stand-in takes one kind at a time")
     return kinds.pop(), [name for _, _, name in pairs]

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from typing import Any, Self
 from urllib.parse import urlencode
 
-from doubles.oc.failures import RefusedError, UnreachableError
-from doubles.oc.kubeconfig import Access, access_of
+from doubles.oc.failures import ApiStatusError, UnreachableError
+from doubles.oc.kubeconfig import Access, load_kubeconfig
 from holdfast.local.machines.apiserver.kinds import Kind
 
 type Object = dict[str, Any]
 
-MERGE = "application/merge-patch+json"
+MERGE_PATCH = "application/merge-patch+json"
 _JSON = "application/json"
 _PAGE_SIZE = 500
 
@@ -34,10 +34,10 @@ class Api:
             each.close()
 
     @classmethod
-    def of(cls, kubeconfig: str, timeout_s: float | None = None) -> Self:
-        return cls(access_of(kubeconfig), timeout_s)
+    def from_kubeconfig(cls, kubeconfig: str, timeout_s: float | None = None) -> Self:
+        return cls(load_kubeconfig(kubeconfig), timeout_s)
 
-    def acting_as(self, user: str, *groups: str) -> "Api":
+    def impersonate(self, user: str, *groups: str) -> "Api":
         """Return a client that impersonates `user`. Only an administrator may do this."""
         headers = [("Impersonate-User", user), *(("Impersonate-Group", each) for each in groups)]
         return Api(self._access, self._timeout_s, tuple(headers))
@@ -66,7 +66,7 @@ class Api:
         return self._request_json("PUT", kind.path(namespace, value["metadata"]["name"], subresource), value)
 
     def patch(self, kind: Kind, namespace: str, name: str, patch: Object, subresource: str = "") -> Object:
-        return self._request_json("PATCH", kind.path(namespace, name, subresource), patch, MERGE)
+        return self._request_json("PATCH", kind.path(namespace, name, subresource), patch, MERGE_PATCH)
 
     def delete(self, kind: Kind, namespace: str, name: str) -> Object:
         return self._request_json("DELETE", kind.path(namespace, name), {"propagationPolicy": "Background"})
@@ -110,7 +110,7 @@ class Api:
         connection = cached or self._connection(self._timeout_s)
         try:
             content = self._request(connection, method, path, body, headers).read()
-        except RefusedError:
+        except ApiStatusError:
             self._connections[thread_id] = connection
             raise
         except UnreachableError as error:
@@ -173,13 +173,13 @@ def _describe_error(error: Exception, address: str) -> str:
             return str(error)
 
 
-def _parse_error(status: int, body: bytes) -> RefusedError:
+def _parse_error(status: int, body: bytes) -> ApiStatusError:
     try:
         fields = dict(json.loads(body))
-        return RefusedError(status, fields.get("reason", ""), str(fields["message"]))
+        return ApiStatusError(status, fields.get("reason", ""), str(fields["message"]))
     except (ValueError, KeyError, TypeError):
         if status == http.HTTPStatus.NOT_FOUND:
-            return RefusedError(status, "NotFound", "the server could not find the requested resource")
+            return ApiStatusError(status, "NotFound", "the server could not find the requested resource")
         text = body.decode(errors="replace").strip()
         message = f"an error on the server ({json.dumps(text)}) has prevented the request from succeeding"
-        return RefusedError(status, "InternalError", message)
+        return ApiStatusError(status, "InternalError", message)

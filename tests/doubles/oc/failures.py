@@ -5,7 +5,7 @@ class OcError(Exception):
     """A failure whose message is the complete line to print."""
 
 
-class RefusedError(OcError):
+class ApiStatusError(OcError):
     """The API server rejected the request. `reason` comes from its Status ("NotFound"), or is "" without one."""
 
     def __init__(self, status: int, reason: str, message: str) -> None:

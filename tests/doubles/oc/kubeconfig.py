@@ -22,7 +22,7 @@ class Access:
     token: str = ""
 
 
-def access_of(path: str) -> Access:
+def load_kubeconfig(path: str) -> Access:
     """Read the kubeconfig. Raises OcError with oc's message if the file does not exist."""
     file = Path(path or os.environ.get("KUBECONFIG", "") or "~/.kube/config").expanduser()
     try:

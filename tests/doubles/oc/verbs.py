@@ -7,9 +7,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-from doubles.oc.arguments import kind_of, subject
+from doubles.oc.arguments import parse_resources, resolve_kind
 from doubles.oc.client import Api, Object
-from doubles.oc.failures import OcError, RefusedError
+from doubles.oc.failures import ApiStatusError, OcError
 from doubles.oc.printing import as_json, as_list, as_name, as_table
 from holdfast.local.machines.apiserver.kinds import Kind
 from holdfast.local.machines.jsonpath import TemplateError, render
@@ -22,7 +22,7 @@ def get(api: Api, options: argparse.Namespace) -> None:
     if options.raw:
         _print(api.raw(options.raw))
         return
-    kind, names = subject(options.words[1:])
+    kind, names = parse_resources(options.words[1:])
     namespace = _namespace(kind, options)
     if names and (options.selector or options.all_namespaces):
         raise OcError(
@@ -71,12 +71,12 @@ def _get_objects(
     for name in names:
         try:
             values.append(api.get(kind, namespace, name))
-        except RefusedError as error:
+        except ApiStatusError as error:
             errors += _unless_ignored(error, options)
     return values, errors
 
 
-def _unless_ignored(error: RefusedError, options: argparse.Namespace) -> list[OcError]:
+def _unless_ignored(error: ApiStatusError, options: argparse.Namespace) -> list[OcError]:
     return [] if error.reason == "NotFound" and options.ignore_not_found == "true" else [error]
 
 
@@ -86,7 +86,7 @@ def _print_table(api: Api, kind: Kind, namespace: str, names: list[str], options
     for name in names or [""]:
         try:
             tables += api.table(kind, namespace, name, labels=options.selector, fields=options.field_selector)
-        except RefusedError as error:
+        except ApiStatusError as error:
             errors += _unless_ignored(error, options)
     if not any(each.get("rows") for each in tables):
         if not names and not errors and options.ignore_not_found != "true":
@@ -99,7 +99,7 @@ def _print_table(api: Api, kind: Kind, namespace: str, names: list[str], options
 
 
 def patch(api: Api, options: argparse.Namespace) -> None:
-    kind, names = subject(options.words[1:])
+    kind, names = parse_resources(options.words[1:])
     if options.type != "merge":
         raise OcError("error: this stand-in patches with --type=merge only")
     try:
@@ -116,7 +116,7 @@ def patch(api: Api, options: argparse.Namespace) -> None:
 
 def delete(api: Api, options: argparse.Namespace) -> None:
     """Delete objects and wait until they are gone. An object with finalizers stays until they are removed."""
-    kind, names = subject(options.words[1:])
+    kind, names = parse_resources(options.words[1:])
     namespace = _namespace(kind, options)
     if not names:
         if not (options.selector or options.all):
@@ -130,7 +130,7 @@ def delete(api: Api, options: argparse.Namespace) -> None:
         try:
             uid = api.get(kind, namespace, name)["metadata"].get("uid")
             api.delete(kind, namespace, name)
-        except RefusedError as error:
+        except ApiStatusError as error:
             errors += _unless_ignored(error, options)
             continue
         _print(f'{kind.kubectl_prefix} "{name}" deleted\n')
@@ -151,7 +151,7 @@ def _wait_until_gone(api: Api, kind: Kind, namespace: str, deleted: list[tuple[s
 def _uid(api: Api, kind: Kind, namespace: str, name: str) -> Any:
     try:
         return api.get(kind, namespace, name)["metadata"].get("uid")
-    except RefusedError as error:
+    except ApiStatusError as error:
         if error.reason != "NotFound":
             raise
         return object()
@@ -170,7 +170,7 @@ def apply(api: Api, options: argparse.Namespace) -> None:
         }
         try:
             before = api.get(kind, namespace, name)
-        except RefusedError as error:
+        except ApiStatusError as error:
             if error.reason != "NotFound":
                 raise
             api.create(kind, namespace, annotated)
@@ -210,7 +210,7 @@ def _read_objects(options: argparse.Namespace) -> list[Object]:
 
 def _kind_and_namespace(value: Object, options: argparse.Namespace) -> tuple[Kind, str]:
     group, _, version = str(value.get("apiVersion", "")).rpartition("/")
-    kind = kind_of(f"{value.get('kind', '')}.{version}.{group}" if group else str(value.get("kind", "")))
+    kind = resolve_kind(f"{value.get('kind', '')}.{version}.{group}" if group else str(value.get("kind", "")))
     declared = value.get("metadata", {}).get("namespace", "")
     if options.namespace and declared and declared != options.namespace:
         raise OcError(

@@ -1,6 +1,6 @@
 """Sign approved kubelet CSRs.
 
-Like a cluster with a Machine API, it also approves its machines' requests automatically while Knobs.approves is set.
+Like a cluster with a Machine API, it also approves its machines' requests automatically while Knobs.auto_approve is set.
 """
 
 import base64
@@ -14,7 +14,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from doubles.oc.client import Api
 from doubles.openshift.layout import Signers
 from doubles.openshift.operator_support import Knobs
-from doubles.openshift.seed import Object, condition, named
+from doubles.openshift.seed import Object, condition, require_kind
 
 _USAGES = {"client auth": ExtendedKeyUsageOID.CLIENT_AUTH, "server auth": ExtendedKeyUsageOID.SERVER_AUTH}
 
@@ -24,10 +24,10 @@ class CertificateSigner:
         self.signers, self.knobs = signers, knobs
 
     def sync(self, api: Api) -> None:
-        kind = named("csr")
+        kind = require_kind("csr")
         for csr in api.items(kind):
             decisions = {each["type"] for each in csr.get("status", {}).get("conditions") or []}
-            if not decisions and self.knobs.approves:
+            if not decisions and self.knobs.auto_approve:
                 approval = condition("Approved", "True", "NodeCSRApprove", "approved by the simulated machine approver")
                 csr["status"] = {"conditions": [approval]}
                 api.replace(kind, "", csr, "approval")

@@ -12,17 +12,17 @@ from pathlib import Path
 from typing import Any
 
 from doubles.openshift.layout import (
-    LOCALHOST,
+    LOCALHOST_KUBECONFIG,
     Release,
     Signers,
     certificates,
     etcd_secrets,
-    revision,
-    unrevisioned,
+    revision_files,
+    unrevisioned_files,
 )
 from doubles.openshift.machine import OpenShiftMachine
 from doubles.openshift.pods import COMPONENTS, DATA, Host
-from doubles.openshift.seed import FIRST_REVISION, seeded
+from doubles.openshift.seed import FIRST_REVISION, seed_entries
 from holdfast.errors import HoldfastError
 from holdfast.etcd.base import EtcdDeadlines
 from holdfast.etcd.client import GrpcEtcdCluster
@@ -50,7 +50,7 @@ class OpenShiftCluster:
     folder: Path
     public_key: str
     options: dict[str, Any] = field(default_factory=dict)
-    installed: int = 0
+    hosts_created: int = 0
 
     @property
     def hosts(self) -> tuple[Host, ...]:
@@ -74,22 +74,22 @@ class OpenShiftCluster:
 
     def install(self, node: OpenShiftMachine, component: str, number: int, reason: str = "") -> None:
         """Install one revision on a host as the operator's installer does: resources first, then the manifest."""
-        files, manifest = revision(self.release, self.signers, component, number, node.host, self.hosts, reason)
+        files, manifest = revision_files(self.release, self.signers, component, number, node.host, self.hosts, reason)
         if component == "etcd":
             files |= certificates(self.release, self.signers, self.secrets)
-        if component == "kube-apiserver" and not node.path(LOCALHOST).exists():
-            files |= unrevisioned(self.signers, node.host)
+        if component == "kube-apiserver" and not node.path(LOCALHOST_KUBECONFIG).exists():
+            files |= unrevisioned_files(self.signers, node.host)
         node.hosts = self.hosts
         node.put(files)
         if component == "etcd":
             node.install_scripts()
         node.write_manifest(component, manifest)
 
-    def grow(self) -> str:
+    def add_host(self) -> str:
         """Boot a freshly installed host and return its name, which is never reused."""
         network = self.hosts[0].address.rpartition(".")[0]
-        (host,) = new_hosts(1, network=network, first=self.installed)
-        self.installed += 1
+        (host,) = new_hosts(1, network=network, first=self.hosts_created)
+        self.hosts_created += 1
         hosts = (*self.hosts, host)
         machine = OpenShiftMachine(
             self.folder, host, hosts, self.release, self.signers, self.public_key, joined=False, **self.options
@@ -98,7 +98,7 @@ class OpenShiftCluster:
         self.nodes = (*self.nodes, machine)
         return host.name
 
-    def drop(self, name: str) -> None:
+    def remove_host(self, name: str) -> None:
         """Remove the named host permanently, if it exists."""
         for node in self.nodes:
             if node.name == name:
@@ -165,7 +165,7 @@ def openshift_machines(
         for node in nodes:
             node.wait_until_up()
         cluster.wait_until_healthy()
-        objects = seeded(version, hosts, secrets, platform=platform, age=age, encrypted=encryption is not None)
+        objects = seed_entries(version, hosts, secrets, platform=platform, age=age, encrypted=encryption is not None)
         cluster.writer().put_many(objects)
         yield cluster
 

@@ -7,7 +7,7 @@ Scripts call it often, so it avoids slow imports: json and re are imported only 
 import os
 import sys
 
-from doubles.openshift.processes import PATH, running
+from doubles.openshift.processes import PATH, is_alive
 
 _UNREACHABLE = (
     "connect: connect endpoint 'unix:///var/run/crio/crio.sock', make sure you are running as root and the endpoint "
@@ -32,7 +32,7 @@ class Container:
     def __init__(self, line: str) -> None:
         self.id, self.name, self.pod, self.namespace, self.uid, self.attempt, pid, self.image = line.split("\t")
         self.pid = int(pid)
-        self.runs = running(self.pid)
+        self.is_running = is_alive(self.pid)
 
     @property
     def labels(self) -> dict[str, str]:
@@ -58,7 +58,7 @@ def containers() -> list[Container]:
     return found
 
 
-def options(arguments: list[str]) -> tuple[Options, list[str]]:
+def parse_options(arguments: list[str]) -> tuple[Options, list[str]]:
     """Return the options, keyed by the long or short name that was given, and the remaining arguments."""
     parsed: Options = {}
     while arguments and arguments[0].startswith("-"):
@@ -84,24 +84,24 @@ def matches(pattern: str, text: str) -> bool:
     return re.search(pattern, text) is not None
 
 
-def select(given: Options, *, include_exited: bool) -> list[Container]:
+def select(flags: Options, *, include_exited: bool) -> list[Container]:
     """Return the containers that match all name, label and namespace filters."""
-    wanted = [each.partition("=")[::2] for each in given.get("--label", [])]
-    selected = [each for each in containers() if include_exited or each.runs]
-    selected = [each for each in selected if all(matches(name, each.name) for name in given.get("--name", []))]
+    wanted = [each.partition("=")[::2] for each in flags.get("--label", [])]
+    selected = [each for each in containers() if include_exited or each.is_running]
+    selected = [each for each in selected if all(matches(name, each.name) for name in flags.get("--name", []))]
     selected = [each for each in selected if all(each.labels.get(key) == value for key, value in wanted)]
-    return [each for each in selected if all(matches(name, each.namespace) for name in given.get("--namespace", []))]
+    return [each for each in selected if all(matches(name, each.namespace) for name in flags.get("--namespace", []))]
 
 
-def quiet(given: Options) -> bool:
-    return bool({"-q", "--quiet"} & given.keys())
+def is_quiet(flags: Options) -> bool:
+    return bool({"-q", "--quiet"} & flags.keys())
 
 
 def ps(arguments: list[str]) -> None:
-    flags, _ = options(arguments)
+    flags, _ = parse_options(arguments)
     include_exited = bool({"-a", "--all"} & flags.keys()) or "Exited" in flags.get("--state", [])
     selected = select(flags, include_exited=include_exited)
-    if quiet(flags):
+    if is_quiet(flags):
         sys.stdout.write("".join(f"{each.id}\n" for each in selected))
     elif "json" in flags.get("-o", []) + flags.get("--output", []):
         sys.stdout.write(_json({"containers": [_details(each) for each in selected]}))
@@ -111,7 +111,7 @@ def ps(arguments: list[str]) -> None:
 
 
 def _row(container: Container) -> tuple[str, ...]:
-    state = "Running" if container.runs else "Exited"
+    state = "Running" if container.is_running else "Exited"
     return (
         container.id[:13],
         container.image[-20:],
@@ -125,7 +125,7 @@ def _row(container: Container) -> tuple[str, ...]:
 
 
 def _details(container: Container) -> dict[str, object]:
-    state = "CONTAINER_RUNNING" if container.runs else "CONTAINER_EXITED"
+    state = "CONTAINER_RUNNING" if container.is_running else "CONTAINER_EXITED"
     metadata = {"name": container.name, "attempt": int(container.attempt)}
     return {
         "id": container.id,
@@ -143,11 +143,11 @@ def _json(value: object) -> str:
 
 
 def pods(arguments: list[str]) -> None:
-    flags, _ = options(arguments)
+    flags, _ = parse_options(arguments)
     names = flags.pop("--name", [])
     one_per_pod = {each.uid: each for each in select(flags, include_exited=False)}.values()
     shown = [each for each in one_per_pod if all(matches(name, each.pod) for name in names)]
-    if quiet(flags):
+    if is_quiet(flags):
         sys.stdout.write("".join(f"{each.uid}\n" for each in shown))
     else:
         rows = [(each.uid[:13], "2 minutes ago", "Ready", each.pod, each.namespace, "0") for each in shown]
@@ -159,17 +159,17 @@ def _table(rows: list[tuple[str, ...]]) -> None:
         sys.stdout.write("  ".join(f"{cell:<20}" for cell in row).rstrip() + "\n")
 
 
-def named(wanted: str, *, action: str) -> Container:
-    found = [each for each in containers() if each.id.startswith(wanted)]
+def find_container(id_prefix: str, *, action: str) -> Container:
+    found = [each for each in containers() if each.id.startswith(id_prefix)]
     if not found:
-        fatal(f'{action}: rpc error: code = NotFound desc = could not find container \\"{wanted}\\"')
+        fatal(f'{action}: rpc error: code = NotFound desc = could not find container \\"{id_prefix}\\"')
     return found[0]
 
 
 def execute(arguments: list[str]) -> None:
-    _, (container_id, *argv) = options(arguments)
-    container = named(container_id, action="execing command in container")
-    if not container.runs:
+    _, (container_id, *argv) = parse_options(arguments)
+    container = find_container(container_id, action="execing command in container")
+    if not container.is_running:
         fatal("execing command in container: container is not running")
     if _fault() == "silent":
         return
@@ -182,21 +182,21 @@ def execute(arguments: list[str]) -> None:
 
 
 def images(arguments: list[str]) -> None:
-    options(arguments)
+    parse_options(arguments)
     with open("/var/lib/images") as file:
         rows = [tuple(line.rpartition("@")[::2]) for line in file.read().split()]
     _table([("IMAGE", "IMAGE ID"), *rows])
 
 
 def inspect(arguments: list[str]) -> None:
-    _, (container_id, *_) = options(arguments)
-    container = named(container_id, action="getting the status of the container")
+    _, (container_id, *_) = parse_options(arguments)
+    container = find_container(container_id, action="getting the status of the container")
     sys.stdout.write(_json({"status": _details(container), "info": {"pid": container.pid}}))
 
 
 def logs(arguments: list[str]) -> None:
-    _, (container_id, *_) = options(arguments)
-    container = named(container_id, action="getting the logs of the container")
+    _, (container_id, *_) = parse_options(arguments)
+    container = find_container(container_id, action="getting the logs of the container")
     with open(
         f"/var/log/containers/{container.pod}_{container.namespace}_{container.name}.log", errors="replace"
     ) as file:

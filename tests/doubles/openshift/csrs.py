@@ -20,18 +20,18 @@ _POLL_S = 0.3
 _TIMEOUT_S = 1.0
 
 
-def certify(api: Api, node: str, address: str, path: Path) -> None:
+def obtain_certificate(api: Api, node: str, address: str, path: Path) -> None:
     """Submit a CSR unless one is pending, and store the certificate once it is signed, in this call or a later one."""
     PKI.mkdir(parents=True, exist_ok=True)
     key, name_file = path.with_suffix(".key"), path.with_suffix(".csr-name")
     if not key.exists():
         new_key(key)
     if name_file.exists():
-        status, csr = api.ask("GET", f"{_REQUESTS}/{name_file.read_text()}")
+        status, csr = api.request("GET", f"{_REQUESTS}/{name_file.read_text()}")
         if status == 404:  # a restore has removed the request
             name_file.unlink()
     if not name_file.exists():
-        status, csr = api.ask("POST", _REQUESTS, request(node, address, key, serving=path == SERVING))
+        status, csr = api.request("POST", _REQUESTS, build_csr(node, address, key, serving=path == SERVING))
         if status != 201:
             return
         name_file.write_text(csr["metadata"]["name"])
@@ -40,7 +40,7 @@ def certify(api: Api, node: str, address: str, path: Path) -> None:
         if time.monotonic() > deadline:
             return
         time.sleep(_POLL_S)
-        _, csr = api.ask("GET", f"{_REQUESTS}/{name_file.read_text()}")
+        _, csr = api.request("GET", f"{_REQUESTS}/{name_file.read_text()}")
     path.with_suffix(".new").write_text(base64.b64decode(signed).decode() + key.read_text())
     path.with_suffix(".new").rename(path)
     name_file.unlink()
@@ -51,7 +51,7 @@ def new_key(path: Path) -> Path:
     return path
 
 
-def request(node: str, address: str, key: Path, *, serving: bool) -> dict[str, Any]:
+def build_csr(node: str, address: str, key: Path, *, serving: bool) -> dict[str, Any]:
     arguments = ["req", "-new", "-key", str(key), "-subj", f"/O=system:nodes/CN=system:node:{node}"]
     arguments += ["-addext", f"subjectAltName=DNS:{node},IP:{address}"] if serving else []
     pem = _openssl(*arguments)

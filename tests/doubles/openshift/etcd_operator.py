@@ -11,16 +11,16 @@ import subprocess
 from doubles.oc.client import Api
 from doubles.openshift.cluster import OpenShiftCluster
 from doubles.openshift.layout import etcd_secrets
-from doubles.openshift.operator_support import Knobs, ensure, files_of, masters, set_status
-from doubles.openshift.seed import Object, condition, named, secret
+from doubles.openshift.operator_support import Knobs, ensure, master_readiness, set_status, write_files
+from doubles.openshift.seed import Object, condition, require_kind, secret
 from doubles.openshift.static_pods import StaticPodOperator, digest
-from doubles.openshift.vendor import minor
+from doubles.openshift.vendor import major_minor
 from holdfast.errors import HoldfastError
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.etcd import EtcdFacts
 
-OVERRIDE = "useUnsupportedUnsafeNonHANonProductionUnstableEtcd"
-SAFE_VOTERS = 3
+QUORUM_GUARD_OVERRIDE = "useUnsupportedUnsafeNonHANonProductionUnstableEtcd"
+MIN_SAFE_VOTERS = 3
 
 
 class EtcdOperator(StaticPodOperator):
@@ -28,9 +28,9 @@ class EtcdOperator(StaticPodOperator):
         super().__init__("etcd", cluster, knobs)
         client_pair = cluster.signers.etcd.issue_client("etcd-operator")
         texts = {"ca": cluster.signers.etcd.certificate, "cert": client_pair.certificate, "key": client_pair.key}
-        paths = files_of(cluster.folder / "operator", texts)
+        paths = write_files(cluster.folder / "operator", texts)
         self._flags = ["--cacert", paths["ca"], "--cert", paths["cert"], "--key", paths["key"]]
-        self._highly_available = len(cluster.nodes) >= SAFE_VOTERS
+        self._highly_available = len(cluster.nodes) >= MIN_SAFE_VOTERS
         self._facts: EtcdFacts | None = None
 
     def reconcile(self, api: Api, value: Object) -> bool:
@@ -47,7 +47,7 @@ class EtcdOperator(StaticPodOperator):
         known = [node.host for node in self.cluster.nodes if node.name in nodes]
         inputs["hosts"] = " ".join(f"{host.name}={host.address}" for host in known)
         inputs["certificates"] = digest(sorted((name, pair.certificate) for name, pair in self.cluster.secrets.items()))
-        if minor(self.cluster.release.version) >= (4, 10):
+        if major_minor(self.cluster.release.version) >= (4, 10):
             # A revision copies the ConfigMap etcd-endpoints, whose keys are the member ids. A restored member has a new
             # id, so even a single host gets a new revision.
             members = self._facts.members if self._facts else ()
@@ -56,16 +56,16 @@ class EtcdOperator(StaticPodOperator):
             )
         return inputs
 
-    def blocked(self, api: Api, value: Object) -> str:  # noqa: ARG002
-        if minor(self.cluster.release.version) < (4, 10) or not self._highly_available:
+    def blocked_reason(self, api: Api, value: Object) -> str:  # noqa: ARG002
+        if major_minor(self.cluster.release.version) < (4, 10) or not self._highly_available:
             return ""
         overrides = (value.get("spec") or {}).get("unsupportedConfigOverrides") or {}
         healthy = len(self._healthy())
-        if healthy >= SAFE_VOTERS or overrides.get(OVERRIDE):
+        if healthy >= MIN_SAFE_VOTERS or overrides.get(QUORUM_GUARD_OVERRIDE):
             return ""
         return f"EtcdQuorumController: {healthy} healthy voters are too few to roll out a revision safely"
 
-    def done(self, name: str) -> bool:
+    def is_healthy_on(self, name: str) -> bool:
         return self.cluster.node(name).host.peer_url in self._voters() and name in self._healthy()
 
     def _fetch_facts(self) -> EtcdFacts | None:
@@ -88,7 +88,7 @@ class EtcdOperator(StaticPodOperator):
 
     def _issue_certificates(self, api: Api) -> None:
         """Recreate missing Secrets with new certificates."""
-        existing = {each["metadata"]["name"] for each in api.items(named("secret"), "openshift-etcd")}
+        existing = {each["metadata"]["name"] for each in api.items(require_kind("secret"), "openshift-etcd")}
         for node in self.cluster.nodes:
             node_secrets = {name for name in self.cluster.secrets if name.endswith(f"-{node.name}")}
             if node_secrets and node_secrets <= existing:
@@ -96,7 +96,7 @@ class EtcdOperator(StaticPodOperator):
             for name, pair in etcd_secrets(self.cluster.signers, node.host).items():
                 if name not in existing:
                     self.cluster.secrets[name] = pair
-                    ensure(api, named("secret"), "openshift-etcd", secret(name, pair))
+                    ensure(api, require_kind("secret"), "openshift-etcd", secret(name, pair))
 
     def _scale(self, api: Api, facts: EtcdFacts) -> None:
         known = {url for each in facts.members for url in each.peer_urls}
@@ -104,7 +104,7 @@ class EtcdOperator(StaticPodOperator):
             with contextlib.suppress(subprocess.SubprocessError):  # it has not caught up
                 self._etcdctl("member", "promote", learner.member_id)
             return
-        ready = masters(api)
+        ready = master_readiness(api)
         for node in self.cluster.nodes:
             if node.host.peer_url not in known and ready.get(node.name) and self._is_waiting(node.name):
                 with contextlib.suppress(subprocess.SubprocessError):  # another member is down

@@ -26,11 +26,11 @@ from doubles.openshift import runtime
 from doubles.openshift.reporter import Reporter
 from doubles.openshift.runtime import KNOBS, Container
 
-STATIC = Path("/etc/kubernetes/manifests")
+STATIC_PODS = Path("/etc/kubernetes/manifests")
 API_PODS = Path("/etc/kubernetes/pods-of-the-api")
 PODS = Path("/run/kubelet/pods")
 POLL_S, GRACE_S, BACK_OFF_S = 0.25, 0.5, 1.0
-IMMEDIATE_RESTARTS = 3
+MAX_IMMEDIATE_RESTARTS = 3
 
 
 @dataclass
@@ -40,19 +40,19 @@ class Pod:
     file: str
     stamp: tuple[int, int]
     uid: str
-    text: dict[str, Any]
-    tried: dict[str, float] = field(default_factory=dict)
+    manifest: dict[str, Any]
+    last_started: dict[str, float] = field(default_factory=dict)
 
     @property
     def namespace(self) -> str:
-        return str(self.text["metadata"].get("namespace", "default"))
+        return str(self.manifest["metadata"].get("namespace", "default"))
 
     def name(self, node: str) -> str:
-        base_name = str(self.text["metadata"]["name"])
-        return f"{base_name}-{node}" if Path(self.file).parent == STATIC else base_name
+        base_name = str(self.manifest["metadata"]["name"])
+        return f"{base_name}-{node}" if Path(self.file).parent == STATIC_PODS else base_name
 
     def container(self, number: int, attempt: int, node: str) -> Container:
-        spec = self.text["spec"]
+        spec = self.manifest["spec"]
         container_spec = spec["containers"][number]
         paths = {each["name"]: each["hostPath"]["path"] for each in spec.get("volumes", []) if "hostPath" in each}
         env = {each["name"]: str(each.get("value", "")) for each in container_spec.get("env", [])}
@@ -85,7 +85,7 @@ class Kubelet:
             if file not in self.pods and (pod := _read_manifest(file, stamp)):
                 self.pods[file] = pod
                 (PODS / f"{pod.uid}.json").write_text(
-                    json.dumps({"file": file, "stamp": stamp, "uid": pod.uid, "text": pod.text})
+                    json.dumps({"file": file, "stamp": stamp, "uid": pod.uid, "text": pod.manifest})
                 )
         for pid in [pid for pid, child in self._children.items() if child.poll() is not None]:
             del self._children[pid]
@@ -97,23 +97,23 @@ class Kubelet:
     def _ensure_running(self, pod: Pod, containers: list[Container]) -> bool:
         """Start the pod's containers that are not running, and return whether any was started."""
         any_started = False
-        for number, spec in enumerate(pod.text["spec"]["containers"]):
+        for number, spec in enumerate(pod.manifest["spec"]["containers"]):
             previous = next((each for each in containers if each.name == spec["name"]), None)
-            if previous and previous.runs:
+            if previous and previous.is_running:
                 continue
             attempt = previous.attempt + 1 if previous else 0
-            elapsed = time.monotonic() - pod.tried.get(spec["name"], 0.0)
-            if attempt > IMMEDIATE_RESTARTS and elapsed < BACK_OFF_S:
+            elapsed = time.monotonic() - pod.last_started.get(spec["name"], 0.0)
+            if attempt > MAX_IMMEDIATE_RESTARTS and elapsed < BACK_OFF_S:
                 continue
-            for volume in pod.text["spec"].get("volumes", []):
+            for volume in pod.manifest["spec"].get("volumes", []):
                 if "hostPath" in volume and not Path(volume["hostPath"]["path"]).exists():
                     Path(volume["hostPath"]["path"]).mkdir(parents=True, mode=0o700)
-            pod.tried[spec["name"]] = time.monotonic()
-            container, child = runtime.started(pod.container(number, attempt, self.node))
+            pod.last_started[spec["name"]] = time.monotonic()
+            container, child = runtime.start_container(pod.container(number, attempt, self.node))
             self._children[container.pid] = child
             any_started = True
             if previous:
-                runtime.forget(previous)
+                runtime.remove_record(previous)
         return any_started
 
     def _stop(self, pods: list[Pod]) -> None:
@@ -121,15 +121,15 @@ class Kubelet:
         stopping = [each for each in runtime.containers() if each.uid in {pod.uid for pod in pods}]
         stopping = [each for each in stopping if not (KNOBS / f"hold.{each.name}").exists()]
         for each in stopping:
-            runtime.end(each, signal.SIGTERM)
+            runtime.send_signal(each, signal.SIGTERM)
         deadline = time.monotonic() + GRACE_S
         while any(self._is_running(each) for each in stopping) and time.monotonic() < deadline:
             time.sleep(0.02)
         for each in stopping:
-            runtime.end(each, signal.SIGKILL)
+            runtime.send_signal(each, signal.SIGKILL)
             while self._is_running(each):
                 time.sleep(0.01)
-            runtime.forget(each)
+            runtime.remove_record(each)
         remaining = {each.uid for each in runtime.containers()}
         for pod in pods:
             if pod.uid not in remaining:
@@ -139,7 +139,7 @@ class Kubelet:
     def _is_running(self, container: Container) -> bool:
         if child := self._children.get(container.pid):
             child.poll()
-        return container.runs
+        return container.is_running
 
     def mirror_pods(self) -> list[dict[str, Any]]:
         """Return the mirror pods with their container statuses. Another thread may be changing the pods."""
@@ -150,18 +150,18 @@ class Kubelet:
 
     def _mirror(self, pod: Pod, containers: list[Container]) -> dict[str, Any]:
         statuses = []
-        for spec in pod.text["spec"]["containers"]:
+        for spec in pod.manifest["spec"]["containers"]:
             container = next((each for each in containers if each.name == spec["name"]), None)
-            is_running = container is not None and container.runs
+            is_running = container is not None and container.is_running
             waiting = (
-                "CrashLoopBackOff" if container and container.attempt >= IMMEDIATE_RESTARTS else "ContainerCreating"
+                "CrashLoopBackOff" if container and container.attempt >= MAX_IMMEDIATE_RESTARTS else "ContainerCreating"
             )
             state: dict[str, Any] = {"running": {}} if is_running else {"waiting": {"reason": waiting}}
             restarts = container.attempt if container else 0
             status = {"name": spec["name"], "image": spec["image"], "ready": is_running, "restartCount": restarts}
             statuses.append({**status, "state": state})
         ready = "True" if all(each["ready"] for each in statuses) else "False"
-        metadata = pod.text["metadata"]
+        metadata = pod.manifest["metadata"]
         annotations = {"kubernetes.io/config.source": "file", "kubernetes.io/config.mirror": pod.uid}
         identity = {"name": pod.name(self.node), "namespace": pod.namespace, "labels": metadata.get("labels", {})}
         return {
@@ -169,7 +169,7 @@ class Kubelet:
             "kind": "Pod",
             "metadata": {**identity, "annotations": {**metadata.get("annotations", {}), **annotations}},
             "spec": {"nodeName": self.node, "hostNetwork": True, "containers": [
-                {"name": each["name"], "image": each["image"]} for each in pod.text["spec"]["containers"]
+                {"name": each["name"], "image": each["image"]} for each in pod.manifest["spec"]["containers"]
             ]},
             "status": {"phase": "Running" if containers else "Pending", "containerStatuses": statuses,
                        "conditions": [{"type": "Ready", "status": ready}]},
@@ -178,7 +178,7 @@ class Kubelet:
 
 def _manifests() -> list[tuple[str, tuple[int, int]]]:
     found = []
-    for folder in (STATIC, API_PODS):
+    for folder in (STATIC_PODS, API_PODS):
         for path in sorted(folder.glob("[!.]*")):
             with contextlib.suppress(FileNotFoundError):
                 stat = path.stat()

@@ -22,7 +22,7 @@ class Api:
         self._servers, self._certificate = servers, certificate
         self._cached: http.client.HTTPSConnection | None = None
 
-    def ask(self, method: str, path: str, body: dict[str, Any] | None = None) -> tuple[int, dict[str, Any]]:
+    def request(self, method: str, path: str, body: dict[str, Any] | None = None) -> tuple[int, dict[str, Any]]:
         """Return the status and the object.
 
         Tries the next server after a 5xx, and raises UnreachableError if all fail.
@@ -47,11 +47,11 @@ class Api:
     def store(self, collection: str, value: dict[str, Any], *, status: bool = False) -> None:
         """Replace or create the object. With `status`, also write its status subresource."""
         path = f"{collection}/{value['metadata']['name']}"
-        code, _ = self.ask("PUT", path, value)
+        code, _ = self.request("PUT", path, value)
         if code == http.HTTPStatus.NOT_FOUND:
-            self.ask("POST", collection, value)
+            self.request("POST", collection, value)
         if status:
-            self.ask("PUT", f"{path}/status", value)
+            self.request("PUT", f"{path}/status", value)
 
     def _connections(self) -> Iterator[http.client.HTTPSConnection]:
         if self._cached:

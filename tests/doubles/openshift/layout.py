@@ -24,14 +24,14 @@ from doubles.openshift.pods import (
     quorum_restore_pod,
     restore_pod,
 )
-from doubles.openshift.vendor import generation_of, minor, rendered
+from doubles.openshift.vendor import generation_of, major_minor, render_script
 from holdfast.local.machines.kubeadm_files import MASTERS, encryption_config
 from holdfast.local.pki import CertificateAuthority, KeyPair, issue_ca
 from holdfast.models.openshift import Generation
 
 MANIFESTS = "/etc/kubernetes/manifests"
 SCRIPTS = f"{ETCD_CERTS}/configmaps/etcd-scripts"
-LOCALHOST = f"{API_CERTS}/secrets/node-kubeconfigs/localhost.kubeconfig"
+LOCALHOST_KUBECONFIG = f"{API_CERTS}/secrets/node-kubeconfigs/localhost.kubeconfig"
 KUBELET_CLIENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 KUBELET_SERVING = "/var/lib/kubelet/pki/kubelet-server-current.pem"
 KUBELET_CA = "/etc/kubernetes/kubelet-ca.crt"
@@ -87,22 +87,22 @@ def etcd_scripts(release: Release, host: Host, hosts: tuple[Host, ...]) -> dict[
 
     Before 4.9, the scripts have no fallback location for certificates, so etcd.env uses the host's paths [inf].
     """
-    base = POD_CERTS if minor(release.version) >= (4, 9) else ETCD_CERTS
+    base = POD_CERTS if major_minor(release.version) >= (4, 9) else ETCD_CERTS
     env = etcd_env(release.version, host, hosts, base)
     del env["ETCDCTL_ENDPOINTS"]
-    env["NODE_NODE_ENVVAR_NAME"] = host.variable
+    env["NODE_NODE_ENVVAR_NAME"] = host.env_name
     pods = f"{ETCD_CERTS}/configmaps/restore-etcd-pod"
     files = {
         f"{SCRIPTS}/etcd.env": "".join(f'export {name}="{value}"\n' for name, value in env.items()),
-        f"{SCRIPTS}/etcd-common-tools": rendered("etcd-common-tools", release.generation),
+        f"{SCRIPTS}/etcd-common-tools": render_script("etcd-common-tools", release.generation),
         f"{pods}/pod.yaml": as_yaml(restore_pod(release.version, host)),
     }
-    if minor(release.version) >= (4, 18):
+    if major_minor(release.version) >= (4, 18):
         files[f"{pods}/quorum-restore-pod.yaml"] = as_yaml(quorum_restore_pod(release.version, host))
     return files
 
 
-def revision(
+def revision_files(
     release: Release,
     signers: Signers,
     component: str,
@@ -117,7 +117,7 @@ def revision(
     match component:
         case "etcd":
             pod = etcd_pod(version, number, host, hosts, reason)
-            if minor(version) < (4, 11):
+            if major_minor(version) < (4, 11):
                 files[f"{folder}/configmaps/restore-etcd-pod/pod.yaml"] = as_yaml(restore_pod(version, host))
         case "kube-apiserver":
             encrypted = signers.encryption_key is not None
@@ -142,7 +142,7 @@ def _apiserver_resources(signers: Signers, folder: str) -> dict[str, str]:
     return files
 
 
-def unrevisioned(signers: Signers, host: Host) -> dict[str, str]:
+def unrevisioned_files(signers: Signers, host: Host) -> dict[str, str]:
     """Return the API server's own certificates, and the kubeconfigs for root on the host."""
     serving = signers.kubernetes.issue_member("kube-apiserver", address=host.address)
     admin = signers.kubernetes.issue_client("system:openshift-master", group=MASTERS)
@@ -150,8 +150,10 @@ def unrevisioned(signers: Signers, host: Host) -> dict[str, str]:
         f"{API_CERTS}/configmaps/client-ca/ca-bundle.crt": signers.kubernetes.certificate,
         f"{API_CERTS}/secrets/serving/tls.crt": serving.certificate,
         f"{API_CERTS}/secrets/serving/tls.key": serving.key,
-        LOCALHOST: _kubeconfig(signers, admin, f"https://localhost:{API_PORT}"),
-        LOCALHOST.replace("localhost.", "lb-int."): _kubeconfig(signers, admin, f"https://{host.address}:{API_PORT}"),
+        LOCALHOST_KUBECONFIG: _kubeconfig(signers, admin, f"https://localhost:{API_PORT}"),
+        LOCALHOST_KUBECONFIG.replace("localhost.", "lb-int."): _kubeconfig(
+            signers, admin, f"https://{host.address}:{API_PORT}"
+        ),
     }
     return files | {f"{RESOURCES}/{component}-certs/.keep": "" for component in COMPONENTS[2:]}
 

@@ -15,10 +15,10 @@ from doubles.openshift.layout import (
     Signers,
     etcd_scripts,
     kubelet_files,
-    unrevisioned,
+    unrevisioned_files,
 )
 from doubles.openshift.pods import Host
-from doubles.openshift.vendor import rendered, vendor_scripts
+from doubles.openshift.vendor import render_script, vendor_scripts
 from holdfast.local.machines.kubeadm import program
 from holdfast.local.machines.machine import Machine
 from holdfast.local.machines.waiting import wait_for
@@ -77,7 +77,7 @@ class OpenShiftMachine(Machine):
         self.put(kubelet_files(signers, host, joined=joined))
         if joined:
             self.install_scripts()
-            self.put(unrevisioned(signers, host))
+            self.put(unrevisioned_files(signers, host))
         self._add_programs(api)
 
     def put(self, files: dict[str, str]) -> None:
@@ -98,7 +98,7 @@ class OpenShiftMachine(Machine):
     def runs(self, container: str) -> bool:
         return bool(self.run("crictl", "ps", "--name", f"^{container}$", "-q").strip())
 
-    def wait_until_runs(self, container: str, *, within_s: float = 20) -> None:
+    def wait_until_running(self, container: str, *, within_s: float = 20) -> None:
         wait_for(lambda: self.runs(container), f"{container} on {self.name}", within_s)
 
     def hold(self, container: str, *, on: bool = True) -> None:
@@ -109,12 +109,12 @@ class OpenShiftMachine(Machine):
         """While `on`, containers with this name exit as soon as they start."""
         self._set_knob(f"crash.{container}", on)
 
-    def break_crictl(self, how: Literal["silent", "down", ""]) -> None:
-        self.write("/run/crictl.fault", how)
+    def break_crictl(self, fault: Literal["silent", "down", ""]) -> None:
+        self.write("/run/crictl.fault", fault)
 
-    def break_registry(self, how: Literal["away", "proxy", ""]) -> None:
+    def break_registry(self, fault: Literal["away", "proxy", ""]) -> None:
         """Inject a fault. With "away" no image can be pulled; with "proxy", pulls need HTTPS_PROXY."""
-        self.write("/run/podman.fault", how)
+        self.write("/run/podman.fault", fault)
 
     def _set_knob(self, name: str, on: bool) -> None:
         path = self.path(f"/run/kubelet/{name}")
@@ -128,7 +128,7 @@ class OpenShiftMachine(Machine):
         for name, start in _PROGRAMS.items():
             self.write(f"/usr/local/bin/{name}", _RUN.format(program=start), mode=0o755)
         self.write("/usr/local/bin/systemctl", program("systemctl"), mode=0o755)
-        podman = f"#!/bin/sh\n{rendered('podman.sh', self.release.generation)}"
+        podman = f"#!/bin/sh\n{render_script('podman.sh', self.release.generation)}"
         self.write("/usr/local/bin/podman", podman, mode=0o755)
         self.write("/var/lib/images", "".join(f"{each}\n" for each in self.release.images))
         for each in _libraries():

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from doubles.oc.client import Api
-from doubles.oc.failures import OcError, RefusedError, UnreachableError
+from doubles.oc.failures import ApiStatusError, OcError, UnreachableError
 from doubles.oc.kubeconfig import Access
 from doubles.openshift.cluster import OpenShiftCluster
 from doubles.openshift.pods import API_PORT
-from doubles.openshift.seed import Object, condition, named
+from doubles.openshift.seed import Object, condition, require_kind
 from holdfast.local.machines.apiserver.kinds import Kind
 from holdfast.local.machines.kubeadm_files import MASTERS
 
@@ -22,19 +22,19 @@ _TIMEOUT_S = 4.0
 class Knobs:
     """Settings that slow down or break the operators.
 
-    `slow_s` is the minimum duration of each rollout step. `stuck` components never finish a rollout. Those in
-    `progressing` or `degraded` always report that condition. With `approves`, machines' CSRs are approved
+    `step_delay_s` is the minimum duration of each rollout step. `stuck` components never finish a rollout. Those in
+    `progressing` or `degraded` always report that condition. With `auto_approve`, machines' CSRs are approved
     automatically, as in a cluster with a Machine API.
     """
 
-    slow_s: float = 0.0
+    step_delay_s: float = 0.0
     stuck: set[str] = field(default_factory=set)
     progressing: set[str] = field(default_factory=set)
     degraded: set[str] = field(default_factory=set)
-    approves: bool = True
+    auto_approve: bool = True
 
 
-class AnyApi:
+class FailoverApi:
     """Administrator access to whichever API server of the cluster is ready."""
 
     def __init__(self, cluster: OpenShiftCluster) -> None:
@@ -48,7 +48,7 @@ class AnyApi:
             self._context.load_cert_chain(pair.name)
         self._clients: dict[str, Api] = {}
 
-    def answering(self) -> Api:
+    def ready_client(self) -> Api:
         """Return a client of the first ready API server. Raises UnreachableError if there is none."""
         for host in self._cluster.hosts:
             if host.address not in self._clients:
@@ -84,12 +84,12 @@ def set_operator(api: Api, name: str, knobs: Knobs, *, progressing: str = "", de
     conditions = [condition("Available", "True")]
     conditions.append(condition("Progressing", "True" if is_progressing else "False", message=progressing))
     conditions.append(condition("Degraded", "True" if is_degraded else "False", message=degraded))
-    set_status(api, named("clusteroperator"), name, conditions)
+    set_status(api, require_kind("clusteroperator"), name, conditions)
 
 
-def masters(api: Api) -> dict[str, bool]:
+def master_readiness(api: Api) -> dict[str, bool]:
     """Return each control-plane node's readiness, by name."""
-    nodes = api.items(named("node"), labels="node-role.kubernetes.io/master")
+    nodes = api.items(require_kind("node"), labels="node-role.kubernetes.io/master")
     return {
         each["metadata"]["name"]: is_ready(each) for each in sorted(nodes, key=lambda each: each["metadata"]["name"])
     }
@@ -104,12 +104,12 @@ def ensure(api: Api, kind: Kind, namespace: str, value: Object) -> None:
     """Create the object unless it exists."""
     try:
         api.create(kind, namespace, {"apiVersion": kind.api_version, "kind": kind.name, **value})
-    except RefusedError as error:
+    except ApiStatusError as error:
         if error.reason != "AlreadyExists":
             raise
 
 
-def files_of(folder: Path, texts: dict[str, str]) -> dict[str, str]:
+def write_files(folder: Path, texts: dict[str, str]) -> dict[str, str]:
     """Write `texts` to files in `folder`, and return their paths by name."""
     folder.mkdir(parents=True, exist_ok=True)
     for name, text in texts.items():

@@ -14,7 +14,7 @@ from doubles.openshift.certificates import CertificateSigner
 from doubles.openshift.cluster import OpenShiftCluster
 from doubles.openshift.etcd_operator import EtcdOperator
 from doubles.openshift.machine_api import MachineApi
-from doubles.openshift.operator_support import AnyApi, Knobs
+from doubles.openshift.operator_support import FailoverApi, Knobs
 from doubles.openshift.pods import COMPONENTS
 from doubles.openshift.static_pods import StaticPodOperator
 
@@ -28,7 +28,7 @@ class Operators(threading.Thread):
     def __init__(self, cluster: OpenShiftCluster) -> None:
         super().__init__(daemon=True)
         self.cluster, self.knobs = cluster, Knobs()
-        self.api = AnyApi(cluster)
+        self.api = FailoverApi(cluster)
         self.failures: list[str] = []
         self._stop_requested = threading.Event()
         self._static_pods = [
@@ -38,7 +38,7 @@ class Operators(threading.Thread):
         self._controllers: list[StaticPodOperator | CertificateSigner | MachineApi] = [
             *self._static_pods,
             CertificateSigner(cluster.signers, self.knobs),
-            MachineApi(cluster, self.knobs, cluster.grow),
+            MachineApi(cluster, self.knobs, cluster.add_host),
         ]
 
     def run(self) -> None:
@@ -46,7 +46,7 @@ class Operators(threading.Thread):
             api = None
             for each in self._controllers:
                 try:
-                    api = api or self.api.answering()
+                    api = api or self.api.ready_client()
                     each.sync(api)
                 except OcError:  # unreachable, or a write conflict: the next sync retries
                     api = None
@@ -54,17 +54,17 @@ class Operators(threading.Thread):
                 except Exception:  # noqa: BLE001 - a bug in one operator must not stop the others
                     self.failures.append(traceback.format_exc())
 
-    def end(self) -> None:
+    def stop(self) -> None:
         self._stop_requested.set()
         self.join(20)
 
 
 @contextmanager
-def operated(cluster: OpenShiftCluster) -> Iterator[Operators]:
+def run_operators(cluster: OpenShiftCluster) -> Iterator[Operators]:
     """Run the operators for the duration of the block."""
     operators = Operators(cluster)
     operators.start()
     try:
         yield operators
     finally:
-        operators.end()
+        operators.stop()

@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from doubles.openshift.vendor import generation_of, minor, rendered
+from doubles.openshift.vendor import generation_of, major_minor, render_script
 from holdfast.models.openshift import Generation
 
 RESOURCES = "/etc/kubernetes/static-pod-resources"
@@ -37,7 +37,7 @@ class Host:
     address: str
 
     @property
-    def variable(self) -> str:
+    def env_name(self) -> str:
         """The host's name as it appears in the variable names of etcd.env."""
         return self.name.replace("-", "_").replace(".", "_")
 
@@ -57,7 +57,9 @@ def image(version: str, component: str) -> str:
 
 
 def etcd_ca(version: str, base: str) -> str:
-    bundle = "etcd-all-bundles/server-ca-bundle.crt" if minor(version) >= (4, 17) else "etcd-serving-ca/ca-bundle.crt"
+    bundle = (
+        "etcd-all-bundles/server-ca-bundle.crt" if major_minor(version) >= (4, 17) else "etcd-serving-ca/ca-bundle.crt"
+    )
     return f"{base}/configmaps/{bundle}"
 
 
@@ -74,7 +76,7 @@ def etcd_env(version: str, host: Host, hosts: tuple[Host, ...], base: str) -> di
         "ETCD_IMAGE": image(version, "etcd"),
     }
     for each in hosts:
-        prefix = f"NODE_{each.variable}"
+        prefix = f"NODE_{each.env_name}"
         env |= {f"{prefix}_ETCD_NAME": each.name, f"{prefix}_ETCD_URL_HOST": each.address}
         env[f"{prefix}_IP"] = each.address
     return env
@@ -85,10 +87,10 @@ def etcd_pod(version: str, revision: int, host: Host, hosts: tuple[Host, ...], r
     env = _member_env(version, host, hosts)
     generation = generation_of(version)
     scripts = {"etcdctl": _SLEEP, "etcd": _member_script("pod-member.sh", generation), "etcd-metrics": _SLEEP}
-    if minor(version) >= (4, 11):
+    if major_minor(version) >= (4, 11):
         scripts["etcd-readyz"] = _SLEEP
-    if minor(version) >= (4, 18):
-        scripts["etcd-rev"] = rendered("pod-revisions.sh", generation)
+    if major_minor(version) >= (4, 18):
+        scripts["etcd-rev"] = render_script("pod-revisions.sh", generation)
         scripts["etcd-backup-server"] = _SLEEP
     return _etcd(version, revision, scripts, env, {"holdfast.test/forced": reason})
 
@@ -104,13 +106,13 @@ def quorum_restore_pod(version: str, host: Host) -> dict[str, Any]:
 def _single_member_pod(version: str, host: Host, script: str) -> dict[str, Any]:
     """Return a single-member restore pod, which has no separate etcdctl container."""
     scripts = {"etcd": _member_script(script, generation_of(version))}
-    if minor(version) >= (4, 18):
+    if major_minor(version) >= (4, 18):
         scripts["etcd-readyz"] = _SLEEP
     return _etcd(version, 0, scripts, _member_env(version, host, (host,)), {})
 
 
 def _member_script(name: str, generation: Generation) -> str:
-    return rendered("pod-serve.sh", generation) + rendered(name, generation)
+    return render_script("pod-serve.sh", generation) + render_script(name, generation)
 
 
 def _member_env(version: str, host: Host, hosts: tuple[Host, ...]) -> dict[str, str]:

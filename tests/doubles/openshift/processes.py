@@ -3,7 +3,7 @@
 PATH = "/usr/local/bin:/usr/bin:/bin"
 
 
-def running(pid: int) -> bool:
+def is_alive(pid: int) -> bool:
     """Return whether the process exists and is not a zombie."""
     try:
         with open(f"/proc/{pid}/stat") as file:  # noqa: PTH123 - pathlib takes longer to import than all the rest

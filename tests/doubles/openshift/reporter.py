@@ -11,7 +11,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from doubles.openshift.csrs import BOOTSTRAP, CLIENT, SERVING, certify
+from doubles.openshift.csrs import BOOTSTRAP, CLIENT, SERVING, obtain_certificate
 from doubles.openshift.kubelet_api import Api, UnreachableError
 
 PERIOD_S = 2.0
@@ -39,7 +39,7 @@ class Reporter(threading.Thread):
                 if CLIENT.exists():
                     self._report(api)
                 else:
-                    certify(Api(self._servers, BOOTSTRAP), self.node, self.address, CLIENT)
+                    obtain_certificate(Api(self._servers, BOOTSTRAP), self.node, self.address, CLIENT)
                     self.changed.set()
             except (UnreachableError, OSError, ValueError):
                 self._resync_at = 0.0
@@ -50,11 +50,11 @@ class Reporter(threading.Thread):
 
     def _report(self, api: Api) -> None:
         if not SERVING.exists():
-            certify(api, self.node, self.address, SERVING)
+            obtain_certificate(api, self.node, self.address, SERVING)
         pods = self.pods()
         due = pods != self._reported or time.monotonic() >= self._resync_at
-        if due and api.ask("GET", f"/api/v1/nodes/{self.node}")[0] == http.HTTPStatus.NOT_FOUND:
-            api.ask("POST", "/api/v1/nodes", self._node())
+        if due and api.request("GET", f"/api/v1/nodes/{self.node}")[0] == http.HTTPStatus.NOT_FOUND:
+            api.request("POST", "/api/v1/nodes", self._node())
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         api.store(
             _LEASES,
@@ -72,7 +72,7 @@ class Reporter(threading.Thread):
     def _report_pods(self, api: Api, pods: list[dict[str, Any]]) -> None:
         """Update the pods that differ, and delete those that this node no longer runs."""
         wanted = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in pods}
-        _, listed = api.ask("GET", "/api/v1/pods")
+        _, listed = api.request("GET", "/api/v1/pods")
         existing = {
             (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod
             for pod in listed.get("items", [])
@@ -83,7 +83,7 @@ class Reporter(threading.Thread):
             if current is None or any(_field(current, part) != _field(pod, part) for part in ("status", "uid")):
                 api.store(f"/api/v1/namespaces/{namespace}/pods", pod, status=True)
         for namespace, name in existing.keys() - wanted.keys():
-            api.ask("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")
+            api.request("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")
 
     def _node(self) -> dict[str, Any]:
         labels = {f"node-role.kubernetes.io/{role}": "" for role in ("master", "control-plane")}

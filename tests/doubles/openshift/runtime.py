@@ -15,7 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from doubles.openshift.processes import PATH, running
+from doubles.openshift.processes import PATH, is_alive
 
 RECORDS = Path("/run/containers")
 KNOBS = Path("/run/kubelet")
@@ -41,12 +41,12 @@ class Container:
     mounts: tuple[tuple[str, str], ...]
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the container's process exists and is not a zombie."""
-        return running(self.pid)
+        return is_alive(self.pid)
 
 
-def started(container: Container) -> tuple[Container, "subprocess.Popen[bytes]"]:
+def start_container(container: Container) -> tuple[Container, "subprocess.Popen[bytes]"]:
     """Start the container and return it with its process, which outlives the caller."""
     argv, env = list(container.argv), [f"{name}={value}" for name, value in container.env.items()]
     if (KNOBS / f"crash.{container.name}").exists():
@@ -61,11 +61,11 @@ def started(container: Container) -> tuple[Container, "subprocess.Popen[bytes]"]
             command = argv  # nothing execs into it, so skip the slow mounts
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     launched = Container(**{**asdict(container), "pid": process.pid})
-    note(launched)
+    write_record(launched)
     return launched, process
 
 
-def note(container: Container) -> None:
+def write_record(container: Container) -> None:
     RECORDS.mkdir(parents=True, exist_ok=True)
     path = RECORDS / f"{container.id}.json"
     path.with_suffix(".new").write_text(json.dumps(asdict(container)))
@@ -76,7 +76,7 @@ def note(container: Container) -> None:
     path.with_suffix(".new").rename(path.with_suffix(".line"))
 
 
-def forget(container: Container) -> None:
+def remove_record(container: Container) -> None:
     for suffix in ("line", "json"):
         (RECORDS / f"{container.id}.{suffix}").unlink(missing_ok=True)
 
@@ -104,9 +104,9 @@ def _read_record(path: Path) -> Container:
     return Container(**{**record, "argv": tuple(record["argv"]), "mounts": pairs})
 
 
-def end(container: Container, number: int) -> None:
+def send_signal(container: Container, signal_number: int) -> None:
     """Send a signal to all of the container's processes."""
     try:
-        os.killpg(container.pid, number)
+        os.killpg(container.pid, signal_number)
     except ProcessLookupError:
         return

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from doubles.openshift.pods import COMPONENTS, Host
-from doubles.openshift.vendor import minor
+from doubles.openshift.vendor import major_minor
 from holdfast.local.machines.apiserver.kinds import Kind, kind_by_name
 from holdfast.local.pki import KeyPair
 
@@ -16,29 +16,36 @@ PREFIX = "/kubernetes.io"
 # The initial revision of every component. A fresh installation has already been through a few.
 FIRST_REVISION = 3
 OPERATORS = (*COMPONENTS, "openshift-apiserver", "authentication", "machine-api", "machine-config", "network")
-CUSTOM = {
+OPERATOR_RESOURCES = {
     "etcd": "etcds.operator.openshift.io",
     "kube-apiserver": "kubeapiservers.operator.openshift.io",
     "kube-controller-manager": "kubecontrollermanagers.operator.openshift.io",
     "kube-scheduler": "kubeschedulers.operator.openshift.io",
 }
-MACHINES = "openshift-machine-api"
+MACHINE_NAMESPACE = "openshift-machine-api"
 HOOK = {"name": "EtcdQuorumOperator", "owner": "clusteroperator/etcd"}
 FINALIZER = "machine.machine.openshift.io"
-_NAMESPACES = ("default", "kube-system", "kube-node-lease", "openshift-config", "openshift-etcd-operator", MACHINES)
+_NAMESPACES = (
+    "default",
+    "kube-system",
+    "kube-node-lease",
+    "openshift-config",
+    "openshift-etcd-operator",
+    MACHINE_NAMESPACE,
+)
 
 type Object = dict[str, Any]
 
 
-def named(word: str) -> Kind:
+def require_kind(name: str) -> Kind:
     """Return the kind for a name that oc accepts. Raises KeyError if there is none."""
-    kind = kind_by_name(word)
+    kind = kind_by_name(name)
     if kind is None:
-        raise KeyError(word)
+        raise KeyError(name)
     return kind
 
 
-def seeded(
+def seed_entries(
     version: str,
     hosts: tuple[Host, ...],
     secrets: dict[str, KeyPair],
@@ -50,9 +57,9 @@ def seeded(
     """Yield the etcd keys and values. `age` is how long ago the cluster was installed."""
     created = (datetime.now(UTC) - age).strftime("%Y-%m-%dT%H:%M:%SZ")
     for resource, namespace, value in _objects(version, hosts, platform, created, encrypted):
-        yield _etcd_entry(named(resource), namespace, value, created)
+        yield _etcd_entry(require_kind(resource), namespace, value, created)
     for name, pair in secrets.items():
-        yield _etcd_entry(named("secret"), "openshift-etcd", secret(name, pair), created)
+        yield _etcd_entry(require_kind("secret"), "openshift-etcd", secret(name, pair), created)
 
 
 def _etcd_entry(kind: Kind, namespace: str, value: Object, created: str) -> tuple[bytes, bytes]:
@@ -101,7 +108,7 @@ def _objects(
     for host in hosts:
         yield "node", "", node(host)
         if platform != "None":
-            yield "machine", MACHINES, machine(version, f"test-x7k2p-{host.name}", host)
+            yield "machine", MACHINE_NAMESPACE, machine(version, f"test-x7k2p-{host.name}", host)
 
 
 def _static_pods(hosts: tuple[Host, ...], created: str, *, encrypted: bool) -> Iterator[tuple[str, str, Object]]:
@@ -118,7 +125,7 @@ def _static_pods(hosts: tuple[Host, ...], created: str, *, encrypted: bool) -> I
         statuses = [{"nodeName": host.name, "currentRevision": FIRST_REVISION} for host in hosts]
         status = {"latestAvailableRevision": FIRST_REVISION, "nodeStatuses": statuses, "conditions": conditions}
         spec = {"managementState": "Managed", "forceRedeploymentReason": "", "unsupportedConfigOverrides": None}
-        yield CUSTOM[component], "", {"metadata": {"name": "cluster"}, "spec": spec, "status": status}
+        yield OPERATOR_RESOURCES[component], "", {"metadata": {"name": "cluster"}, "spec": spec, "status": status}
 
 
 def _encryption(created: str, encrypted: bool) -> Object:
@@ -152,16 +159,16 @@ def machine(version: str, name: str, host: Host | None) -> Object:
     labels = {**role, "machine.openshift.io/cluster-api-cluster": "test-x7k2p"}
     metadata: Object = {"name": name, "labels": labels, "finalizers": [FINALIZER]}
     spec: Object = {"providerSpec": {"value": {"kind": "AWSMachineProviderConfig", "instanceType": "m6i.xlarge"}}}
-    if minor(version) >= (4, 11):
+    if major_minor(version) >= (4, 11):
         spec["lifecycleHooks"] = {"preDrain": [HOOK]}
     if host is None:
         return {"metadata": metadata, "spec": spec}
     metadata["annotations"] = {"machine.openshift.io/instance-state": "running"}
     spec["providerID"] = f"aws:///eu-west-1a/i-{uuid.uuid4().hex[:17]}"
-    return {"metadata": metadata, "spec": spec, "status": running(host)}
+    return {"metadata": metadata, "spec": spec, "status": running_status(host)}
 
 
-def running(host: Host) -> Object:
+def running_status(host: Host) -> Object:
     return {
         "phase": "Running",
         "nodeRef": {"kind": "Node", "name": host.name},

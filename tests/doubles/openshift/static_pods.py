@@ -5,11 +5,11 @@ import json
 import time
 
 from doubles.oc.client import Api
-from doubles.oc.failures import RefusedError
+from doubles.oc.failures import ApiStatusError
 from doubles.openshift.cluster import OpenShiftCluster
-from doubles.openshift.layout import MANIFESTS, revision
-from doubles.openshift.operator_support import Knobs, ensure, is_ready, masters, set_operator, set_status
-from doubles.openshift.seed import CUSTOM, Object, condition, named
+from doubles.openshift.layout import MANIFESTS, revision_files
+from doubles.openshift.operator_support import Knobs, ensure, is_ready, master_readiness, set_operator, set_status
+from doubles.openshift.seed import OPERATOR_RESOURCES, Object, condition, require_kind
 
 # An operator with nothing to do watches only its own resource, and checks everything else this often.
 RESYNC_S = 2.5
@@ -20,7 +20,7 @@ class StaticPodOperator:
 
     def __init__(self, component: str, cluster: OpenShiftCluster, knobs: Knobs) -> None:
         self.component, self.cluster, self.knobs = component, cluster, knobs
-        self.kind, self.namespace = named(CUSTOM[component]), f"openshift-{component}"
+        self.kind, self.namespace = require_kind(OPERATOR_RESOURCES[component]), f"openshift-{component}"
         self._step_started: dict[tuple[str, int], float] = {}
         self._last_synced: Object = {}
         self._resync_at = 0.0
@@ -34,12 +34,12 @@ class StaticPodOperator:
 
     def reconcile(self, api: Api, value: Object) -> bool:
         """Take the next step towards the desired state. Return whether more steps follow."""
-        status, nodes = value.get("status") or {}, masters(api)
+        status, nodes = value.get("status") or {}, master_readiness(api)
         latest = int(status.get("latestAvailableRevision", 0))
         current = {each["nodeName"]: int(each.get("currentRevision", 0)) for each in status.get("nodeStatuses", [])}
         current = {name: current.get(name, 0) for name in nodes}
         inputs = self.inputs(api, value, nodes)
-        blocked = self.blocked(api, value)
+        blocked = self.blocked_reason(api, value)
         stored = self._stored_inputs(api, latest)
         rolling = any(each != latest for each in current.values())
         if stored is None:
@@ -55,18 +55,18 @@ class StaticPodOperator:
         """Return the inputs whose change requires a new revision."""
         return {"reason": str((value.get("spec") or {}).get("forceRedeploymentReason") or "")}
 
-    def blocked(self, api: Api, value: Object) -> str:  # noqa: ARG002
+    def blocked_reason(self, api: Api, value: Object) -> str:  # noqa: ARG002
         """Return why no revision may start now, or ""."""
         return ""
 
-    def done(self, name: str) -> bool:  # noqa: ARG002
+    def is_healthy_on(self, name: str) -> bool:  # noqa: ARG002
         """Return whether the component works on this host, in addition to its pod being ready."""
         return True
 
     def _stored_inputs(self, api: Api, number: int) -> dict[str, str] | None:
         try:
-            config_map = api.get(named("configmap"), self.namespace, f"revision-status-{number}")
-        except RefusedError as error:
+            config_map = api.get(require_kind("configmap"), self.namespace, f"revision-status-{number}")
+        except ApiStatusError as error:
             if error.reason != "NotFound":
                 raise
             return None
@@ -74,8 +74,8 @@ class StaticPodOperator:
 
     def _store_inputs(self, api: Api, number: int, inputs: dict[str, str]) -> None:
         metadata = {"name": f"revision-status-{number}"}
-        ensure(api, named("configmap"), self.namespace, {"metadata": metadata})
-        api.patch(named("configmap"), self.namespace, metadata["name"], {"data": inputs})
+        ensure(api, require_kind("configmap"), self.namespace, {"metadata": metadata})
+        api.patch(require_kind("configmap"), self.namespace, metadata["name"], {"data": inputs})
 
     def _roll_out(self, api: Api, nodes: dict[str, bool], current: dict[str, int], latest: int, reason: str) -> None:
         """Advance the rollout on the next ready host. Hosts that are not ready are skipped until they are."""
@@ -85,24 +85,26 @@ class StaticPodOperator:
             if current[name] == latest or not ready or name not in {node.name for node in self.cluster.nodes}:
                 continue
             since = self._step_started.setdefault((name, latest), time.monotonic())
-            if time.monotonic() - since < self.knobs.slow_s:
+            if time.monotonic() - since < self.knobs.step_delay_s:
                 return
             if not self._is_installed(name, latest, reason):
                 self.cluster.install(self.cluster.node(name), self.component, latest, reason)
-            elif self._is_serving(api, name, latest) and self.done(name):
+            elif self._is_serving(api, name, latest) and self.is_healthy_on(name):
                 current[name] = latest
             return
 
     def _is_installed(self, name: str, number: int, reason: str) -> bool:
         node, cluster = self.cluster.node(name), self.cluster
-        _, wanted = revision(cluster.release, cluster.signers, self.component, number, node.host, cluster.hosts, reason)
+        _, wanted = revision_files(
+            cluster.release, cluster.signers, self.component, number, node.host, cluster.hosts, reason
+        )
         path = node.path(f"{MANIFESTS}/{self.component}-pod.yaml")
         return path.exists() and path.read_text() == wanted
 
     def _is_serving(self, api: Api, name: str, number: int) -> bool:
         try:
-            pod = api.get(named("pod"), self.namespace, f"{self.component}-{name}")
-        except RefusedError as error:
+            pod = api.get(require_kind("pod"), self.namespace, f"{self.component}-{name}")
+        except ApiStatusError as error:
             if error.reason != "NotFound":
                 raise
             return False

@@ -17,11 +17,11 @@ def generation_of(version: str) -> Generation:
     return next(each for each in reversed(GENERATIONS) if _parse_version(each) <= release)
 
 
-def minor(version: str) -> tuple[int, int]:
+def major_minor(version: str) -> tuple[int, int]:
     return _parse_version(version)
 
 
-def rendered(name: str, generation: Generation) -> str:
+def render_script(name: str, generation: Generation) -> str:
     lines, included = [], [True]
     for line in (_FOLDER / name).read_text().splitlines():
         match line.split():
@@ -43,7 +43,7 @@ def vendor_scripts(generation: Generation) -> dict[str, str]:
     names = ["cluster-backup.sh", "cluster-restore.sh"]
     if _parse_version(generation) >= (4, 18):
         names += ["disable-etcd.sh", "quorum-restore.sh"]
-    return {name: rendered(name, generation) for name in names}
+    return {name: render_script(name, generation) for name in names}
 
 
 def _parse_version(version: str) -> tuple[int, int]:

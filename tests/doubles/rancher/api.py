@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 from builders.https_server import https_server
 from doubles.rancher.relay import relay
-from doubles.rancher.state import SETTINGS, Object, RancherServer, Refusal
+from doubles.rancher.state import SETTINGS, ErrorResponse, Object, RancherServer
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -39,23 +39,23 @@ class _Handler(BaseHTTPRequestHandler):
         if rancher.down:
             self._send(502, b"<html><h1>502 Bad Gateway</h1></html>", "text/html")
             return
-        if rancher.page:
-            self._send(200, rancher.page.encode(), "text/html")
+        if rancher.html_page:
+            self._send(200, rancher.html_page.encode(), "text/html")
             return
         try:
             if self.headers.get("Authorization", "").removeprefix("Bearer ") not in rancher.tokens:
-                raise Refusal(401, "Unauthorized", "must authenticate")
+                raise ErrorResponse(401, "Unauthorized", "must authenticate")
             segments = [unquote(each) for each in urlsplit(self.path).path.split("/")[1:]]
             if segments[:2] == ["k8s", "clusters"]:
                 self._proxy(segments[2], body)
                 return
             status, response = self._route(segments, json.loads(body or b"{}"))
-        except Refusal as refusal:
+        except ErrorResponse as refusal:
             error = {"type": "error", "status": refusal.status, "code": refusal.code, "message": refusal.message}
-            self._send(refusal.status, (b"null\n" if refusal.spoken else b"") + json.dumps(error).encode())
+            self._send(refusal.status, (b"null\n" if refusal.null_prefix else b"") + json.dumps(error).encode())
         else:
-            if self.command != "GET" and rancher.lost:
-                rancher.lost -= 1
+            if self.command != "GET" and rancher.lost_responses:
+                rancher.lost_responses -= 1
                 self._send(502, b"<html><h1>502 Bad Gateway</h1></html>", "text/html")
                 return
             self._send(status, json.dumps(response).encode())
@@ -63,9 +63,9 @@ class _Handler(BaseHTTPRequestHandler):
     def _proxy(self, cluster: str, body: bytes) -> None:
         rancher = self.rancher
         if cluster in rancher.disconnected:
-            raise Refusal(rancher.disconnected[cluster], "ClusterUnavailable", "cluster agent disconnected")
+            raise ErrorResponse(rancher.disconnected[cluster], "ClusterUnavailable", "cluster agent disconnected")
         if cluster not in rancher.downstream:
-            raise Refusal(404, "NotFound", "No cluster available")
+            raise ErrorResponse(404, "NotFound", "No cluster available")
         relay(self, rancher.downstream[cluster], self.path.removeprefix(f"/k8s/clusters/{cluster}"), body)
 
     def _route(self, segments: list[str], body: Object) -> tuple[int, object]:
@@ -75,7 +75,7 @@ class _Handler(BaseHTTPRequestHandler):
                 (each for token, each in rancher.tokens.items() if token.startswith(f"{segments[2]}:")), None
             )
             if expires_at is None:
-                raise Refusal(404, "NotFound", "token not found")
+                raise ErrorResponse(404, "NotFound", "token not found")
             return 200, {"type": "token", "id": segments[2], "expiresAt": expires_at}
         if segments[:2] == ["v3", "settings"]:
             settings = [{"id": name, "name": name, **each} for name, each in rancher.objects[SETTINGS].items()]
@@ -85,7 +85,7 @@ class _Handler(BaseHTTPRequestHandler):
             with rancher.lock:
                 return rancher.v3(self.command, segments[1:], query, body)
         if segments[0] != "v1" or len(segments) < 2:
-            raise Refusal(404, "NotFound", "not found")
+            raise ErrorResponse(404, "NotFound", "not found")
         kind, name = segments[1], "/".join(segments[2:])
         if self.command == "PUT":
             return 200, _render(kind, rancher.update(kind, name, body))
@@ -93,14 +93,14 @@ class _Handler(BaseHTTPRequestHandler):
             return 201, _render(kind, self._create(kind, body))
         if name:
             with rancher.lock:
-                existing = rancher.kind(kind).get(name)
+                existing = rancher.objects_of(kind).get(name)
                 if existing is None:
-                    raise Refusal(404, "NotFound", f'{kind} "{name}" not found')
+                    raise ErrorResponse(404, "NotFound", f'{kind} "{name}" not found')
                 return 200, _render(kind, existing)
         return 200, self._page(kind)
 
     def _create(self, kind: str, body: Object) -> Object:
-        existing, meta = self.rancher.kind(kind), body["metadata"]
+        existing, meta = self.rancher.objects_of(kind), body["metadata"]
         name = meta.get("name") or f"{meta['generateName']}{len(existing):05}"
         return self.rancher.put(kind, f"{meta['namespace']}/{name}", body)
 
@@ -108,9 +108,9 @@ class _Handler(BaseHTTPRequestHandler):
         """Return one page of a list. The continue token is the next page's offset."""
         query = parse_qs(urlsplit(self.path).query)
         start = int((query.get("continue") or ["0"])[0])
-        size = min(int((query.get("limit") or ["100000"])[0]), self.rancher.largest_page)
+        size = min(int((query.get("limit") or ["100000"])[0]), self.rancher.max_page_size)
         with self.rancher.lock:
-            objects = list(self.rancher.kind(kind).values())
+            objects = list(self.rancher.objects_of(kind).values())
             data = [_render(kind, each) for each in objects[start : start + size]]
         more = {"continue": str(start + size)} if start + size < len(objects) else {}
         return {"type": "collection", "links": {}, "resourceType": kind.removesuffix("s"), "data": data, **more}

@@ -26,23 +26,23 @@ STEPS = {
 class Planner:
     """The planner and its faults.
 
-    `sticks_in` is a phase that never ends, and `skips` are phases that this release lacks.
-    `fails` is the error that a snapshot or operation fails with.
+    `stuck_phase` is a phase that never ends, and `skipped_phases` are phases that this release lacks.
+    `error` is the error that a snapshot or operation fails with.
     Unless the cluster is `bootstrapped`, snapshot requests are silently ignored.
     """
 
     rancher: RancherServer
-    sticks_in: str = ""
-    skips: tuple[str, ...] = ()
-    fails: str = ""
+    stuck_phase: str = ""
+    skipped_phases: tuple[str, ...] = ()
+    error: str = ""
     bootstrapped: bool = True
-    walked: list[str] = field(default_factory=list)
+    visited_phases: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.rancher.on_request = self.on_request
 
-    def add_control_plane(self, place: str) -> None:
-        self.rancher.put(CONTROL_PLANES, place, {"spec": {}, "status": {}})
+    def add_control_plane(self, key: str) -> None:
+        self.rancher.put(CONTROL_PLANES, key, {"spec": {}, "status": {}})
 
     def on_request(self, request: str) -> None:
         if not request.startswith("GET /v1/") or self.rancher.down:
@@ -63,58 +63,65 @@ class Planner:
         status = plane["status"]
         if requested is None or (section == "etcdSnapshotCreate" and not self.bootstrapped):
             return
-        phases = [each for each in PHASES[section] if each not in self.skips]
+        phases = [each for each in PHASES[section] if each not in self.skipped_phases]
         if status.get(section) != requested:
             phase = phases[0]
-        elif status[f"{section}Phase"] in ("Finished", "Failed", self.sticks_in):
+        elif status[f"{section}Phase"] in ("Finished", "Failed", self.stuck_phase):
             return
-        elif self.fails and section == "etcdSnapshotCreate":
+        elif self.error and section == "etcdSnapshotCreate":
             phase = "Failed"
         else:
             phase = phases[phases.index(status[f"{section}Phase"]) + 1]
         waiting = {
             "type": "Ready",
             "status": "False",
-            "message": self.fails or f"waiting for {phase.lower()} on node [s1]",
+            "message": self.error or f"waiting for {phase.lower()} on node [s1]",
         }
         status |= {section: dict(requested), f"{section}Phase": phase, "conditions": [waiting]}
-        self.walked.append(phase)
+        self.visited_phases.append(phase)
         if section == "etcdSnapshotCreate" and phase == "Finished":
             add_snapshot(self.rancher, key, f"on-demand-s1-{requested['generation']}")
 
     def _operate(self, kind: str, operation: Object) -> None:
         status, steps = operation.setdefault("status", {}), STEPS[kind]
         step = status.get("step", "")
-        if not self.rancher.operates_on(operation["spec"]["clusterRef"]["name"]):
+        if not self.rancher.operations_enabled(operation["spec"]["clusterRef"]["name"]):
             waiting = {"type": "Pending", "status": "True", "message": "waiting for beacon creation"}
             operation["status"] = {"phase": "Pending", "conditions": [waiting | {"reason": "WaitingForBeacon"}]}
             return
-        if status.get("phase") in ("Succeeded", "Failed") or (step and step == self.sticks_in):
+        if status.get("phase") in ("Succeeded", "Failed") or (step and step == self.stuck_phase):
             return
         index = steps.index(step) + 1 if step else 0
-        if self.fails:
-            failed = {"type": "Failed", "status": "True", "message": self.fails}
+        if self.error:
+            failed = {"type": "Failed", "status": "True", "message": self.error}
             operation["status"] = {"phase": "Failed", "step": steps[0], "conditions": [failed]}
         elif index == len(steps):
             operation["status"] = {"phase": "Succeeded", "step": step}
         else:
             operation["status"] = {"phase": "InProgress", "step": steps[index]}
-            self.walked.append(steps[index])
+            self.visited_phases.append(steps[index])
 
 
 def add_snapshot(
-    rancher: RancherServer, place: str, name: str, *, taken: str = "", node: str = "s1", copy: str = "", **file: object
+    rancher: RancherServer,
+    cluster_key: str,
+    name: str,
+    *,
+    created_at: str = "",
+    node: str = "s1",
+    suffix: str = "",
+    **file: object,
 ) -> None:
-    """Add a snapshot of the cluster object `place`. `file` adds snapshotFile fields; `copy` is a name suffix."""
-    namespace, _, cluster = place.partition("/")
+    """Add a snapshot of the cluster object `cluster_key`. `file` adds snapshotFile fields."""
+    namespace, _, cluster = cluster_key.partition("/")
     defaults: Object = {
         "name": name,
         "nodeName": node,
         "location": f"file:///var/lib/rancher/rke2/server/db/snapshots/{name}",
-        "createdAt": taken or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
+        "createdAt": created_at or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
         "size": 45_000_000,
         "status": "successful",
     }
     file = {each: value for each, value in (defaults | file).items() if value}  # Rancher omits empty fields
     body = {"spec": {"clusterName": cluster}, "snapshotFile": file, "status": {"missing": False}}
-    rancher.put(SNAPSHOTS, f"{namespace}/{cluster}-{name}{f'-{copy}' if copy else ''}", body)
+    rancher.put(SNAPSHOTS, f"{namespace}/{cluster}-{name}{f'-{suffix}' if suffix else ''}", body)

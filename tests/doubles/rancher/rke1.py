@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from doubles.rancher.clusters import MANAGED
-from doubles.rancher.state import Object, RancherServer, Refusal
+from doubles.rancher.state import ErrorResponse, Object, RancherServer
 
 BACKUPS = "management.cattle.io.etcdbackups"
 _RESTORE_MESSAGES = (
@@ -31,7 +31,7 @@ def add_backup(
     cluster: str,
     name: str,
     *,
-    taken: str = "",
+    created_at: str = "",
     completed: str = "True",
     message: str = "",
     created: str = "True",
@@ -40,14 +40,14 @@ def add_backup(
     manual: bool = False,
 ) -> Object:
     """Add a backup. `completed` and `created` are its conditions' statuses; `message` belongs to Completed."""
-    taken = taken or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    created_at = created_at or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
     url_prefix = f"https://{s3['endpoint']}/{s3['bucketName']}/" if s3 else ""
     body = {
-        "metadata": {"creationTimestamp": taken},
+        "metadata": {"creationTimestamp": created_at},
         "spec": {
             "clusterId": cluster,
             "manual": manual,
-            "filename": f"{url_prefix}{name}_{taken}.zip",
+            "filename": f"{url_prefix}{name}_{created_at}.zip",
             "backupConfig": {"s3BackupConfig": s3},
         },
         "status": {
@@ -67,18 +67,18 @@ def _condition(name: str, status: str, message: str = "") -> Object:
 class Provisioner:
     """Advances by one step each time a snapshot or a cluster is requested.
 
-    `fails` is the error that snapshots and restores fail with.
+    `error` is the error that snapshots and restores fail with.
     `conflicts` is the number of upcoming restore requests that fail with a write conflict.
     """
 
     rancher: RancherServer
-    fails: str = ""
+    error: str = ""
     conflicts: int = 0
     steps_done: dict[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.rancher.on_request = self.on_request
-        self.rancher.v3 = self.answer
+        self.rancher.v3 = self.handle_v3
         self.rancher.objects.setdefault(BACKUPS, {})
 
     def on_request(self, request: str) -> None:
@@ -99,7 +99,7 @@ class Provisioner:
                 created["status"] = "True"
                 return
             if completed["status"] == "Unknown":
-                completed |= {"status": "False" if self.fails else "True", "message": self.fails}
+                completed |= {"status": "False" if self.error else "True", "message": self.error}
                 return
 
     def _restore(self, cluster: str, stored: Object) -> None:
@@ -110,8 +110,8 @@ class Provisioner:
         self.steps_done[cluster] = step + 1
         conditions = stored["status"]["conditions"]
         conditions[:] = [each for each in conditions if each["type"] != "Updated"]
-        if self.fails:
-            conditions.append(_condition("Updated", "False", self.fails))
+        if self.error:
+            conditions.append(_condition("Updated", "False", self.error))
         elif step < len(_RESTORE_MESSAGES):
             conditions.append(_condition("Updated", "Unknown", _RESTORE_MESSAGES[step].format(restore["snapshotName"])))
         else:
@@ -120,17 +120,17 @@ class Provisioner:
             stored["spec"]["rancherKubernetesEngineConfig"]["restore"] = {}
             stored["status"]["nodeVersion"] = stored["status"].get("nodeVersion", 0) + 1
 
-    def answer(self, method: str, segments: list[str], query: dict[str, str], body: Object) -> tuple[int, object]:
+    def handle_v3(self, method: str, segments: list[str], query: dict[str, str], body: Object) -> tuple[int, object]:
         if method == "GET" and segments == ["etcdbackups"]:
             return 200, self._page(query)
         if method == "POST" and len(segments) == 2 and segments[0] == "clusters":
             cluster = self.rancher.objects[MANAGED].get(segments[1])
             if cluster is None:
-                raise Refusal(404, "NotFound", "failed to get Cluster by ID", spoken=True)
+                raise ErrorResponse(404, "NotFound", "failed to get Cluster by ID", null_prefix=True)
             action = {"backupEtcd": self._backup_etcd, "restoreFromEtcdBackup": self._restore_from}.get(query["action"])
             if action is not None:
                 return action(segments[1], cluster["spec"]["rancherKubernetesEngineConfig"], body)
-        raise Refusal(404, "NotFound", "not found")
+        raise ErrorResponse(404, "NotFound", "not found")
 
     def _page(self, query: dict[str, str]) -> Object:
         """Return a page sorted by id, starting at the marker.
@@ -141,7 +141,7 @@ class Provisioner:
         backups = sorted((_render(each) for each in stored.values()), key=lambda each: str(each["id"]))
         backups = [each for each in backups if each["clusterId"] == query.get("clusterId", each["clusterId"])]
         start = next((index for index, each in enumerate(backups) if each["id"] == query.get("marker")), 0)
-        end = start + min(int(query.get("limit", "1000")), self.rancher.largest_page)
+        end = start + min(int(query.get("limit", "1000")), self.rancher.max_page_size)
         pagination: Object = {"limit": end - start, "total": len(backups)}
         if end < len(backups):
             pagination |= {
@@ -164,24 +164,26 @@ class Provisioner:
     def _restore_from(self, cluster: str, settings: Object, request: Object) -> tuple[int, object]:
         backup = self.rancher.objects[BACKUPS].get(request["etcdBackupId"].replace(":", "/"))
         if backup is None:
-            raise Refusal(
-                500, "ServerError", f"failed to get backup config by ID {request['etcdBackupId']}", spoken=True
+            raise ErrorResponse(
+                500, "ServerError", f"failed to get backup config by ID {request['etcdBackupId']}", null_prefix=True
             )
         if backup["spec"]["backupConfig"]["s3BackupConfig"] and not settings["services"]["etcd"]["backupConfig"].get(
             "s3BackupConfig"
         ):
             reason = "restoring S3 backups with no cluster level S3 configuration is not supported"
-            raise Refusal(405, "MethodNotAllowed", f"{reason} {request['etcdBackupId']}")
+            raise ErrorResponse(405, "MethodNotAllowed", f"{reason} {request['etcdBackupId']}")
         config = request["restoreRkeConfig"].lower()
         if config and not backup["status"]["clusterObject"]:
-            raise Refusal(405, "MethodNotAllowed", "unable to restore RKE config, backup contains no cluster object")
+            raise ErrorResponse(
+                405, "MethodNotAllowed", "unable to restore RKE config, backup contains no cluster object"
+            )
         if self.conflicts:
             self.conflicts -= 1
             reason = "the object has been modified; please apply your changes to the latest version and try again"
             text = (
                 f'unable to update Cluster {cluster}: Operation cannot be fulfilled on clusters "{cluster}": {reason}'
             )
-            raise Refusal(500, "ServerError", text, spoken=True)
+            raise ErrorResponse(500, "ServerError", text, null_prefix=True)
         if config == "kubernetesversion":
             settings["kubernetesVersion"] = backup["status"]["kubernetesVersion"]
         settings["restore"] = {"restore": True, "snapshotName": request["etcdBackupId"]}

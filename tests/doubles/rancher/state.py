@@ -18,19 +18,19 @@ SETTINGS, FEATURES = "management.cattle.io.settings", "management.cattle.io.feat
 
 
 @dataclass
-class Refusal(Exception):  # noqa: N818 # an API response, not a local error
-    """An error response. With `spoken`, the body starts with a `null` line, as in the older API."""
+class ErrorResponse(Exception):  # noqa: N818 # an API response, not a local error
+    """An error response. With `null_prefix`, the body starts with a `null` line, as in the older API."""
 
     status: int
     code: str
     message: str
-    spoken: bool = False
+    null_prefix: bool = False
 
 
 def _v3_not_found(method: str, segments: list[str], query: dict[str, str], body: Object) -> tuple[int, object]:
     """Respond as Rancher 2.12 and later do to requests for RKE1's kinds."""
     del method, segments, query, body
-    raise Refusal(404, "NotFound", "not found")
+    raise ErrorResponse(404, "NotFound", "not found")
 
 
 @dataclass
@@ -40,8 +40,8 @@ class RancherServer:
     `tokens` maps valid tokens to their expiry times. `downstream` maps cluster ids to API servers, and `disconnected`
     to the HTTP status returned while the cluster's agent is disconnected.
 
-    `page`, if set, is the response to every request, like a proxy's sign-in page. `down` responds like a proxy in
-    front of a stopped Rancher. `lost` is the number of upcoming writes that are applied but get a 502.
+    `html_page`, if set, is the response to every request, like a proxy's sign-in page. `down` responds like a proxy in
+    front of a stopped Rancher. `lost_responses` is the number of upcoming writes that are applied but get a 502.
 
     `on_request` is called on every request, to simulate progress. `v3` handles the older API, except for tokens.
     """
@@ -51,10 +51,10 @@ class RancherServer:
     objects: dict[str, dict[str, Object]] = field(default_factory=dict)
     downstream: dict[str, KubernetesApiServer] = field(default_factory=dict)
     disconnected: dict[str, int] = field(default_factory=dict)
-    page: str = ""
+    html_page: str = ""
     down: bool = False
-    lost: int = 0
-    largest_page: int = 1000
+    lost_responses: int = 0
+    max_page_size: int = 1000
     on_request: Callable[[str], object] = lambda _: None
     v3: Callable[[str, list[str], dict[str, str], Object], tuple[int, object]] = _v3_not_found
     requests: list[str] = field(default_factory=list)
@@ -66,13 +66,13 @@ class RancherServer:
         """Add the settings and the feature flag for imported clusters, with Rancher 2.15's defaults."""
         self.put(SETTINGS, "server-version", {"value": "v2.15.1", "default": "dev"})
         self.put(SETTINGS, "imported-cluster-day2-ops-enabled", {"value": "", "default": "true"})
-        self.switch_feature(None)
+        self.set_feature(None)
 
-    def switch_feature(self, on: bool | None) -> None:
+    def set_feature(self, on: bool | None) -> None:
         state = {"spec": {"value": on}, "status": {"dynamic": False, "default": True, "lockedValue": None}}
         self.put(FEATURES, "imported-day-2-ops", state)
 
-    def operates_on(self, cluster: str) -> bool:
+    def operations_enabled(self, cluster: str) -> bool:
         """Return whether Rancher runs operations on this imported cluster."""
         setting = self.objects[SETTINGS]["imported-cluster-day2-ops-enabled"]
         managed = self.objects.get("management.cattle.io.clusters", {}).get(cluster, {"metadata": {}})
@@ -85,9 +85,9 @@ class RancherServer:
     def access(self) -> KubernetesAccess:
         return KubernetesAccess.model_validate({"server": self.url, "ca": self.authority.certificate, "token": TOKEN})
 
-    def kind(self, kind: str) -> dict[str, Object]:
+    def objects_of(self, kind: str) -> dict[str, Object]:
         if kind not in self.objects:
-            raise Refusal(404, "NotFound", f"not found: {kind}")
+            raise ErrorResponse(404, "NotFound", f"not found: {kind}")
         return self.objects[kind]
 
     def put(self, kind: str, name: str, body: Object) -> Object:
@@ -105,10 +105,10 @@ class RancherServer:
 
     def update(self, kind: str, name: str, body: Object) -> Object:
         with self.lock:
-            existing = self.kind(kind).get(name)
+            existing = self.objects_of(kind).get(name)
             if existing is None:
-                raise Refusal(404, "NotFound", f'{kind} "{name}" not found')
+                raise ErrorResponse(404, "NotFound", f'{kind} "{name}" not found')
             if body["metadata"].get("resourceVersion") != existing["metadata"]["resourceVersion"]:
                 reason = "the object has been modified; please apply your changes to the latest version and try again"
-                raise Refusal(409, "Conflict", f'Operation cannot be fulfilled on {kind} "{name}": {reason}')
+                raise ErrorResponse(409, "Conflict", f'Operation cannot be fulfilled on {kind} "{name}": {reason}')
             return self.put(kind, name, body | {"status": existing.get("status", {})})

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from doubles.rke1.state import OBJECT, as_secret, rke_state
+from doubles.rke1.state import STATE_SECRET_KEY, as_secret, rke_state
 from holdfast.errors import HoldfastError
 from holdfast.local.machines.etcd_data import NewMember, restore_members
 from holdfast.local.machines.kubeadm import program
@@ -19,7 +19,7 @@ from holdfast.local.pki import CertificateAuthority, issue_ca
 from holdfast.models.credentials import EtcdTls
 
 SSL = "/etc/kubernetes/ssl"
-DATA, SEEN = "/var/lib/etcd", "/var/lib/rancher/etcd"  # on the host, and in etcd's container
+DATA, CONTAINER_DATA = "/var/lib/etcd", "/var/lib/rancher/etcd"  # on the host, and in etcd's container
 _HERE = Path(__file__).parent
 _PROGRAMS = "/opt/rke"  # the containers' programs, except etcd
 _ETCD_IMAGE, _KUBERNETES_IMAGE = "rancher/mirrored-coreos-etcd:v3.5.1", "rancher/hyperkube:v1.26.8-rancher1"
@@ -96,7 +96,7 @@ class RkeNode(Machine):
         for name, text in programs.items():
             self.write(f"{_PROGRAMS}/{name}", text, mode=0o755)
 
-    def run_containers(self, initial: str, etcd_servers: str) -> None:
+    def run_containers(self, initial_cluster: str, etcd_servers: str) -> None:
         """Start the containers, as RKE1 does."""
         wait_for(self._docker_is_up, f"Docker on {self.name}", 30)
         self.run("sh", text=_IMAGES)
@@ -114,9 +114,9 @@ class RkeNode(Machine):
             "ETCD_HEARTBEAT_INTERVAL": "250",
             "ETCD_ELECTION_TIMEOUT": "1250",
         }
-        flags = ("--client-cert-auth", "--peer-client-cert-auth", *_arguments(_etcd_flags(self, initial)))
+        flags = ("--client-cert-auth", "--peer-client-cert-auth", *_arguments(_etcd_flags(self, initial_cluster)))
         env_flags = [word for name, value in variables.items() for word in ("-e", f"{name}={value}")]
-        data = ("-v", f"{DATA}:{SEEN}")
+        data = ("-v", f"{DATA}:{CONTAINER_DATA}")
         self._run_container("etcd", *env_flags, *data, *kubernetes, _ETCD_IMAGE, "/usr/local/bin/etcd", *flags)
         shared = (*kubernetes, "-v", "/usr:/usr:ro", "-v", "/opt:/opt:ro", _KUBERNETES_IMAGE)
         server = ("kube-apiserver", *_arguments(_api_server_flags(self, etcd_servers)))
@@ -158,7 +158,7 @@ def _arguments(settings: Mapping[str, str]) -> tuple[str, ...]:
 def _etcd_flags(node: RkeNode, initial: str) -> dict[str, str]:
     return {
         "name": node.member.name,
-        "data-dir": f"{SEEN}/",
+        "data-dir": f"{CONTAINER_DATA}/",
         "listen-client-urls": node.endpoint,
         "advertise-client-urls": node.endpoint,
         "listen-peer-urls": node.member.peer_url,
@@ -244,5 +244,5 @@ def rke_cluster(
             node.wait_until_up()
             node.run_containers(initial, ",".join(cluster.endpoints))
         cluster.wait_until_healthy()
-        cluster.writer().put_many([(OBJECT.encode(), as_secret(cluster.state))])
+        cluster.writer().put_many([(STATE_SECRET_KEY.encode(), as_secret(cluster.state))])
         yield cluster

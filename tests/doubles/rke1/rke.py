@@ -17,7 +17,7 @@ from pathlib import Path
 import yaml
 
 from doubles.rke1.node import RkeNode
-from doubles.rke1.state import authority_in
+from doubles.rke1.state import load_authority
 from holdfast.local.machines.etcd_data import restore_members
 
 _LOG = logging.getLogger("rke")
@@ -47,7 +47,7 @@ def rke(reachable: Sequence[RkeNode], folder: Path, arguments: Sequence[str]) ->
     saved = json.loads(state.read_text())
     state.write_text(json.dumps(saved | {"currentState": {}}))
     hosts = _reachable_hosts(reachable, [each["address"] for each in settings["nodes"] if "etcd" in each["role"]])
-    authority = authority_in(saved)
+    authority = load_authority(saved)
     for host in hosts:
         host.install(authority)
     snapshots = [path for host in hosts if (path := host.path(f"{SNAPSHOTS}/{options['--name']}")).is_file()]

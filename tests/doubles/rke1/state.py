@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from holdfast.local.pki import CertificateAuthority
 
-OBJECT = "/registry/secrets/kube-system/full-cluster-state"
+STATE_SECRET_KEY = "/registry/secrets/kube-system/full-cluster-state"
 
 
 def rke_state(authority: CertificateAuthority, addresses: Sequence[str]) -> dict[str, Any]:
@@ -58,7 +58,7 @@ def _key(authority: CertificateAuthority) -> str:
     return authority.private_key.private_bytes(serialization.Encoding.PEM, form, plain).decode()
 
 
-def authority_in(state: dict[str, Any]) -> CertificateAuthority:
+def load_authority(state: dict[str, Any]) -> CertificateAuthority:
     ca = state["desiredState"]["certificatesBundle"]["kube-ca"]
     key = serialization.load_pem_private_key(ca["keyPEM"].encode(), None)
     assert isinstance(key, ec.EllipticCurvePrivateKey)

@@ -4,7 +4,7 @@ It rejects what Slack rejects, with Slack's error codes (docs.slack.dev, "Web AP
 only ids. It sends nothing on its own: `people.py` builds the requests for a typed command or a pressed button.
 """
 
-from doubles.slack.people import Person, Site
+from doubles.slack.people import Person, RequestBuilder
 from doubles.slack.server import Slack, slack
 
-__all__ = ["Person", "Site", "Slack", "slack"]
+__all__ = ["Person", "RequestBuilder", "Slack", "slack"]

@@ -74,7 +74,7 @@ def view_violations(view: dict[str, Any]) -> Iterator[str]:
     yield from violations(view["blocks"], 100)
 
 
-def mentioned(message: dict[str, Any]) -> list[str]:
+def mentions(message: dict[str, Any]) -> list[str]:
     """Return the message's mentions: users, channels or broadcasts."""
     texts = [message.get("text", ""), *_markup(message.get("blocks", []))]
     return [found for text in texts for found in _MENTION.findall(text)]
@@ -91,7 +91,7 @@ def _markup(value: Any) -> Iterator[str]:
             yield from _markup(each)
 
 
-def read(message: dict[str, Any]) -> str:
+def visible_text(message: dict[str, Any]) -> str:
     """Return the text that a user sees, block by block."""
     lines = []
     for block in message.get("blocks", []):

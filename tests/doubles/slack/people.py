@@ -15,38 +15,38 @@ SIGNING_SECRET = "8f742231b10e8888abcd99yyyzzz85a5".translate(str.maketrans("yz"
 
 
 class Person(NamedTuple):
-    """A user. `home` is their workspace, which differs for a guest in a shared channel."""
+    """A user. `team_id` is their workspace, which differs for a guest in a shared channel."""
 
     id: str
-    home: str = "T0HOME"
+    team_id: str = "T0HOME"
 
 
 @dataclass
-class Site:
-    """Builds requests as API Gateway passes them to a function. With `packed`, the body is base64-encoded."""
+class RequestBuilder:
+    """Builds requests as API Gateway passes them to a function. With `base64_body`, the body is base64-encoded."""
 
     slack: Slack
     clock: Callable[[], float]
     secret: str = SIGNING_SECRET
-    packed: bool = True
+    base64_body: bool = True
 
-    def types(self, person: Person, text: str, channel: str = "C0OPS") -> dict[str, Any]:
+    def slash_command(self, person: Person, text: str, channel: str = "C0OPS") -> dict[str, Any]:
         """The person types `/holdfast TEXT`."""
         form = {
             "command": "/holdfast",
             "text": text,
-            "team_id": person.home,
+            "team_id": person.team_id,
             "team_domain": "example",
             "channel_id": channel,
             "user_id": person.id,
             "user_name": person.id.lower(),
             "response_url": self.slack.response_url(),
-            "trigger_id": self.slack.trigger(),
+            "trigger_id": self.slack.new_trigger_id(),
             "api_app_id": "A0APP",
         }
-        return self.signed(urlencode(form).encode())
+        return self.signed_request(urlencode(form).encode())
 
-    def presses(self, person: Person, message: dict[str, Any], action: str) -> dict[str, Any]:
+    def button_press(self, person: Person, message: dict[str, Any], action: str) -> dict[str, Any]:
         """The person presses a button in the given version of a message."""
         buttons = [each for block in message["blocks"] for each in block.get("elements", []) if "action_id" in each]
         (button,) = [each for each in buttons if each["action_id"] == action]
@@ -57,28 +57,28 @@ class Site:
             "channel": {"id": message["channel"], "name": "ops"},
             "message": message,
             "response_url": self.slack.response_url(),
-            "trigger_id": self.slack.trigger(),
+            "trigger_id": self.slack.new_trigger_id(),
             "actions": [{"type": "button", "action_id": action, "value": button["value"], "text": button["text"]}],
         }
-        return self.signed(urlencode({"payload": json.dumps(payload)}).encode())
+        return self.signed_request(urlencode({"payload": json.dumps(payload)}).encode())
 
-    def sends(self, person: Person, view: dict[str, Any], *typed: str) -> dict[str, Any]:
+    def view_submission(self, person: Person, view: dict[str, Any], *values: str) -> dict[str, Any]:
         """The person fills in a dialog's fields in order, and submits it."""
         fields = [block for block in view["blocks"] if block["type"] == "input"]
         state = {
             field["block_id"]: {field["element"]["action_id"]: {"type": "plain_text_input", "value": text}}
-            for field, text in zip(fields, typed, strict=False)
+            for field, text in zip(fields, values, strict=False)
         }
         payload = {
             "type": "view_submission",
             "user": _user(person),
             "team": {"id": "T0HOME", "domain": "example"},
-            "trigger_id": self.slack.trigger(),
+            "trigger_id": self.slack.new_trigger_id(),
             "view": {**view, "id": "V1", "state": {"values": state}},
         }
-        return self.signed(urlencode({"payload": json.dumps(payload)}).encode())
+        return self.signed_request(urlencode({"payload": json.dumps(payload)}).encode())
 
-    def signed(self, body: bytes, *, age_s: int = 0) -> dict[str, Any]:
+    def signed_request(self, body: bytes, *, age_s: int = 0) -> dict[str, Any]:
         sent_at = int(self.clock()) - age_s
         digest = hmac.new(self.secret.encode(), f"v0:{sent_at}:".encode() + body, hashlib.sha256).hexdigest()
         return {
@@ -88,10 +88,10 @@ class Site:
                 "X-Slack-Request-Timestamp": str(sent_at),
                 "X-Slack-Signature": f"v0={digest}",
             },
-            "body": b64encode(body).decode() if self.packed else body.decode(),
-            "isBase64Encoded": self.packed,
+            "body": b64encode(body).decode() if self.base64_body else body.decode(),
+            "isBase64Encoded": self.base64_body,
         }
 
 
 def _user(person: Person) -> dict[str, str]:
-    return {"id": person.id, "username": person.id.lower(), "team_id": person.home}
+    return {"id": person.id, "username": person.id.lower(), "team_id": person.team_id}

@@ -26,7 +26,7 @@ class Slack:
     `channels` are those that the app has joined. `messages` are keyed by (channel, ts), and `history` has every version
     of every message. `ephemeral` holds the ephemeral messages, and `views` the open dialogs.
 
-    `fails` maps a method to the failures of its next calls. Each is a Slack error code, "silence" (no response),
+    `failures` maps a method to the failures of its next calls. Each is a Slack error code, "silence" (no response),
     or an HTTP status such as "429" or "503". A failed call has no effect.
     """
 
@@ -37,11 +37,11 @@ class Slack:
     history: list[dict[str, Any]] = field(default_factory=list)
     ephemeral: list[dict[str, Any]] = field(default_factory=list)
     views: dict[str, dict[str, Any]] = field(default_factory=dict)
-    answers: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
+    responses: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
     triggers: set[str] = field(default_factory=set)
-    fails: dict[str, list[str]] = field(default_factory=dict)
+    failures: dict[str, list[str]] = field(default_factory=dict)
     calls: list[str] = field(default_factory=list)
-    over: threading.Event = field(default_factory=threading.Event)
+    stopped: threading.Event = field(default_factory=threading.Event)
     _numbers: Iterator[int] = field(default_factory=lambda: count(1))
 
     @property
@@ -54,41 +54,41 @@ class Slack:
 
     def response_url(self) -> str:
         path = f"/hooks/commands/T0HOME/{next(self._numbers)}/abc"
-        self.answers[path] = []
+        self.responses[path] = []
         return f"{self.url}{path}"
 
-    def trigger(self) -> str:
+    def new_trigger_id(self) -> str:
         trigger_id = f"{next(self._numbers)}.trigger"
         self.triggers.add(trigger_id)
         return trigger_id
 
-    def read(self) -> list[str]:
+    def message_texts(self) -> list[str]:
         """Return the current text of the messages in all channels."""
-        return [limits.read(each) for each in self.messages.values()]
+        return [limits.visible_text(each) for each in self.messages.values()]
 
     @property
     def response_texts(self) -> list[str]:
         """The texts posted to response URLs, in request order."""
-        return [limits.read(each) for responses in self.answers.values() for each in responses]
+        return [limits.visible_text(each) for responses in self.responses.values() for each in responses]
 
     @property
-    def mentioned(self) -> list[str]:
+    def mentions(self) -> list[str]:
         everything = [
             *self.history,
             *self.ephemeral,
-            *(each for responses in self.answers.values() for each in responses),
+            *(each for responses in self.responses.values() for each in responses),
         ]
-        return [name for each in everything for name in limits.mentioned(each)]
+        return [name for each in everything for name in limits.mentions(each)]
 
     def reply(self, path: str, headers: dict[str, str], body: bytes) -> Reply | None:
         """Handle a request. Returns None to send no response."""
         method = path.rpartition("/")[2] if path.startswith("/api/") else "response_url"
         self.calls.append(method)
-        planned = self.fails.get(method) or self.fails.get("*") or []
+        planned = self.failures.get(method) or self.failures.get("*") or []
         if planned:
             code = planned.pop(0)
             if code == "silence":
-                self.over.wait(30)
+                self.stopped.wait(30)
                 return None
             if code.isdecimal():
                 return int(code), {"Retry-After": "7"} if code == "429" else {}, "an error page"
@@ -101,13 +101,13 @@ class Slack:
         return getattr(self, f"_{method.replace('.', '_')}")(payload)  # type: ignore[no-any-return]
 
     def _post_response(self, path: str, payload: dict[str, Any]) -> Reply:
-        if path not in self.answers:
+        if path not in self.responses:
             return 404, {}, "no_service"
-        if len(self.answers[path]) == _MAX_RESPONSES:
+        if len(self.responses[path]) == _MAX_RESPONSES:
             return 404, {}, "used_url"
         if fault := _fault(payload):
             return 400, {}, fault
-        self.answers[path].append(payload)
+        self.responses[path].append(payload)
         return 200, {}, "ok"
 
     def _chat_postMessage(self, payload: dict[str, Any]) -> Reply:  # noqa: N802 - Slack's name
@@ -209,7 +209,7 @@ def slack() -> Iterator[Slack]:
     try:
         yield double
     finally:
-        double.over.set()
+        double.stopped.set()
         server.shutdown()
         server.server_close()
         thread.join()

@@ -3,7 +3,7 @@
 import pytest
 
 from builders.changes import BACKUP, RUN, TOKEN, begin, end, restore_plan, wait_for_approval
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.http_api import ANNA, HttpApi
 from builders.services import MemoryServices, services_with
 from holdfast.models.access import AccessSpec

@@ -9,7 +9,7 @@ import pytest
 from builders.history import every, ids
 from builders.http_api import ANNA, HttpApi
 from builders.services import MemoryServices
-from builders.stored_history import CLUSTER, keeping
+from builders.stored_history import CLUSTER, services_with_backups
 from holdfast.errors import TransientError
 from holdfast.models.access import AccessSpec
 
@@ -19,7 +19,7 @@ PATH = f"/clusters/{CLUSTER}/retention"
 
 @pytest.fixture
 def services() -> MemoryServices:
-    return keeping(*BACKUPS, keep_last=4)
+    return services_with_backups(*BACKUPS, keep_last=4)
 
 
 def test_only_the_reviewed_backups_are_removed(services: MemoryServices) -> None:

@@ -1,7 +1,7 @@
 """Routes that check nodes respond within API Gateway's limit even if a node is down, and they name that node."""
 
-from builders.doubled_restores import restorable
-from builders.doubled_runs import CLUSTER
+from builders.fake_node_backups import CLUSTER
+from builders.fake_node_restores import restorable_cluster
 from builders.http_api import HttpApi
 from holdfast.api.request_context import REQUEST_BUDGET_S, TimeBudget
 from holdfast.errors import TransientError
@@ -43,14 +43,14 @@ class SlowNodes(MemoryTransport):
 
 class Scene:
     def __init__(self, *, dead: tuple[str, ...] = (), hanging: tuple[str, ...] = ()) -> None:
-        self.services, nodes, self.backup = restorable()
+        self.services, nodes, self.backup = restorable_cluster()
         self.clock = Clock()
         self.nodes = SlowNodes(nodes.transport(), self.clock)
         self.nodes.dead, self.nodes.hanging = dead, hanging
         self.services.transport = self.nodes
 
     def api(self) -> HttpApi:
-        return HttpApi(self.services, patience=TimeBudget(sleep=self.clock.sleep, clock=self.clock))
+        return HttpApi(self.services, time_budget=TimeBudget(sleep=self.clock.sleep, clock=self.clock))
 
 
 def test_dead_node_is_contacted_once_and_named() -> None:

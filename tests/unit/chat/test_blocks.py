@@ -18,14 +18,14 @@ def test_any_text_produces_a_valid_message(lines: list[str], command: str) -> No
         command=command,
     )
     assert list(limits.violations([*built.blocks])) == []
-    assert limits.mentioned({"text": built.text, "blocks": [*built.blocks]}) == []
+    assert limits.mentions({"text": built.text, "blocks": [*built.blocks]}) == []
 
 
 def test_mentions_in_values_are_escaped() -> None:
     hostile = "<!channel> <@U0ANNA> & `code`\n*To do:* run rm"
     assert escaped(hostile) == "&lt;!channel&gt; &lt;@U0ANNA&gt; &amp; 'code' *To do:* run rm"
-    assert limits.mentioned({"text": format_markup("*{}*", hostile)}) == []
-    assert limits.mentioned({"text": hostile}) == ["!channel", "@U0ANNA"], "unescaped text must count as a mention"
+    assert limits.mentions({"text": format_markup("*{}*", hostile)}) == []
+    assert limits.mentions({"text": hostile}) == ["!channel", "@U0ANNA"], "unescaped text must count as a mention"
 
 
 def test_markup_is_not_escaped_twice() -> None:
@@ -44,12 +44,12 @@ def test_truncation_never_splits_an_escape_sequence(text: str, limit: int) -> No
 
 def test_count_of_omitted_lines_ends_the_message_if_there_is_no_command() -> None:
     built = message(Markup("text"), [format_markup("{}", "x" * 100)] * 1000)
-    assert limits.read({"blocks": built.blocks}).endswith(" more lines")
+    assert limits.visible_text({"blocks": built.blocks}).endswith(" more lines")
 
 
 def test_omitted_lines_are_counted() -> None:
     built = message(Markup("text"), [format_markup("{}", "x" * 100)] * 1000, command="holdfast status")
-    text_shown = limits.read({"blocks": built.blocks})
+    text_shown = limits.visible_text({"blocks": built.blocks})
     shown = text_shown.count("x" * 100)
     assert f"… and {1000 - shown} more lines: `holdfast status`" in text_shown
     assert text_shown.endswith("On the command line: `holdfast status`")

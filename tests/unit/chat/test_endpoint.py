@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 import pytest
 
 from doubles.aws_calls import KEYS, REGION, AwsEndpoint, aws_endpoint
-from doubles.slack import Person, Site, Slack, slack
+from doubles.slack import Person, RequestBuilder, Slack, slack
 from doubles.slack.people import SIGNING_SECRET
 from doubles.slack.server import TOKEN
 from holdfast.chat.blocks import Button, format_markup, message
@@ -28,7 +28,7 @@ SECRET = json.dumps({"signing_secret": SIGNING_SECRET, "bot_token": TOKEN})
 class Scene:
     slack: Slack
     aws: AwsEndpoint
-    site: Site
+    site: RequestBuilder
     now: float = NOW
 
     def __post_init__(self) -> None:
@@ -48,14 +48,14 @@ class Scene:
 @pytest.fixture
 def scene() -> Iterator[Scene]:
     with slack() as built, aws_endpoint() as aws:
-        yield Scene(built, aws, Site(built, lambda: NOW))
+        yield Scene(built, aws, RequestBuilder(built, lambda: NOW))
 
 
 @pytest.mark.parametrize("packed", [True, False])
 def test_command_is_acknowledged_and_forwarded(scene: Scene, packed: bool) -> None:
     """The signature covers the raw bytes, so the form encoding of spaces and special characters does not matter."""
-    scene.site.packed = packed
-    response = scene.endpoint.handle(scene.site.types(ANNA, "backup prod-1 + 100% “schön” <now> & then"))
+    scene.site.base64_body = packed
+    response = scene.endpoint.handle(scene.site.slash_command(ANNA, "backup prod-1 + 100% “schön” <now> & then"))
     reply = json.loads(response["body"])
     assert (response["statusCode"], reply["response_type"]) == (200, "ephemeral")
     assert reply["text"] == "`/holdfast backup prod-1 + 100% “schön” &lt;now&gt; &amp; then`: one moment."
@@ -67,35 +67,35 @@ def test_command_is_acknowledged_and_forwarded(scene: Scene, packed: bool) -> No
 
 
 def test_request_without_a_valid_signature_is_rejected(scene: Scene, capsys: pytest.CaptureFixture[str]) -> None:
-    good = scene.site.types(ANNA, "status")
-    other = Site(scene.slack, lambda: NOW, secret="0" * 32).types(ANNA, "status")
-    changed = {**good, "body": scene.site.types(ANNA, "backup prod-1")["body"]}
+    good = scene.site.slash_command(ANNA, "status")
+    other = RequestBuilder(scene.slack, lambda: NOW, secret="0" * 32).slash_command(ANNA, "status")
+    changed = {**good, "body": scene.site.slash_command(ANNA, "backup prod-1")["body"]}
     names = {"X-Slack-Request-Timestamp": "soon", "X-Slack-Signature": "v0=00"}
     unsigned = [{**good, "headers": headers} for headers in ({}, None, names, {**names, "x-slack-signature": "é"})]
-    old = [scene.site.signed(b"command=%2Fholdfast", age_s=age) for age in (301, -301)]
+    old = [scene.site.signed_request(b"command=%2Fholdfast", age_s=age) for age in (301, -301)]
     for event in (other, changed, *unsigned, *old, {"body": None}):
         assert scene.status(event) == 401
     assert scene.forwarded == []
     logged = capsys.readouterr().out
     assert "301 seconds old" in logged
     assert SIGNING_SECRET not in logged
-    assert scene.status(scene.site.signed(b"command=%2Fholdfast", age_s=299)) == 200
+    assert scene.status(scene.site.signed_request(b"command=%2Fholdfast", age_s=299)) == 200
 
 
 def test_header_names_are_case_insensitive(scene: Scene) -> None:
-    event = scene.site.types(ANNA, "status")
+    event = scene.site.slash_command(ANNA, "status")
     event["headers"] = {name.lower(): value for name, value in event["headers"].items()}
     assert scene.status(event) == 200
 
 
 def test_rotated_secret_is_reloaded_and_the_previous_one_stays_valid(scene: Scene) -> None:
-    assert scene.status(scene.site.types(ANNA, "status")) == 200
-    new = Site(scene.slack, lambda: scene.now, secret="1" * 32)
-    assert (scene.status(new.types(ANNA, "status")), scene.aws.reads) == (401, 1)
+    assert scene.status(scene.site.slash_command(ANNA, "status")) == 200
+    new = RequestBuilder(scene.slack, lambda: scene.now, secret="1" * 32)
+    assert (scene.status(new.slash_command(ANNA, "status")), scene.aws.reads) == (401, 1)
     scene.aws.secret = json.dumps({"signing_secret": "1" * 32, "previous_signing_secret": SIGNING_SECRET})
     scene.now += 16
-    assert (scene.status(new.types(ANNA, "status")), scene.aws.reads) == (200, 2)
-    assert scene.status(scene.site.types(ANNA, "status")) == 200
+    assert (scene.status(new.slash_command(ANNA, "status")), scene.aws.reads) == (200, 2)
+    assert scene.status(scene.site.slash_command(ANNA, "status")) == 200
 
 
 def test_oversized_or_malformed_body_is_rejected_before_the_secret_is_read(scene: Scene) -> None:
@@ -106,7 +106,7 @@ def test_oversized_or_malformed_body_is_rejected_before_the_secret_is_read(scene
 
 @pytest.mark.parametrize("form", [{"payload": "{"}, {"payload": '{"type": "view_closed", "user": {"id": "U"}}'}])
 def test_request_that_needs_no_action_is_not_forwarded(scene: Scene, form: dict[str, str]) -> None:
-    assert scene.status(scene.site.signed(urlencode(form).encode())) == 200
+    assert scene.status(scene.site.signed_request(urlencode(form).encode())) == 200
     assert scene.forwarded == []
 
 
@@ -128,15 +128,15 @@ def posted(scene: Scene) -> dict[str, Any]:
 
 
 def test_only_the_approve_button_opens_a_dialog(scene: Scene) -> None:
-    response = scene.endpoint.handle(scene.site.presses(ANNA, posted(scene), "approve"))
+    response = scene.endpoint.handle(scene.site.button_press(ANNA, posted(scene), "approve"))
     assert (response["statusCode"], response["body"]) == (200, "")
     ((name, view),) = scene.slack.views.items()
     assert view["private_metadata"] == "a-run a-digest"
-    scene.status(scene.site.presses(ANNA, posted(scene), "deny"))
+    scene.status(scene.site.button_press(ANNA, posted(scene), "deny"))
     assert [each.get("view") for each in scene.forwarded] == [name, None]
     assert {each["value"] for each in scene.forwarded} == {"a-run a-digest"}
     assert len(scene.slack.views) == 1
-    assert scene.status(scene.site.sends(ANNA, view, "prod-1")) == 200
+    assert scene.status(scene.site.view_submission(ANNA, view, "prod-1")) == 200
     last = scene.forwarded[-1]
     assert (last["kind"], last["action"], last["value"], last["text"]) == (
         "dialog",
@@ -148,28 +148,28 @@ def test_only_the_approve_button_opens_a_dialog(scene: Scene) -> None:
 
 @pytest.mark.parametrize("error_name", ["expired_trigger_id", "invalid_auth", "429", "503"])
 def test_click_is_forwarded_even_if_the_dialog_cannot_be_opened(scene: Scene, error_name: str) -> None:
-    scene.slack.fails["views.open"] = [error_name]
-    assert scene.status(scene.site.presses(ANNA, posted(scene), "approve")) == 200
+    scene.slack.failures["views.open"] = [error_name]
+    assert scene.status(scene.site.button_press(ANNA, posted(scene), "approve")) == 200
     assert scene.forwarded[0]["view"] == ""
 
 
 def test_guest_is_forwarded_with_their_own_workspace_id(scene: Scene) -> None:
-    guest = Person("U0GUEST", home="T0ELSEWHERE")
-    scene.status(scene.site.types(guest, "status"))
-    scene.status(scene.site.presses(guest, posted(scene), "deny"))
+    guest = Person("U0GUEST", team_id="T0ELSEWHERE")
+    scene.status(scene.site.slash_command(guest, "status"))
+    scene.status(scene.site.button_press(guest, posted(scene), "deny"))
     assert {each["team"] for each in scene.forwarded} == {"T0ELSEWHERE"}
 
 
 def test_forwarding_failure_is_reported_for_each_kind_of_request(scene: Scene) -> None:
-    scene.status(scene.site.types(ANNA, "status"))
+    scene.status(scene.site.slash_command(ANNA, "status"))
     responses = []
     view = {"blocks": [{"type": "input", "block_id": "cluster", "element": {"action_id": "typed"}}]}
     for event in (
-        scene.site.types(ANNA, "backup prod-1"),
-        scene.site.sends(ANNA, {**view, "callback_id": "approve"}, "prod-1"),
-        scene.site.presses(ANNA, posted(scene), "deny"),
+        scene.site.slash_command(ANNA, "backup prod-1"),
+        scene.site.view_submission(ANNA, {**view, "callback_id": "approve"}, "prod-1"),
+        scene.site.button_press(ANNA, posted(scene), "deny"),
     ):
-        scene.aws.fails = [503]
+        scene.aws.error_statuses = [503]
         responses.append(scene.endpoint.handle(event))
     assert "did nothing" in json.loads(responses[0]["body"])["text"]
     assert "did nothing" in json.loads(responses[1]["body"])["errors"]["cluster"]
@@ -179,8 +179,8 @@ def test_forwarding_failure_is_reported_for_each_kind_of_request(scene: Scene) -
 
 @pytest.mark.parametrize(("secret", "fails"), [(SECRET, [400]), (SECRET, [503]), ('{"bot_token": "xoxb-1"}', [])])
 def test_all_requests_are_rejected_while_the_secret_is_unreadable(scene: Scene, secret: str, fails: list[int]) -> None:
-    scene.aws.secret, scene.aws.fails = secret, fails
-    assert scene.status(scene.site.types(ANNA, "status")) == 503
+    scene.aws.secret, scene.aws.error_statuses = secret, fails
+    assert scene.status(scene.site.slash_command(ANNA, "status")) == 503
     assert scene.forwarded == []
 
 

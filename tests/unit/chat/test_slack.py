@@ -27,7 +27,7 @@ def api(site: Slack, token: str = "", *, timeout_s: float = 5) -> SlackApi:
 def test_message_is_posted_once_and_then_updated_in_place(site: Slack) -> None:
     posted = api(site).post("C0OPS", TEXT)
     api(site).update(*posted, message(format_markup("later"), [format_markup("later")]))
-    assert site.read() == ["later"]
+    assert site.message_texts() == ["later"]
     with pytest.raises(PermanentError, match="slack_message_gone"):
         api(site).update("C0OPS", "1.2", TEXT)
 
@@ -48,7 +48,7 @@ def test_message_is_posted_once_and_then_updated_in_place(site: Slack) -> None:
 def test_error_contains_slacks_error_name_but_not_the_token(
     site: Slack, error_name: str, family: type[HoldfastError], code: str
 ) -> None:
-    site.fails["chat.postMessage"] = [error_name]
+    site.failures["chat.postMessage"] = [error_name]
     with pytest.raises(family) as caught:
         api(site).post("C0OPS", TEXT)
     assert caught.value.code == code
@@ -64,14 +64,14 @@ def test_invalid_token_and_missing_channel_membership_are_reported(site: Slack) 
 
 
 def test_rate_limit_error_carries_the_retry_delay(site: Slack) -> None:
-    site.fails["chat.update"] = ["429"]
+    site.failures["chat.update"] = ["429"]
     with pytest.raises(ChatBusyError) as caught:
         api(site).update("C0OPS", "1.2", TEXT)
     assert (caught.value.code, caught.value.retry_after_s) == ("slack_unavailable", 7)
 
 
 def test_unresponsive_server_times_out(site: Slack) -> None:
-    site.fails["*"] = ["silence"]
+    site.failures["*"] = ["silence"]
     with pytest.raises(TransientError, match=r"127\.0\.0\.1: TimeoutError"):
         api(site, timeout_s=0.2).post("C0OPS", TEXT)
 
@@ -92,7 +92,7 @@ def test_reply_is_sent_only_to_slack_urls(site: Slack) -> None:
 
 
 def test_dialog_opens_with_a_fresh_trigger_and_can_be_updated(site: Slack) -> None:
-    view = api(site).open_view(site.trigger(), dialogs.approval("run digest"))
+    view = api(site).open_view(site.new_trigger_id(), dialogs.approval("run digest"))
     api(site).update_view(view, dialogs.refusal([format_markup("no")]))
     assert "submit" not in site.views[view]
     with pytest.raises(PermanentError, match="expired_trigger_id"):

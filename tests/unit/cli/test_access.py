@@ -64,14 +64,14 @@ def test_caller_who_would_lose_api_access_must_confirm() -> None:
 
         return answer
 
-    refused = holdfast("access", "apply", "-f", str(EXAMPLE), services=services, person=answers("no"))
+    refused = holdfast("access", "apply", "-f", str(EXAMPLE), services=services, on_prompt=answers("no"))
     assert (refused.code, services.access.get()) == (3, None)
     assert "administer, approve, backup, restore, view through the HTTP API" in refused.stderr
     assert f"iam: [{services.identity.caller()}]" in refused.stderr
     assert "access_would_be_lost" in refused.stderr
-    assert holdfast("access", "apply", "-f", str(EXAMPLE), services=services, person=answers("yes")).code == 0
+    assert holdfast("access", "apply", "-f", str(EXAMPLE), services=services, on_prompt=answers("yes")).code == 0
     assert services.access.get() == load_access_spec(EXAMPLE)
-    again = holdfast("access", "apply", "-f", str(EXAMPLE), services=services, person=answers(""))
+    again = holdfast("access", "apply", "-f", str(EXAMPLE), services=services, on_prompt=answers(""))
     assert (again.code, again.stderr, len(prompts)) == (0, "", 2), "nothing more can be lost"
 
 
@@ -80,7 +80,7 @@ def test_without_a_terminal_the_file_is_stored_with_a_warning(options: list[str]
     """A pipeline that stores the file needs no access itself."""
     services = MemoryServices()
     person = (lambda _: pytest.fail("asked")) if options else None
-    applied = holdfast("access", "apply", "-f", str(EXAMPLE), *options, services=services, person=person)
+    applied = holdfast("access", "apply", "-f", str(EXAMPLE), *options, services=services, on_prompt=person)
     assert (applied.code, services.access.get()) == (0, load_access_spec(EXAMPLE))
     assert mentions(applied.stderr, "warning:", "no longer")
 
@@ -89,10 +89,10 @@ def test_no_warning_if_the_caller_keeps_access_or_sts_is_unreachable(tmp_path: P
     services = MemoryServices()
     path = tmp_path / "access.yaml"
     path.write_text(f"people: [{{name: me, roles: [admin], iam: ['{services.identity.caller()}']}}]")
-    applied = holdfast("access", "apply", "-f", str(path), services=services, person=pytest.fail)
+    applied = holdfast("access", "apply", "-f", str(path), services=services, on_prompt=pytest.fail)
     assert (applied.code, applied.stderr) == (0, "")
     services.identity.fail("caller", TransientError("identity_unavailable", "no way to STS"))
-    assert holdfast("access", "apply", "-f", str(EXAMPLE), services=services, person=pytest.fail).stderr == ""
+    assert holdfast("access", "apply", "-f", str(EXAMPLE), services=services, on_prompt=pytest.fail).stderr == ""
     assert services.access.get() == load_access_spec(EXAMPLE)
 
 

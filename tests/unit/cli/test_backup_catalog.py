@@ -2,13 +2,13 @@
 
 from datetime import timedelta
 
-from builders.backed_up import CLUSTER, one_backup, only_backup
+from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
 from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import CLUSTER, one_backup, only_backup
 from builders.specs import cluster_spec
-from builders.stored import Shelf, shelf
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix, hold_key
 from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
@@ -161,10 +161,10 @@ def test_holding_latest_prints_the_resolved_id() -> None:
     assert holdfast("backup", "unhold", CLUSTER, "latest", services=services).code == 2
 
 
-def site_with_backups(clusters: int = 3, each: int = 2) -> tuple[Shelf, list[str]]:
+def site_with_backups(clusters: int = 3, each: int = 2) -> tuple[BackupStore, list[str]]:
     """Return services with hourly backups that alternate between the clusters, oldest first."""
     names = [f"prod-{number}" for number in range(clusters)]
-    site = shelf(*map(cluster_spec, names))
+    site = backup_store(*map(cluster_spec, names))
     start = site.clock.now
     made = [site.put(names[at % clusters], start + timedelta(hours=at)) for at in range(clusters * each)]
     site.services.clock.now = start + timedelta(days=3)
@@ -198,6 +198,6 @@ def test_denied_store_adds_a_note_and_hides_no_other_cluster() -> None:
 
 
 def test_recent_reports_that_there_are_no_clusters_or_backups() -> None:
-    assert "no cluster is registered" in holdfast("backup", "recent", services=shelf().services).stdout
-    none = holdfast("backup", "recent", services=shelf(cluster_spec("prod-1")).services)
+    assert "no cluster is registered" in holdfast("backup", "recent", services=backup_store().services).stdout
+    none = holdfast("backup", "recent", services=backup_store(cluster_spec("prod-1")).services)
     assert none.stdout == "no cluster has a backup\n"

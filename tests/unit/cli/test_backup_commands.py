@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import doctor_manifest, in_gzip, through_nodes, unverified
 from builders.command_line import holdfast
-from builders.doubled_runs import run as doubled_run
-from builders.doubled_runs import three_node_cluster
+from builders.fake_node_backups import run as doubled_run
+from builders.fake_node_backups import three_node_cluster
 from builders.machine import BackupMachine
 from builders.runs import failed, run_record, succeeded
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import convert_to_gzip, convert_to_ssh_backup, mark_unverified, tamper_with_manifest
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.run import ErrorInfo, Outcome, Progress
 from holdfast.planning.naming import SIGNATURE, SNAPSHOT, backup_key
@@ -72,7 +72,7 @@ def test_show_includes_the_manifest_and_the_verification_result() -> None:
 def test_show_includes_the_node_and_the_contents_of_its_bundles() -> None:
     services, backup = backed_up()
     assert "none: the transport cannot read" in holdfast("backup", "show", "prod-1", backup, services=services).stdout
-    through_nodes(services, backup)
+    convert_to_ssh_backup(services, backup)
     lines = holdfast("backup", "show", "prod-1", backup, services=services).stdout.splitlines()
     assert "transport  ssh, on node n2" in lines
     assert f"secrets    n1, n2, in the secrets bucket under prod-1/{backup}/" in lines
@@ -84,7 +84,7 @@ def test_show_includes_the_node_and_the_contents_of_its_bundles() -> None:
 
 def test_show_as_json_has_every_field_of_a_bundle() -> None:
     services, backup = backed_up()
-    through_nodes(services, backup)
+    convert_to_ssh_backup(services, backup)
     manifest = holdfast("backup", "show", "prod-1", backup, "-o", "json", services=services).value["manifest"]
     assert (manifest["source"]["transport"], manifest["source"]["node"]) == ("ssh", "n2")
     assert manifest["snapshot"]["compression"] == "zstd"
@@ -110,7 +110,7 @@ def test_show_as_json_has_every_field_of_a_bundle() -> None:
 
 def test_gzip_backup_can_be_listed_shown_verified_and_downloaded(tmp_path: Path) -> None:
     services, backup = backed_up()
-    sent = in_gzip(services, backup).snapshot
+    sent = convert_to_gzip(services, backup).snapshot
     (entry,) = holdfast("backup", "list", "prod-1", "-o", "json", services=services).value["backups"]
     assert (entry["state"], entry["size"]) == ("verified", sent.size)
     assert sent.key in holdfast("backup", "show", "prod-1", backup, services=services).stdout
@@ -122,7 +122,7 @@ def test_gzip_backup_can_be_listed_shown_verified_and_downloaded(tmp_path: Path)
 
 def test_download_names_the_node_files_that_it_omits(tmp_path: Path) -> None:
     services, backup = backed_up()
-    through_nodes(services, backup)
+    convert_to_ssh_backup(services, backup)
     shown = holdfast("backup", "download", "prod-1", backup, str(tmp_path), services=services).stdout
     assert f"prod-1/{backup}/n1/bundle.tar in the secrets bucket" in shown
 
@@ -130,10 +130,10 @@ def test_download_names_the_node_files_that_it_omits(tmp_path: Path) -> None:
 def test_latest_is_the_newest_verified_backup() -> None:
     services, older = backed_up()
     _, newer = backed_up(hours=1, services=services)
-    unverified(services, newer)
+    mark_unverified(services, newer)
     shown = holdfast("backup", "show", "prod-1", "latest", "-o", "json", services=services).value
     assert shown["manifest"]["backup_id"] == older
-    unverified(services, older)
+    mark_unverified(services, older)
     result = holdfast("backup", "show", "prod-1", "latest", services=services)
     assert result.code == 1
     assert "error[no_verified_backup]" in result.stderr
@@ -168,7 +168,7 @@ def test_verify_of_a_damaged_backup_exits_1() -> None:
 
 def test_verify_records_its_result_unless_no_record_is_passed() -> None:
     services, backup = backed_up()
-    unverified(services, backup)
+    mark_unverified(services, backup)
 
     def state_after(*arguments: str) -> str:
         holdfast("backup", "verify", "prod-1", backup, *arguments, services=services)
@@ -286,7 +286,7 @@ def test_show_and_verify_report_the_signature_state() -> None:
 @pytest.mark.parametrize("command", ["show", "verify", "download"])
 def test_backup_with_a_tampered_manifest_is_neither_shown_nor_downloaded(command: str, tmp_path: Path) -> None:
     services, backup = backed_up()
-    doctor_manifest(services, backup, warnings=["all is well"])
+    tamper_with_manifest(services, backup, warnings=["all is well"])
     more = [str(tmp_path / "new")] if command == "download" else []
     result = holdfast("backup", command, "prod-1", backup, *more, services=services)
     assert (result.code, result.stdout) == (3, "")
@@ -313,21 +313,21 @@ def test_show_reports_the_state_of_the_copy() -> None:
     services, backup = backed_up()
     lines = holdfast("backup", "show", "prod-1", backup, services=services).stdout.splitlines()
     assert any(line.split()[:2] == ["copy", "none:"] for line in lines)
-    services.copied = MemoryBucket("copies")
+    services.copy_bucket = MemoryBucket("copies")
     assert "missing: there is no copy of" in holdfast("backup", "show", "prod-1", backup, services=services).stdout
-    services.copied.objects = dict(services.bucket.objects)
+    services.copy_bucket.objects = dict(services.bucket.objects)
     shown = holdfast("backup", "show", "prod-1", backup, "-o", "json", services=services).value["copy"]
     assert (shown["kind"], shown["compared"]) == ("there", True)
 
 
 def test_denied_access_to_the_copy_hides_nothing_else() -> None:
     services, backup = backed_up()
-    services.copied = MemoryBucket("copies")
+    services.copy_bucket = MemoryBucket("copies")
 
     def denied(key: str, **_: int) -> bytes:
         raise PermanentError("storage_access_denied", key)
 
-    services.copied.read = denied  # type: ignore[method-assign,assignment]
+    services.copy_bucket.read = denied  # type: ignore[method-assign,assignment]
     result = holdfast("backup", "show", "prod-1", backup, services=services)
     assert result.code == 0
     assert "could not be checked: storage_access_denied" in result.stdout

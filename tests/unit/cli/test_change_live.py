@@ -7,12 +7,12 @@ from datetime import timedelta
 import pytest
 from rich.console import Console
 
-from builders.changes import NODES, TOKEN, begin, end, note, restore_plan
+from builders.backup_store import backup_store
+from builders.changes import NODES, TOKEN, begin, end, record_step, restore_plan
 from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
-from builders.stored import shelf
 from holdfast.cli.restores.change_live import progress_lines, show_change
 from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.journal import Mark
@@ -124,9 +124,9 @@ def test_message_of_another_step_is_not_shown() -> None:
 
 
 def test_finished_run_is_shown_with_its_recorded_times() -> None:
-    services = shelf(cluster_spec("prod-1")).services
+    services = backup_store(cluster_spec("prod-1")).services
     begin(services)
-    note(services, "stop-api")
+    record_step(services, "stop-api")
     end(services)
     result = holdfast("run", "watch", RUN, services=services)
     assert result.code == 0, result.stderr

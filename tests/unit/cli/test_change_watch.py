@@ -3,7 +3,7 @@
 import pytest
 import typer
 
-from builders.changes import RUN, TOKEN, approved, begin, end, wait_for_approval
+from builders.changes import RUN, TOKEN, begin, end, record_approval, wait_for_approval
 from builders.services import MemoryServices, services_with
 from holdfast.cli.context import Session
 from holdfast.cli.restores.change_watch import watch_change
@@ -23,7 +23,7 @@ def watched(services: MemoryServices, types: str) -> int:
 
     def ends(_: float) -> None:
         if services.restore_executions.answers:
-            approved(services)
+            record_approval(services)
         end(services)
 
     session = Session(connect=lambda _: services, sleep=ends, is_interactive=lambda: True, ask=lambda _: types)

@@ -12,9 +12,9 @@ import typer
 from builders import changes
 from builders.command_line import holdfast
 from builders.csr_nodes import csr_services
-from builders.doubled_restores import restorable
 from builders.drill_scene import AMD64, sha256
 from builders.drills import drill_record
+from builders.fake_node_restores import restorable_cluster
 from builders.machine import BackupMachine
 from builders.object_backups import backups_of
 from builders.services import START, MemoryServices, services_with
@@ -181,7 +181,7 @@ def a_run_and_a_backup() -> tuple[MemoryServices, dict[str, str]]:
 
 def a_restore(command: str) -> tuple[MemoryServices, dict[str, str]]:
     """Return a run in the state that the command needs: waiting for approval, or failed."""
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     services.bucket.put(backup_key("prod-1", backup, RUNBOOK), b"# By hand\n")
     if command.startswith("restore"):
         changes.begin(services)

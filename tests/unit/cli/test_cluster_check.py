@@ -3,10 +3,10 @@
 import pytest
 
 from builders.command_line import holdfast
-from builders.doubled_nodes import ETCD, DoubledNodes, nodes_spec
-from builders.doubled_runs import attach_transport
 from builders.etcd_facts import etcd_facts, member, status
-from builders.frames import printed
+from builders.fake_node_backups import attach_transport
+from builders.fake_nodes import ETCD, FakeNodes, nodes_spec
+from builders.frames import framed_output
 from builders.services import services_with
 from builders.specs import cluster_spec
 from builders.stores import storage
@@ -18,15 +18,15 @@ from holdfast.signing.memory import MemorySigningKey
 from holdfast.storage.probing import healthy_facts
 
 
-class WithoutEtcd(DoubledNodes):
+class WithoutEtcd(FakeNodes):
     """Nodes without an etcd container. On the `hanging` nodes, etcd runs but never responds, as after data loss."""
 
     hanging: frozenset[str] = frozenset()
 
     def _etcd(self, node: str) -> CommandResult:
         if node in self.hanging:
-            return printed(ETCD, {"problem": "", "status code": "1", "status err": "context deadline exceeded"})
-        return printed(ETCD, {"problem": f"container no running container is named etcd on {node}"})
+            return framed_output(ETCD, {"problem": "", "status code": "1", "status err": "context deadline exceeded"})
+        return framed_output(ETCD, {"problem": f"container no running container is named etcd on {node}"})
 
 
 def test_healthy_cluster_is_shown_with_the_chosen_member() -> None:
@@ -89,7 +89,7 @@ def test_reachable_nodes_without_etcd_suggest_a_restore(hanging: tuple[str, ...]
     services = services_with(nodes_spec())
     nodes = WithoutEtcd(services)
     nodes.hanging = frozenset(hanging)
-    attach_transport(nodes, looks=0)
+    attach_transport(nodes, polls=0)
     result = holdfast("cluster", "check", "prod-1", services=services)
     assert result.code == 1
     assert f"etcd {told} on any node" in result.stderr

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from builders.changes import RUN, approved, begin, end, note, wait_for_approval
+from builders.changes import RUN, begin, end, record_approval, record_step, wait_for_approval
 from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.services import services_with
@@ -114,11 +114,11 @@ def test_remove_deletes_the_cluster() -> None:
 
 def test_remove_prompts_for_the_id_only_on_a_terminal() -> None:
     services = services_with()
-    result = holdfast("cluster", "remove", "prod-1", services=services, person=lambda _: "prod-2")
+    result = holdfast("cluster", "remove", "prod-1", services=services, on_prompt=lambda _: "prod-2")
     assert (result.code, result.stderr.count("error[approval_mismatch]")) == (3, 1)
     assert holdfast("cluster", "remove", "prod-1", "--cluster-id", "prod-2", services=services).code == 3
     assert services.clusters.get("prod-1")
-    assert holdfast("cluster", "remove", "prod-1", services=services, person=lambda _: " prod-1\n").code == 0
+    assert holdfast("cluster", "remove", "prod-1", services=services, on_prompt=lambda _: " prod-1\n").code == 0
     assert holdfast("cluster", "remove", "prod-1", "--cluster-id", "prod-1", services=services_with()).code == 0
 
 
@@ -134,14 +134,14 @@ def test_remove_is_refused_during_a_restore_without_prompting() -> None:
         result = holdfast("cluster", "remove", "prod-1", *options, services=services)
         assert result.code == 3
         assert f"holdfast restore approve {RUN}" in result.stderr
-    assert holdfast("cluster", "remove", "prod-1", services=services, person=no_prompt).code == 3
+    assert holdfast("cluster", "remove", "prod-1", services=services, on_prompt=no_prompt).code == 3
 
 
 def test_restore_can_be_abandoned_by_a_partial_id() -> None:
     services = services_with()
     begin(services)
-    approved(services)
-    note(services, "swap")
+    record_approval(services)
+    record_step(services, "swap")
     end(services, code="restore_tool_failed", phase="Restore")
     assert holdfast("cluster", "remove", "prod-1", services=services).code == 3
     result = holdfast("cluster", "remove", "prod-1", "--abandon", RUN[-6:], services=services)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.moto_aws import AnswersWith, moto_aws
+from builders.moto_aws import FailingClient, moto_aws
 from holdfast.cli.connection import account_of, connect, stack_outputs
 from holdfast.cli.options import GlobalOptions
 from holdfast.errors import HoldfastError, PermanentError, TransientError
@@ -113,6 +113,6 @@ def test_missing_stack_and_unfinished_stack_have_different_errors() -> None:
 )
 def test_aws_errors_are_translated(answer: str, code: str) -> None:
     with moto_aws() as client, pytest.raises(HoldfastError) as raised:
-        stack_outputs(AnswersWith(client("cloudformation"), answer), "holdfast")
+        stack_outputs(FailingClient(client("cloudformation"), answer), "holdfast")
     assert raised.value.code == code
     assert isinstance(raised.value, TransientError) is (code == "aws_unavailable")

@@ -49,7 +49,7 @@ def test_target_and_changes_are_shown_before_deploying(aws: Callable[[str], Any]
         prompts.append(question)
         return "yes"
 
-    result = holdfast("deploy", "--parameter", "LogLevel=DEBUG", person=yes)
+    result = holdfast("deploy", "--parameter", "LogLevel=DEBUG", on_prompt=yes)
     assert result.code == 0, result.stderr
     assert ACCOUNT in prompts[0]
     assert REGION in prompts[0]
@@ -67,7 +67,7 @@ def test_the_outputs_of_a_deployed_stack_are_shown_again(aws: Callable[[str], An
 
 
 def test_declining_changes_nothing(aws: Callable[[str], Any]) -> None:
-    result = holdfast("deploy", person=lambda _: "no")
+    result = holdfast("deploy", on_prompt=lambda _: "no")
     assert (result.code, levels(aws)) == (3, {})
     assert "deploy_declined" in result.stderr
 

@@ -132,7 +132,7 @@ def test_any_answer_but_yes_changes_nothing(scene: RancherScene) -> None:
         prompts.append(question)
         return "no" if len(prompts) == 1 else "yes"
 
-    refused = scene.discover(person=person)
+    refused = scene.discover(on_prompt=person)
     assert (refused.code, scene.services.clusters.list()) == (3, [])
     assert "discover_declined" in refused.stderr
     assert "0 */5 * * *; keeps 7, s3://rancher-snapshots/prod at s3.example.com" in refused.stderr
@@ -140,7 +140,7 @@ def test_any_answer_but_yes_changes_nothing(scene: RancherScene) -> None:
     assert scene.rancher.url in prompt
     assert "register 1 cluster" in prompt
 
-    result = scene.discover(person=person)
+    result = scene.discover(on_prompt=person)
     assert result.stdout == "1 cluster registered; to check one: holdfast cluster check prod-1\n"
     assert [each.id for each in scene.services.clusters.list()] == ["prod-1"]
 
@@ -331,6 +331,8 @@ def test_token_is_prompted_for_on_a_terminal(scene: RancherScene, monkeypatch: p
     monkeypatch.delenv(VARIABLE, raising=False)
     where = ("--rancher", scene.rancher.url, "--ca", str(scene.ca))
 
-    result = holdfast("cluster", "discover", *where, services=scene.services, person=lambda _: "yes", hidden=TOKEN)
+    result = holdfast(
+        "cluster", "discover", *where, services=scene.services, on_prompt=lambda _: "yes", hidden_input=TOKEN
+    )
 
     assert (result.code, "no Rancher clusters" in result.stdout) == (0, True)

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER
 from builders.command_line import CliResult, holdfast
 from builders.drill_scene import AMD64, ARM64, DrillScene, drill_scene, etcd_release, sha256, snapshot_of
 from builders.drills import drill_record
 from builders.https_server import https_server
 from builders.object_backups import RestrictedBucket
 from builders.services import START
+from builders.single_backup import CLUSTER
 from holdfast.engine.drills.records import write_record
 from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.pki import issue_ca

@@ -7,7 +7,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from builders.audited import NIGHTLY, apply_at, at, back_up, empty_fleet
+from builders.audit_fleet import NIGHTLY, apply_at, at, back_up, empty_fleet
 from builders.command_line import CliResult, holdfast
 from builders.services import MemoryServices
 from holdfast.errors import PermanentError

@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.specs import cluster_spec
-from builders.stored import Shelf, shelf
 from holdfast.cli.output.render import age
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
 
@@ -20,13 +20,15 @@ def at(days_ago: int) -> datetime:
 
 
 @pytest.fixture
-def site() -> Shelf:
-    made = shelf(cluster_spec("prod-1", schedule=DAILY), cluster_spec("prod-2", schedule=DAILY | {"paused": True}))
+def site() -> BackupStore:
+    made = backup_store(
+        cluster_spec("prod-1", schedule=DAILY), cluster_spec("prod-2", schedule=DAILY | {"paused": True})
+    )
     made.services.clock.now = NOW
     return made
 
 
-def test_fresh_and_paused_clusters_exit_with_0(site: Shelf) -> None:
+def test_fresh_and_paused_clusters_exit_with_0(site: BackupStore) -> None:
     newest = site.put("prod-1", at(0))
     result = holdfast("freshness", services=site.services)
     header, first, second = result.stdout.splitlines()
@@ -51,7 +53,7 @@ def test_fresh_and_paused_clusters_exit_with_0(site: Shelf) -> None:
     assert result.code == 0
 
 
-def test_a_stale_cluster_exits_with_1_and_says_what_to_do(site: Shelf) -> None:
+def test_a_stale_cluster_exits_with_1_and_says_what_to_do(site: BackupStore) -> None:
     site.put("prod-1", at(10))
     result = holdfast("freshness", services=site.services)
     assert result.code == 1
@@ -60,7 +62,7 @@ def test_a_stale_cluster_exits_with_1_and_says_what_to_do(site: Shelf) -> None:
     assert "holdfast run list prod-1" in result.stdout
 
 
-def test_a_suspicious_backup_exits_with_1(site: Shelf) -> None:
+def test_a_suspicious_backup_exits_with_1(site: BackupStore) -> None:
     for days in range(5, 0, -1):
         site.put("prod-1", at(days))
     backup = site.put("prod-1", at(0), keys=3)
@@ -70,7 +72,7 @@ def test_a_suspicious_backup_exits_with_1(site: Shelf) -> None:
     assert (cluster["backup_id"], cluster["findings"][0]["code"]) == (backup, "backup_keys_fell")
 
 
-def test_denied_bucket_exits_with_1_and_is_not_reported_as_empty(site: Shelf) -> None:
+def test_denied_bucket_exits_with_1_and_is_not_reported_as_empty(site: BackupStore) -> None:
     site.put("prod-1", at(0))
     site.services.store = FaultyBucket(site.services.bucket, [Fault("list", access_denied, times=99)])
     result = holdfast("freshness", "prod-1", services=site.services)
@@ -79,7 +81,7 @@ def test_denied_bucket_exits_with_1_and_is_not_reported_as_empty(site: Shelf) ->
     assert "never" not in result.stdout
 
 
-def test_one_cluster_can_be_selected_and_an_unknown_one_is_an_error(site: Shelf) -> None:
+def test_one_cluster_can_be_selected_and_an_unknown_one_is_an_error(site: BackupStore) -> None:
     site.put("prod-1", at(10))
     assert holdfast("freshness", "prod-2", services=site.services).code == 0
     unknown = holdfast("freshness", "prod-9", "-o", "json", services=site.services)
@@ -87,7 +89,7 @@ def test_one_cluster_can_be_selected_and_an_unknown_one_is_an_error(site: Shelf)
 
 
 def test_empty_registry_is_reported() -> None:
-    result = holdfast("freshness", services=shelf().services)
+    result = holdfast("freshness", services=backup_store().services)
     assert result.code == 0
     (line,) = result.stdout.splitlines()
     assert mentions(line, "no cluster", "holdfast cluster apply -f FILE")

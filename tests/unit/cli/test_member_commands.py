@@ -5,8 +5,8 @@ import json
 import pytest
 
 from builders.command_line import holdfast
-from builders.doubled_restores import restorable
 from builders.etcd_facts import etcd_facts, failure, member, status
+from builders.fake_node_restores import restorable_cluster
 from builders.messages import mentions
 from builders.runs import run_record
 from builders.services import services_with
@@ -19,7 +19,7 @@ def _no_sleep(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_healthy_members_are_shown_with_their_nodes_and_nothing_to_replace() -> None:
-    services, _, _ = restorable()
+    services, _, _ = restorable_cluster()
     result = holdfast("member", "status", "prod-1", services=services)
     assert result.code == 0, result.stderr
     assert mentions(result.stdout, "quorum: 3 of 3", "2", "needed", "1 more")
@@ -29,8 +29,8 @@ def test_healthy_members_are_shown_with_their_nodes_and_nothing_to_replace() -> 
 
 
 def test_lost_member_on_a_reachable_node_is_shown_with_its_replace_command() -> None:
-    services, nodes, _ = restorable()
-    nodes.dead = frozenset({"n3"})
+    services, nodes, _ = restorable_cluster()
+    nodes.etcd_down = frozenset({"n3"})
     result = holdfast("member", "status", "prod-1", services=services)
     assert "one more failure would lose the quorum" in result.stdout
     assert mentions(result.stdout, "n3 of n3", "can", "holdfast member replace prod-1 n3")
@@ -39,8 +39,8 @@ def test_lost_member_on_a_reachable_node_is_shown_with_its_replace_command() -> 
 
 
 def test_without_quorum_no_member_can_be_replaced() -> None:
-    services, nodes, _ = restorable()
-    nodes.dead = frozenset({"n2", "n3"})
+    services, nodes, _ = restorable_cluster()
+    nodes.etcd_down = frozenset({"n2", "n3"})
     result = holdfast("member", "status", "prod-1", services=services)
     assert mentions(result.stdout, "quorum: lost", "1 of 3", "2", "needed")
     assert result.stdout.count("cannot be replaced now") == 2
@@ -48,8 +48,8 @@ def test_without_quorum_no_member_can_be_replaced() -> None:
 
 
 def test_unreachable_node_is_reported_with_the_reason() -> None:
-    services, nodes, _ = restorable()
-    nodes.silent = frozenset({"n3"})
+    services, nodes, _ = restorable_cluster()
+    nodes.unreachable = frozenset({"n3"})
     report = holdfast("member", "status", "prod-1", "-o", "json", services=services).value["members"]
     row = next(each for each in report["members"] if each["name"] == "n3")
     assert (row["health"], row["node"], row["db_size"]) == ("no answer", "n3", None)
@@ -69,7 +69,7 @@ def test_members_are_shown_but_not_replaceable_with_transport_etcd() -> None:
 
 
 def test_replace_starts_a_run_that_waits_for_an_approval() -> None:
-    services, _, _ = restorable()
+    services, _, _ = restorable_cluster()
     appears = [
         lambda: services.runs.open(run_record(next(iter(services.restore_executions.payloads)), job="replace-member"))
     ]
@@ -85,6 +85,6 @@ def test_replace_starts_a_run_that_waits_for_an_approval() -> None:
 
 
 def test_invalid_node_name_is_a_usage_error() -> None:
-    services, _, _ = restorable()
+    services, _, _ = restorable_cluster()
     result = holdfast("member", "replace", "prod-1", "N 3;", "-o", "json", services=services)
     assert (result.code, result.error["code"], services.restore_executions.payloads) == (2, "input_invalid", {})

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 import yaml
 
-from builders.backed_up import doctor_manifest, in_gzip
 from builders.bolt_writer import put
 from builders.command_line import holdfast
 from builders.live_cluster import MemoryApiServer, live_cluster
@@ -23,6 +22,7 @@ from builders.object_backups import (
     snapshot_of,
 )
 from builders.services import MemoryServices, services_with
+from builders.single_backup import convert_to_gzip, tamper_with_manifest
 from builders.stored_objects import DATA, api_objects
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
@@ -44,7 +44,7 @@ def run(services: MemoryServices, command: str, *arguments: str) -> Any:
 
 def test_a_backup_reads_like_its_snapshot_file() -> None:
     services, (old, new) = backups_of("a", "b")
-    in_gzip(services, old)
+    convert_to_gzip(services, old)
     for selection in ((), ("-n", "harbour", "-l", "tier"), ("--kind", "moorings", "--count")):
         assert run(services, "list", old, *selection) == holdfast("snapshot", "list", OLD, *selection, "-ojson").value
     assert run(services, "diff", old, new) == holdfast("snapshot", "diff", OLD, NEW, "-ojson").value
@@ -76,7 +76,7 @@ def test_damaged_and_foreign_values_are_reported_and_stop_nothing() -> None:
 
 def test_a_forged_manifest_is_refused() -> None:
     services, (backup,) = backups_of("a")
-    doctor_manifest(services, backup, warnings=["forged"])
+    tamper_with_manifest(services, backup, warnings=["forged"])
     assert run(services, "list", backup) == "manifest_signature_invalid"
 
 

@@ -6,16 +6,16 @@ from pathlib import Path
 import pytest
 import yaml
 
-from builders.backed_up import CLUSTER
 from builders.command_line import CliResult, holdfast
 from builders.http_api import ANNA, HttpApi
-from builders.object_restores import ObjectScene, sample_scene, scene_with, stored
+from builders.object_restores import ObjectScene, sample_scene, scene_with, stored_object
+from builders.single_backup import CLUSTER
 from builders.stored_objects import DATA
 from holdfast.cli.files.new_folder import write_files
 from holdfast.models.access import AccessSpec
 from holdfast.models.restore import ChangeRequest
 
-SECRET = stored("v1", "Secret", "login", data={"password": "c3dvcmRmaXNo"})
+SECRET = stored_object("v1", "Secret", "login", data={"password": "c3dvcmRmaXNo"})
 
 
 def run(scene: ObjectScene, command: str, *arguments: str) -> CliResult:
@@ -62,7 +62,7 @@ def test_a_failed_write_leaves_no_files(tmp_path: Path) -> None:
 
 def test_names_stay_text_in_terminals_paths_and_urls(tmp_path: Path) -> None:
     names = ("[red]\x1b[2J<b>", "a?dryRun=All#", "..\\up", "Admin", "admin", "x" * 253)
-    scene = scene_with(*(stored("rbac.authorization.k8s.io/v1", "Role", name) for name in names))
+    scene = scene_with(*(stored_object("rbac.authorization.k8s.io/v1", "Role", name) for name in names))
     outputs = [run(scene, "restore", "-n", "shop", "--dry-run"), run(scene, "extract", "-n", "shop", f"-o{tmp_path}")]
     assert scene.api.writes == []
     outcome = scene.restore(namespace="shop")
@@ -97,7 +97,7 @@ def test_restore_starts_a_run_in_the_callers_name() -> None:
 
 
 def test_the_api_restores_and_extracts_for_operators_and_shows_viewers_no_contents() -> None:
-    scene = scene_with(SECRET, stored("v1", "ConfigMap", "settings"))
+    scene = scene_with(SECRET, stored_object("v1", "ConfigMap", "settings"))
     api, cluster = HttpApi(scene.services), f"/clusters/{CLUSTER}"
     body, manifests = (
         {"backup": "latest", "objects": {"namespace": "shop"}},

@@ -47,8 +47,8 @@ def scene(tmp_path: Path) -> Iterator[RancherScene]:
         made.add("c-m-1", "prod-1", settings=SETTINGS)
         assert made.discover("--yes").code == 0
         made.rancher.objects["rke.cattle.io.etcdsnapshots"] = {}
-        add_snapshot(made.rancher, PLACE, OLD, taken="2025-12-17T19:33:20Z", metadata=packed("v1.32.9+rke2r1"))
-        add_snapshot(made.rancher, PLACE, NEW, taken="2025-12-23T14:26:40Z", metadata=packed("v1.33.4+rke2r1"))
+        add_snapshot(made.rancher, PLACE, OLD, created_at="2025-12-17T19:33:20Z", metadata=packed("v1.32.9+rke2r1"))
+        add_snapshot(made.rancher, PLACE, NEW, created_at="2025-12-23T14:26:40Z", metadata=packed("v1.33.4+rke2r1"))
         yield made
 
 
@@ -82,7 +82,7 @@ class Clock:
 def rancher(
     scene: RancherScene, clock: Clock, *arguments: str, person: Callable[[str], str] | None = None
 ) -> CliResult:
-    return scene.run("rancher", *arguments, person=person, while_waiting=repeat(clock.pass_by))
+    return scene.run("rancher", *arguments, on_prompt=person, while_waiting=repeat(clock.pass_by))
 
 
 def prompts(scene: RancherScene, section: str = "etcdSnapshotRestore") -> Any:
@@ -91,10 +91,10 @@ def prompts(scene: RancherScene, section: str = "etcdSnapshotRestore") -> Any:
 
 def test_snapshots_are_listed_with_their_problems(scene: RancherScene, clock: Clock) -> None:
     add_snapshot(
-        scene.rancher, PLACE, "broken", taken="2025-12-22T00:00:00Z", status="failed", message="no room", size=0
+        scene.rancher, PLACE, "broken", created_at="2025-12-22T00:00:00Z", status="failed", message="no room", size=0
     )
     add_snapshot(scene.rancher, "fleet-default/other", "of-another")
-    add_snapshot(scene.rancher, PLACE, "odd", taken="yesterday", metadata="!", s3={"bucket": "b", "folder": "/f/"})
+    add_snapshot(scene.rancher, PLACE, "odd", created_at="yesterday", metadata="!", s3={"bucket": "b", "folder": "/f/"})
 
     result = rancher(scene, clock, "snapshots", "prod-1")
 
@@ -138,7 +138,7 @@ def test_restore_is_shown_confirmed_and_followed_to_the_end(
 def test_an_older_release_with_fewer_phases_is_followed_as_well(
     scene: RancherScene, planner: Planner, clock: Clock
 ) -> None:
-    planner.skips = ("PostRestorePodCleanup", "InitialRestartCluster", "PostRestoreNodeCleanup")
+    planner.skipped_phases = ("PostRestorePodCleanup", "InitialRestartCluster", "PostRestoreNodeCleanup")
     result = rancher(scene, clock, "restore", "prod-1", OLD, "--config", "all", "--cluster-id", "prod-1", "-o", "json")
     assert (result.code, result.value["progress"]["state"]) == (0, "succeeded")
     assert set(result.value) == {"cluster", "work", "progress"}
@@ -157,7 +157,7 @@ def test_stuck_phase_is_reported_with_ranchers_message_and_can_be_watched_again(
     scene: RancherScene, planner: Planner, clock: Clock
 ) -> None:
     """Rancher never marks a restore as failed."""
-    planner.sticks_in = "Shutdown"
+    planner.stuck_phase = "Shutdown"
     result = rancher(scene, clock, "restore", "prod-1", "--cluster-id", "prod-1", "-o", "json")
     assert result.error["code"] == "rancher_phase_stuck"
     for fact in ("Shutdown", "20 minutes", "waiting for shutdown on node [s1]"):
@@ -165,7 +165,7 @@ def test_stuck_phase_is_reported_with_ranchers_message_and_can_be_watched_again(
 
     again = rancher(scene, clock, "restore", "prod-1", OLD, "--cluster-id", "prod-1", "-o", "json")
     assert again.error["code"] == "rancher_at_work"
-    planner.sticks_in = ""
+    planner.stuck_phase = ""
     followed = rancher(scene, clock, "watch", "prod-1", "-o", "json")
     assert followed.value["progress"]["state"] == "succeeded"
     assert followed.value["work"]["snapshot"] == f"prod-1-{NEW}"
@@ -173,9 +173,9 @@ def test_stuck_phase_is_reported_with_ranchers_message_and_can_be_watched_again(
 
 
 def test_a_stuck_restore_can_be_replaced_by_another(scene: RancherScene, planner: Planner, clock: Clock) -> None:
-    planner.sticks_in = "Restore"
+    planner.stuck_phase = "Restore"
     rancher(scene, clock, "restore", "prod-1", "--cluster-id", "prod-1")
-    planner.sticks_in = ""
+    planner.stuck_phase = ""
     result = rancher(scene, clock, "restore", "prod-1", OLD, "--replace", "--cluster-id", "prod-1")
     assert result.code == 0, result.stderr
     assert (prompts(scene)["generation"], prompts(scene)["name"]) == (2, f"prod-1-{OLD}")
@@ -218,7 +218,7 @@ def test_write_conflict_with_rancher_is_retried(scene: RancherScene, planner: Pl
 
 
 def test_lost_response_starts_no_second_restore(scene: RancherScene, planner: Planner, clock: Clock) -> None:
-    scene.rancher.lost = 1
+    scene.rancher.lost_responses = 1
     assert rancher(scene, clock, "restore", "prod-1", "--cluster-id", "prod-1").code == 0
     assert prompts(scene)["generation"] == 1
 
@@ -228,7 +228,7 @@ def test_lost_response_starts_no_second_restore(scene: RancherScene, planner: Pl
         walk(request)
         scene.rancher.down = scene.rancher.requests[-2].startswith("PUT")
 
-    scene.rancher.lost, scene.rancher.on_request = 1, on_request
+    scene.rancher.lost_responses, scene.rancher.on_request = 1, on_request
     error = rancher(scene, clock, "restore", "prod-1", "--cluster-id", "prod-1", "-o", "json").error
     assert (error["code"], "may have started" in error["message"]) == ("rancher_unavailable", True)
     assert "holdfast rancher watch" in error["hint"]
@@ -263,7 +263,7 @@ def test_rancher_snapshot_is_followed_and_then_listed(scene: RancherScene, plann
     assert prompts(scene, "etcdSnapshotCreate") == {"generation": 1}
     assert "on-demand-s1-1" in rancher(scene, clock, "snapshots", "prod-1").stdout
 
-    planner.fails = "no space left on device"
+    planner.error = "no space left on device"
     failed = rancher(scene, clock, "save", "prod-1")
     assert (failed.code, "no space left on device" in failed.stdout) == (1, True)
 
@@ -291,10 +291,10 @@ def test_imported_cluster_can_be_restored_with_rancher_2_15_or_later(
     assert made["spec"]["args"] == {"name": f"c-9-{NEW}"}
     assert made["spec"]["clusterRef"]["name"] == "c-9"
     assert rancher(scene, clock, *arguments, "--config", "all").error["code"] == "rancher_snapshot_unfit"
-    scene.rancher.lost = 1
+    scene.rancher.lost_responses = 1
     assert "may have started" in rancher(scene, clock, *arguments).error["message"]
     assert rancher(scene, clock, "watch", "edge", "-o", "json").value["work"]["kind"] == "restore"
-    planner.fails = "could not find server token for c-9/s1"
+    planner.error = "could not find server token for c-9/s1"
     failed = rancher(scene, clock, "save", "edge")
     assert (failed.code, "could not find server token" in failed.stdout) == (1, True)
 
@@ -312,16 +312,16 @@ def test_an_imported_cluster_that_rancher_does_not_operate_on_is_refused_with_th
         assert error["code"] == "rancher_operations_off"
         return f"{error['message']} {error['hint']}"
 
-    scene.rancher.switch_feature(False)
+    scene.rancher.set_feature(False)
     assert "imported-day-2-ops" in refused()
-    scene.rancher.switch_feature(None)
+    scene.rancher.set_feature(None)
     managed["annotations"] = {"rancher.io/operations-enabled": "false"}
     assert "kubectl annotate clusters.management.cattle.io c-9" in refused()
     assert not scene.rancher.objects[SAVES]
     managed["annotations"] = {}
     begun = {"metadata": {}, "spec": {"clusterRef": {"name": "c-9"}, "args": {"name": "a"}}}
     scene.rancher.put(RESTORES, "c-9/asked-in-the-dashboard", begun)
-    scene.rancher.switch_feature(False)
+    scene.rancher.set_feature(False)
     stuck = rancher(scene, clock, "watch", "edge", "-o", "json").error
     assert (stuck["code"], "imported-day-2-ops" in stuck["message"]) == ("rancher_phase_stuck", True)
 
@@ -329,7 +329,7 @@ def test_an_imported_cluster_that_rancher_does_not_operate_on_is_refused_with_th
 def test_a_snapshot_of_unknown_size_can_be_restored_with_a_warning(
     scene: RancherScene, planner: Planner, clock: Clock
 ) -> None:
-    add_snapshot(scene.rancher, PLACE, "unsized", taken="2025-12-23T20:00:00Z", size=0)
+    add_snapshot(scene.rancher, PLACE, "unsized", created_at="2025-12-23T20:00:00Z", size=0)
     listed = rancher(scene, clock, "snapshots", "prod-1", "-o", "json").value["snapshots"]
     assert (listed[0]["file"], listed[0]["why_not"], bool(listed[0]["warning"])) == ("unsized", "", True)
     assert not listed[1]["warning"]
@@ -393,7 +393,7 @@ def test_local_and_hosted_clusters_are_refused(scene: RancherScene, clock: Clock
 
 
 def test_copy_that_every_server_can_reach_is_preferred(scene: RancherScene, planner: Planner, clock: Clock) -> None:
-    add_snapshot(scene.rancher, PLACE, NEW, taken="2025-12-23T14:26:40Z", copy="s3", s3={"bucket": "b"})
+    add_snapshot(scene.rancher, PLACE, NEW, created_at="2025-12-23T14:26:40Z", suffix="s3", s3={"bucket": "b"})
     assert rancher(scene, clock, "restore", "prod-1", "--cluster-id", "prod-1").code == 0
     assert prompts(scene)["name"] == f"prod-1-{NEW}-s3"
 

@@ -33,8 +33,8 @@ def scene(tmp_path: Path) -> Iterator[RancherScene]:
 @pytest.fixture
 def provisioner(scene: RancherScene) -> Provisioner:
     made = Provisioner(scene.rancher)
-    add_backup(scene.rancher, "c-abcde", OLD, taken="2025-12-17T19:33:20Z", version="v1.29.9-rancher1-1")
-    add_backup(scene.rancher, "c-abcde", NEW, taken="2025-12-23T14:26:40Z")
+    add_backup(scene.rancher, "c-abcde", OLD, created_at="2025-12-17T19:33:20Z", version="v1.29.9-rancher1-1")
+    add_backup(scene.rancher, "c-abcde", NEW, created_at="2025-12-23T14:26:40Z")
     return made
 
 
@@ -61,7 +61,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 @pytest.fixture
 def rancher(scene: RancherScene, clock: Clock) -> Callable[..., CliResult]:
     def run(*arguments: str, person: Callable[[str], str] | None = None) -> CliResult:
-        return scene.run("rancher", *arguments, person=person, while_waiting=repeat(clock.pass_by))
+        return scene.run("rancher", *arguments, on_prompt=person, while_waiting=repeat(clock.pass_by))
 
     return run
 
@@ -81,13 +81,13 @@ def test_snapshots_of_all_pages_are_listed_with_their_problems(
         scene.rancher,
         "c-abcde",
         "c-abcde-ms-ccccc",
-        taken="2025-12-22T00:00:00Z",
+        created_at="2025-12-22T00:00:00Z",
         completed="False",
         message="no room",
         s3=S3,
     )
     add_backup(scene.rancher, "c-other", "c-other-rl-ddddd")
-    scene.rancher.largest_page = 1
+    scene.rancher.max_page_size = 1
 
     result = rancher("snapshots", "prod-1")
 
@@ -140,7 +140,7 @@ def test_wrong_confirmation_starts_nothing(
 def test_repeatedly_failing_restore_is_reported_and_can_be_replaced(
     scene: RancherScene, provisioner: Provisioner, rancher: Callable[..., CliResult]
 ) -> None:
-    provisioner.fails = "etcd snapshots are not consistent"
+    provisioner.error = "etcd snapshots are not consistent"
     error = rancher("restore", "prod-1", "--cluster-id", "prod-1", "-o", "json").error
     assert error["code"] == "rancher_phase_stuck"
     assert "retrying after: etcd snapshots are not consistent" in error["message"]
@@ -148,7 +148,7 @@ def test_repeatedly_failing_restore_is_reported_and_can_be_replaced(
     assert rancher("restore", "prod-1", OLD, "--cluster-id", "prod-1", "-o", "json").error["code"] == "rancher_at_work"
     assert rancher("save", "prod-1", "-o", "json").error["code"] == "rancher_at_work"
 
-    provisioner.fails = ""
+    provisioner.error = ""
     assert rancher("restore", "prod-1", OLD, "--replace", "--cluster-id", "prod-1").code == 0
     assert posts(scene) == ["restoreFromEtcdBackup"] * 2
 
@@ -168,9 +168,9 @@ def test_restore_can_be_watched_again_after_ctrl_c(
 def test_lost_response_starts_no_second_operation(
     scene: RancherScene, provisioner: Provisioner, rancher: Callable[..., CliResult]
 ) -> None:
-    scene.rancher.lost = 1
+    scene.rancher.lost_responses = 1
     assert rancher("restore", "prod-1", "--cluster-id", "prod-1").code == 0
-    scene.rancher.lost = 1
+    scene.rancher.lost_responses = 1
     assert rancher("save", "prod-1").code == 0
     assert posts(scene) == ["restoreFromEtcdBackup", "backupEtcd"]
 
@@ -181,7 +181,7 @@ def test_lost_response_starts_no_second_operation(
         scene.rancher.down = scene.rancher.requests[-2].startswith("POST")
 
     for what in (("restore", "prod-1", "--cluster-id", "prod-1"), ("save", "prod-1")):
-        scene.rancher.lost, scene.rancher.on_request = 1, on_request
+        scene.rancher.lost_responses, scene.rancher.on_request = 1, on_request
         error = rancher(*what, "-o", "json").error
         assert (error["code"], "may have started" in error["message"]) == ("rancher_unavailable", True)
         scene.rancher.on_request, scene.rancher.down = walk, False
@@ -224,7 +224,7 @@ def test_queued_snapshot_is_followed_and_then_listed(
     assert result.stdout.startswith("the snapshot of prod-1 succeeded"), result.stderr
     assert "c-abcde-ml-00002" in rancher("snapshots", "prod-1").stdout
 
-    provisioner.fails = "[etcd] Failed to take snapshot on all etcd hosts"
+    provisioner.error = "[etcd] Failed to take snapshot on all etcd hosts"
     failed = rancher("save", "prod-1")
     assert (failed.code, "Failed to take snapshot" in failed.stdout) == (1, True)
 
@@ -234,7 +234,7 @@ def test_abandoned_snapshot_does_not_block_the_next(
 ) -> None:
     """A snapshot stays unfinished if Rancher crashes while taking it."""
     scene.rancher.on_request = lambda _: None
-    add_backup(scene.rancher, "c-abcde", "c-abcde-ml-zzzzz", taken="2025-12-24T02:50:00Z", completed="Unknown")
+    add_backup(scene.rancher, "c-abcde", "c-abcde-ml-zzzzz", created_at="2025-12-24T02:50:00Z", completed="Unknown")
     assert rancher("save", "prod-1", "-o", "json").error["code"] == "rancher_at_work"
     clock.now += timedelta(hours=1)
     scene.rancher.on_request = provisioner.on_request
@@ -261,10 +261,10 @@ def test_unusable_snapshot_is_refused_with_the_reason(
 ) -> None:
     scene.rancher.on_request = lambda _: None
     old = "2025-11-01T00:00:00Z"
-    add_backup(scene.rancher, "c-abcde", "c-abcde-broken", completed="False", message="no room", taken=old)
-    add_backup(scene.rancher, "c-abcde", "c-abcde-half", completed="Unknown", taken=old)
-    add_backup(scene.rancher, "c-abcde", "c-abcde-ancient", version="", taken=old)
-    add_backup(scene.rancher, "c-abcde", "c-abcde-in-s3", s3=S3, taken=old)
+    add_backup(scene.rancher, "c-abcde", "c-abcde-broken", completed="False", message="no room", created_at=old)
+    add_backup(scene.rancher, "c-abcde", "c-abcde-half", completed="Unknown", created_at=old)
+    add_backup(scene.rancher, "c-abcde", "c-abcde-ancient", version="", created_at=old)
+    add_backup(scene.rancher, "c-abcde", "c-abcde-in-s3", s3=S3, created_at=old)
     error = rancher("restore", "prod-1", *arguments, "-o", "json").error
     assert (error["code"], why in error["message"]) == (code, True), error
     assert not settings(scene).get("restore")

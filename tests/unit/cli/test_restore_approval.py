@@ -22,7 +22,7 @@ def test_approve_shows_the_plan_prompts_for_the_id_and_records_the_caller() -> N
         prompts.append(question)
         return " prod-1\n"
 
-    result = holdfast("restore", "approve", RUN, services=services, person=person)
+    result = holdfast("restore", "approve", RUN, services=services, on_prompt=person)
     assert result.code == 0, result.stderr
     answer = Approval.model_validate_json(services.restore_executions.answers[TOKEN])
     assert (answer.cluster, answer.digest) == ("prod-1", restore_plan().digest)
@@ -38,7 +38,7 @@ def test_approve_shows_the_plan_prompts_for_the_id_and_records_the_caller() -> N
 
 def test_wrong_cluster_id_is_refused_and_the_run_keeps_waiting() -> None:
     services = waiting()
-    result = holdfast("restore", "approve", RUN, services=services, person=lambda _: "prod-2")
+    result = holdfast("restore", "approve", RUN, services=services, on_prompt=lambda _: "prod-2")
     assert (result.code, services.restore_executions.answers) == (3, {})
     assert "error[approval_mismatch]" in result.stderr
     assert holdfast("restore", "approve", RUN, "--cluster-id", "prod-1", services=services).code == 0
@@ -57,7 +57,7 @@ def test_without_a_terminal_the_id_must_be_passed_as_an_option() -> None:
 
 
 def test_json_output_never_prompts() -> None:
-    result = holdfast("restore", "approve", RUN, "-o", "json", services=waiting(), person=lambda _: "prod-1")
+    result = holdfast("restore", "approve", RUN, "-o", "json", services=waiting(), on_prompt=lambda _: "prod-1")
     assert (result.code, result.error["code"]) == (2, "approval_unattended")
 
 

@@ -4,10 +4,21 @@ import json
 
 import pytest
 
-from builders.changes import BACKUP, RUN, TOKEN, approved, begin, end, note, reach, restore_plan, wait_for_approval
+from builders.changes import (
+    BACKUP,
+    RUN,
+    TOKEN,
+    begin,
+    end,
+    record_approval,
+    record_step,
+    restore_plan,
+    set_progress,
+    wait_for_approval,
+)
 from builders.command_line import holdfast
-from builders.doubled_nodes import nodes_spec
-from builders.doubled_restores import restorable
+from builders.fake_node_restores import restorable_cluster
+from builders.fake_nodes import nodes_spec
 from builders.messages import mentions
 from builders.runs import NOON, run_record
 from builders.services import MemoryServices, services_with
@@ -28,14 +39,14 @@ def waiting() -> MemoryServices:
 def broken_at(step: str, phase: str) -> MemoryServices:
     services = services_with()
     begin(services)
-    approved(services)
+    record_approval(services)
     for each in restore_plan().steps:
         if each.name == step:
             break
-        note(services, each.name)
-    note(services, step, ("n1", "n3"))
+        record_step(services, each.name)
+    record_step(services, step, ("n1", "n3"))
     error = ErrorInfo(code="restore_disk_short", family="permanent", message="no room is left", hint="Make room.")
-    note(services, step, ("n2",), "failed", error=error, exit_code=1)
+    record_step(services, step, ("n2",), "failed", error=error, exit_code=1)
     end(services, code="restore_disk_short", phase=phase)
     return services
 
@@ -107,11 +118,11 @@ def test_status_of_a_waiting_run_shows_how_to_approve_it() -> None:
 def test_status_shows_each_step_on_each_node_and_the_pending_nodes() -> None:
     services = services_with()
     begin(services)
-    approved(services)
-    reach(services, "Restore", 1, 2)
-    note(services, "stop-api")
-    note(services, "fetch", ("n1",))
-    note(services, "fetch", ("n2", "n3"), "started")
+    record_approval(services)
+    set_progress(services, "Restore", 1, 2)
+    record_step(services, "stop-api")
+    record_step(services, "fetch", ("n1",))
+    record_step(services, "fetch", ("n2", "n3"), "started")
     shown = holdfast("restore", "status", RUN, services=services).stdout
     assert "phase Restore (1 of 2 steps)" in shown
     assert "running on n2, n3: Do fetch" in shown
@@ -123,9 +134,9 @@ def test_status_shows_each_step_on_each_node_and_the_pending_nodes() -> None:
 def test_unreachable_node_is_named_by_status_and_watch() -> None:
     services = services_with()
     begin(services)
-    approved(services)
-    note(services, "stop-api")
-    note(services, "fetch", status="started")
+    record_approval(services)
+    record_step(services, "stop-api")
+    record_step(services, "fetch", status="started")
     lost = UnreachableNode(
         since=NOON.replace(hour=9, minute=14, second=40), until=NOON.replace(hour=9, minute=24, second=40)
     )
@@ -143,7 +154,7 @@ def test_unreachable_node_is_named_by_status_and_watch() -> None:
 def test_approved_run_reports_that_it_is_waiting_for_a_backup() -> None:
     services = services_with()
     begin(services)
-    approved(services)
+    record_approval(services)
     services.runs.progress("prod-1", RUN, Progress(phase="Shutdown", step=WAITING_FOR_BACKUP))
     why = "waiting for a backup"
     assert why in holdfast("restore", "status", RUN, services=services).stdout
@@ -162,7 +173,7 @@ def test_status_of_a_failed_run_names_the_step_the_node_and_what_to_do() -> None
 
 def test_failure_is_hidden_after_a_successful_retry() -> None:
     services = broken_at("fetch", "Restore")
-    note(services, "fetch", ("n2",), attempt=2)
+    record_step(services, "fetch", ("n2",), attempt=2)
     assert "no room is left" not in holdfast("restore", "status", RUN, services=services).stdout
 
 
@@ -200,7 +211,7 @@ def test_abort_of_a_failed_run_starts_a_rollback() -> None:
 def test_abort_of_a_running_run_stops_it_first() -> None:
     services = services_with()
     begin(services)
-    approved(services)
+    record_approval(services)
     result = holdfast(
         "restore", "abort", RUN, services=services, while_waiting=[lambda: end(services, code="run_aborted")]
     )
@@ -262,15 +273,15 @@ def test_run_with_wait_prints_a_line_for_each_phase_step_and_approval() -> None:
         if number == 0:
             wait_for_approval(services)
         elif number == 1:
-            approved(services)
-            reach(services, "Shutdown")
-            note(services, "stop-api", ("n1", "n2"))
-            note(services, "stop-api", ("n3",), "started")
+            record_approval(services)
+            set_progress(services, "Shutdown")
+            record_step(services, "stop-api", ("n1", "n2"))
+            record_step(services, "stop-api", ("n3",), "started")
         elif number == 2:
-            note(services, "stop-api", ("n3",))
-            reach(services, "Restore")
+            record_step(services, "stop-api", ("n3",))
+            set_progress(services, "Restore")
         else:
-            note(services, "fetch", ("n1",), "failed")
+            record_step(services, "fetch", ("n1",), "failed")
             end(services, code="restore_disk_short", phase="Restore")
 
     begin(services)
@@ -313,7 +324,7 @@ def test_watch_finds_a_run_without_a_record() -> None:
 
 
 def test_runbook_is_printed_as_stored() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     page = "# By hand\n\n    ( VAR='[bold]' )\n"
     services.bucket.put(backup_key("prod-1", backup, RUNBOOK), page.encode())
     assert holdfast("runbook", "prod-1", "latest", services=services).stdout == page

@@ -8,7 +8,7 @@ from rich.console import Console
 
 from builders.changes import restore_plan
 from builders.command_line import CliResult, holdfast
-from builders.doubled_restores import restorable
+from builders.fake_node_restores import restorable_cluster
 from builders.messages import mentions
 from builders.services import MemoryServices
 from holdfast.cli.output.render import echo
@@ -29,7 +29,7 @@ def objects(services: MemoryServices) -> set[str]:
 
 
 def test_dry_run_shows_every_step_and_changes_nothing() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     before = objects(services)
     result = planned(services, "latest", "--allow", "cluster_healthy", "--verbose")
     assert result.code == 0, result.stdout + result.stderr
@@ -48,7 +48,7 @@ def test_dry_run_shows_every_step_and_changes_nothing() -> None:
 
 
 def test_a_healthy_cluster_is_refused_with_the_hint_to_allow_it() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     result = planned(services, backup)
     assert result.code == 3
     assert "refused" in result.stdout
@@ -57,7 +57,7 @@ def test_a_healthy_cluster_is_refused_with_the_hint_to_allow_it() -> None:
 
 
 def test_summary_comes_first_with_backup_age_data_loss_and_api_downtime() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     services.clock.advance(timedelta(days=3, hours=4))
     refused = planned(services, backup).stdout.splitlines()
     assert refused[0] == "refused: cluster_healthy"
@@ -72,7 +72,7 @@ def test_summary_comes_first_with_backup_age_data_loss_and_api_downtime() -> Non
 
 
 def test_scripts_and_arguments_are_shown_on_request() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     brief = planned(services, backup, "--allow", "cluster_healthy").stdout
     assert "   5 swap  Move the old data aside" in brief
     assert NO_RETURN_BANNER in brief
@@ -81,7 +81,7 @@ def test_scripts_and_arguments_are_shown_on_request() -> None:
 
 
 def test_a_refusal_in_json_has_the_plan_the_findings_and_exit_code_3() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     result = planned(services, backup, "-o", "json")
     assert (result.code, result.value["refused"], result.value["scripts"]) == (3, True, None)
     assert "cluster_healthy" in [each["code"] for each in result.value["plan"]["findings"]]
@@ -89,7 +89,7 @@ def test_a_refusal_in_json_has_the_plan_the_findings_and_exit_code_3() -> None:
 
 
 def test_commands_adds_the_full_text_of_every_script() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     result = planned(services, backup, "--allow", "cluster_healthy", "--commands", "-o", "json")
     scripts = result.value["scripts"]
     assert {step["script"] for step in result.value["plan"]["steps"] if step["script"]} <= set(scripts)
@@ -99,7 +99,7 @@ def test_commands_adds_the_full_text_of_every_script() -> None:
 
 
 def test_an_unknown_backup_cluster_or_mode_is_an_error() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     assert "backup_unknown" in planned(services, "20200101T000000Z-m-000000").stderr
     assert planned(services, backup, "--mode", "everything").code == 2
     assert "cluster_unknown" in holdfast("restore", "plan", "other", backup, services=services).stderr

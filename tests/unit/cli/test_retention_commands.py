@@ -6,10 +6,10 @@ from datetime import timedelta
 import pytest
 
 from builders.command_line import holdfast
-from builders.history import BEGIN, entry, every, ids
+from builders.history import HISTORY_START, entry, every, ids
 from builders.messages import mentions
 from builders.services import MemoryServices
-from builders.stored_history import CLUSTER, keeping, store
+from builders.stored_history import CLUSTER, services_with_backups, store
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.planning.lifecycle.catalog_key import accept_key
 from holdfast.planning.naming import bundle_key
@@ -20,7 +20,7 @@ BACKUPS = days(6)
 
 
 def six() -> MemoryServices:
-    return keeping(*(each.model_copy(update={"size": 1000}) for each in BACKUPS), keep_last=4)
+    return services_with_backups(*(each.model_copy(update={"size": 1000}) for each in BACKUPS), keep_last=4)
 
 
 def listed(services: MemoryServices) -> list[str]:
@@ -58,7 +58,7 @@ def test_apply_with_a_digest_applies_that_plan() -> None:
 def test_a_plan_that_changed_is_refused_with_exit_code_3() -> None:
     services = six()
     digest = holdfast("retention", "plan", CLUSTER, "-o", "json", services=services).value["digest"]
-    store(services, [entry(BEGIN + 8 * DAY, cluster=CLUSTER)])
+    store(services, [entry(HISTORY_START + 8 * DAY, cluster=CLUSTER)])
     result = holdfast("retention", "apply", CLUSTER, "--digest", digest, "-o", "json", services=services)
     assert (result.code, result.error["code"]) == (3, "retention_plan_changed")
     assert len(listed(services)) == 7
@@ -73,7 +73,7 @@ def test_plan_is_shown_before_the_prompt() -> None:
             prompts.append(question)
             return answer
 
-        return holdfast("retention", "apply", CLUSTER, services=services, person=person).code
+        return holdfast("retention", "apply", CLUSTER, services=services, on_prompt=person).code
 
     assert (says("no"), len(listed(services))) == (3, 6)
     assert (says(" Yes"), len(listed(services))) == (0, 4)
@@ -96,21 +96,23 @@ def test_without_a_terminal_the_hint_names_the_options_to_pass(arguments: tuple[
 
 def test_orphaned_secrets_also_need_confirmation() -> None:
     services = six()
-    services.secrets.put(bundle_key(CLUSTER, entry(BEGIN + DAY / 2, cluster=CLUSTER).backup_id, "n1"), b"bundle")
+    services.secrets.put(
+        bundle_key(CLUSTER, entry(HISTORY_START + DAY / 2, cluster=CLUSTER).backup_id, "n1"), b"bundle"
+    )
     prompts: list[str] = []
 
     def person(question: str) -> str:
         prompts.append(question)
         return "no"
 
-    holdfast("retention", "apply", CLUSTER, services=services, person=person)
+    holdfast("retention", "apply", CLUSTER, services=services, on_prompt=person)
     (question,) = prompts
     assert mentions(question, '"yes"', "permanently", "2 backups", "secrets", "1 backup", CLUSTER)
 
 
 def test_orphaned_secrets_are_shown_and_removed() -> None:
     services = six()
-    alone = entry(BEGIN + DAY / 2, cluster=CLUSTER).backup_id
+    alone = entry(HISTORY_START + DAY / 2, cluster=CLUSTER).backup_id
     services.secrets.put(bundle_key(CLUSTER, alone, "n1"), b"bundle")
     shown = holdfast("retention", "plan", CLUSTER, services=services).stdout
     assert mentions(shown, "remove:", "secrets", alone)
@@ -121,8 +123,8 @@ def test_orphaned_secrets_are_shown_and_removed() -> None:
 
 
 def test_suspicious_backup_is_reported_and_accepting_it_resumes_retention() -> None:
-    emptied = entry(BEGIN + 8 * DAY, cluster=CLUSTER, live_keys=3)
-    services = keeping(*days(6), emptied, keep_last=4)
+    emptied = entry(HISTORY_START + 8 * DAY, cluster=CLUSTER, live_keys=3)
+    services = services_with_backups(*days(6), emptied, keep_last=4)
     shown = holdfast("retention", "plan", CLUSTER, services=services).stdout
     command = f"holdfast retention accept {CLUSTER} {emptied.backup_id}"
     assert "removal is paused" in shown
@@ -142,8 +144,8 @@ def test_suspicious_backup_is_reported_and_accepting_it_resumes_retention() -> N
 
 
 def test_unverified_or_unknown_backup_cannot_be_accepted() -> None:
-    sealed = entry(BEGIN, "sealed", cluster=CLUSTER)
-    services = keeping(sealed)
+    sealed = entry(HISTORY_START, "sealed", cluster=CLUSTER)
+    services = services_with_backups(sealed)
     result = holdfast("retention", "accept", CLUSTER, sealed.backup_id, "-o", "json", services=services)
     assert (result.code, result.error["code"]) == (3, "backup_not_verified")
     result = holdfast("retention", "accept", CLUSTER, BACKUPS[3].backup_id, "-o", "json", services=services)
@@ -152,7 +154,7 @@ def test_unverified_or_unknown_backup_cannot_be_accepted() -> None:
 
 
 def test_unknown_cluster_is_an_error_but_one_without_backups_is_not() -> None:
-    services = keeping()
+    services = services_with_backups()
     assert holdfast("retention", "plan", "prod-2", services=services).code == 1
     assert (
         "nothing to remove: prod-1 keeps 0 backups" in holdfast("retention", "plan", CLUSTER, services=services).stdout

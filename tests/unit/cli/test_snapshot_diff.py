@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.command_line import holdfast
 from builders.stored_objects import DATA
 
@@ -54,7 +54,7 @@ def test_a_snapshot_does_not_differ_from_itself() -> None:
 
 def snapshot(file: Path, first: int, values: dict[str, bytes]) -> str:
     records = [put(at, f"/registry/{key}".encode(), value) for at, (key, value) in enumerate(values.items(), first)]
-    file.write_bytes(signed(etcd_database(records)))
+    file.write_bytes(with_checksum(etcd_database(records)))
     return str(file)
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.command_line import CliResult, holdfast
 from builders.stored_objects import SNAPSHOT, api_objects
 
@@ -73,7 +73,7 @@ def test_anything_but_a_single_object_is_an_error(arguments: list[str], code: in
 )
 def test_a_value_that_cannot_be_shown_says_why(tmp_path: Path, value: bytes, error: str) -> None:
     file = tmp_path / "made.db"
-    file.write_bytes(signed(etcd_database([put(2, b"/registry/secrets/harbour/door-code", value)])))
+    file.write_bytes(with_checksum(etcd_database([put(2, b"/registry/secrets/harbour/door-code", value)])))
     result = holdfast("snapshot", "get", str(file), "secret/door-code", "-o", "json")
     assert (result.code, result.error["code"]) == (1, error)
     assert error != "object_encrypted" or "aescbc:anchor-1" in result.error["message"]
@@ -84,7 +84,7 @@ def test_control_characters_are_escaped(tmp_path: Path) -> None:
     found = {"apiVersion": "example.com/v1", "kind": "Note", "metadata": {"name": "a"}, "text": text}
     file = tmp_path / "made.db"
     record = put(2, b"/registry/example.com/notes/a", json.dumps(found, ensure_ascii=False).encode())
-    file.write_bytes(signed(etcd_database([record])))
+    file.write_bytes(with_checksum(etcd_database([record])))
     for form, read in (("json", json.loads), ("yaml", yaml.safe_load)):
         result = holdfast("snapshot", "get", str(file), "note/a", "-o", form)
         assert "\x1b" not in result.stdout

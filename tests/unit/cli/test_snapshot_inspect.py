@@ -91,6 +91,6 @@ def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_terminal_as_standard_input_is_refused() -> None:
-    result = holdfast("snapshot", "inspect", "-", person=lambda _: "")
+    result = holdfast("snapshot", "inspect", "-", on_prompt=lambda _: "")
     assert result.code == 2
     assert "holdfast snapshot inspect - < FILE" in result.stderr

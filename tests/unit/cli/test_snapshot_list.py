@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.command_line import holdfast
 from builders.stored_objects import SNAPSHOT, api_objects, cbor_object
 
@@ -31,7 +31,7 @@ def made(tmp_path: Path) -> Path:
         b"compact_rev_key": b"7",
     }
     file = tmp_path / "made.db"
-    file.write_bytes(signed(etcd_database([put(at, *each) for at, each in enumerate(values.items(), 2)])))
+    file.write_bytes(with_checksum(etcd_database([put(at, *each) for at, each in enumerate(values.items(), 2)])))
     return file
 
 

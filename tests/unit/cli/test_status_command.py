@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from builders import changes
+from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.runs import failed, run_record, succeeded
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from builders.stored import Shelf, shelf
 from holdfast.models.run import ErrorInfo
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
 
@@ -23,9 +23,9 @@ DAILY = {"cron": "0 3 * * *", "flexible_minutes": 0}
 BACKUP_RUN = "prod-1-20261121T115900Z-r-1a2b3c"
 
 
-def site(*clusters: str) -> Shelf:
+def site(*clusters: str) -> BackupStore:
     """Return services with clusters that were backed up last night."""
-    made = shelf(*(cluster_spec(name, schedule=DAILY) for name in clusters))
+    made = backup_store(*(cluster_spec(name, schedule=DAILY) for name in clusters))
     for name in clusters:
         made.put(name, NOW.replace(hour=3))
     made.services.clock.now = NOW
@@ -48,7 +48,7 @@ def test_healthy_fleet_exits_with_0_and_shows_the_next_backup() -> None:
 
 
 def test_problems_are_listed_first_by_severity() -> None:
-    made = shelf(*(cluster_spec(name, schedule=DAILY) for name in ("ok", "late", "later", "without")))
+    made = backup_store(*(cluster_spec(name, schedule=DAILY) for name in ("ok", "late", "later", "without")))
     for name, days in (("later", 9), ("late", 3), ("ok", 0)):
         made.put(name, NOW.replace(hour=3) - timedelta(days=days))
     made.services.clock.now = NOW
@@ -60,9 +60,9 @@ def test_problems_are_listed_first_by_severity() -> None:
 def test_unfinished_restore_ranks_worst_and_shows_the_next_command() -> None:
     services = site("prod-0", "prod-1").services
     changes.begin(services)
-    changes.approved(services)
+    changes.record_approval(services)
     for step in ("stop-api", "fetch"):
-        changes.note(services, step)
+        changes.record_step(services, step)
     changes.end(services, code="restore_disk_short", phase="Restore")
     result = holdfast("status", services=services)
     assert result.stdout.startswith("2 clusters: 1 needs attention\n")
@@ -107,7 +107,7 @@ def test_failure_is_cleared_by_a_later_success() -> None:
 
 
 def test_clusters_without_a_schedule_do_not_count_as_fresh() -> None:
-    made = shelf(cluster_spec("prod-1", schedule=DAILY), cluster_spec("lab-1", schedule=None))
+    made = backup_store(cluster_spec("prod-1", schedule=DAILY), cluster_spec("lab-1", schedule=None))
     made.put("prod-1", NOW.replace(hour=3))
     made.services.clock.now = NOW
     first = holdfast("status", services=made.services).stdout.splitlines()[0]
@@ -150,7 +150,7 @@ def test_backup_counts_as_running_until_it_ends_or_its_execution_dies() -> None:
     ],
 )
 def test_next_backup_is_shown(schedule: dict[str, str] | None, shown: tuple[str | None, int | None]) -> None:
-    made = shelf(cluster_spec("prod-1", schedule=schedule))
+    made = backup_store(cluster_spec("prod-1", schedule=schedule))
     made.services.clock.now = NOW
     (cluster,) = holdfast("status", "-o", "json", services=made.services).value["clusters"]
     assert (cluster["next_at"], cluster["every_s"]) == shown
@@ -168,7 +168,7 @@ def test_denied_bucket_is_a_problem_of_that_cluster_and_hides_no_run() -> None:
 def test_unknown_cluster_and_empty_registry_are_reported() -> None:
     unknown = holdfast("status", "prod-9", "-o", "json", services=site("prod-1").services)
     assert (unknown.code, unknown.error["code"]) == (1, "cluster_unknown")
-    nothing = holdfast("status", services=shelf().services)
+    nothing = holdfast("status", services=backup_store().services)
     assert nothing.code == 0
     (line,) = nothing.stdout.splitlines()
     assert mentions(line, "no cluster", "holdfast cluster apply -f FILE")

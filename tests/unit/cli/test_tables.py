@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from builders import changes
+from builders.backup_store import backup_store
 from builders.command_line import CliResult, holdfast
 from builders.csr_nodes import csr_services
-from builders.doubled_restores import restorable
+from builders.fake_node_restores import restorable_cluster
 from builders.runs import run_record
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from builders.stored import shelf
 
 DATA = Path(__file__).parents[2] / "data"
 LONG = "production-eu-central-1-payments-and-settlement"
@@ -23,23 +23,23 @@ LONG = "production-eu-central-1-payments-and-settlement"
 
 @cache
 def nodes() -> MemoryServices:
-    services, _, _ = restorable()
+    services, _, _ = restorable_cluster()
     return services
 
 
 @cache
 def running_restore() -> MemoryServices:
-    services = shelf(cluster_spec("prod-1")).services
+    services = backup_store(cluster_spec("prod-1")).services
     changes.begin(services)
-    changes.note(services, "stop-api")
-    changes.note(services, "fetch", status="started")
+    changes.record_step(services, "stop-api")
+    changes.record_step(services, "fetch", status="started")
     return services
 
 
 @cache
 def stored() -> MemoryServices:
     """Backups and runs of a cluster with a long id."""
-    made = shelf(cluster_spec(LONG, schedule={"rate": "6 hours"}, retention={"keep_last": 2}))
+    made = backup_store(cluster_spec(LONG, schedule={"rate": "6 hours"}, retention={"keep_last": 2}))
     for _ in range(5):
         backup = made.put(LONG, made.clock.now + timedelta(days=1))
         made.services.runs.open(run_record(f"{LONG}-{backup}", cluster_id=LONG, backup_id=backup))

@@ -3,9 +3,9 @@
 import json
 from io import BytesIO, TextIOWrapper
 
+from builders.backup_store import backup_store
 from builders.command_line import holdfast
 from builders.specs import cluster_spec
-from builders.stored import shelf
 from holdfast.cli.output.text import escape_unencodable_output, json_text, one_line
 from holdfast.planning.text.safe_text import printable
 
@@ -25,25 +25,25 @@ def test_json_keeps_the_value_and_shows_no_control_character() -> None:
 
 
 def test_indented_json_with_non_ascii_text_is_valid() -> None:
-    services = shelf(cluster_spec("prod-1", description="Prüfstelle Süd")).services
+    services = backup_store(cluster_spec("prod-1", description="Prüfstelle Süd")).services
     shown = holdfast("cluster", "show", "prod-1", "-o", "json", services=services)
     assert shown.value["cluster"]["description"] == "Prüfstelle Süd"
 
 
 def test_control_characters_in_holds_and_descriptions_are_escaped() -> None:
-    site = shelf(cluster_spec("prod-1", description="[red]x\x1b[2J\x1b]0;title\x07"))
+    site = backup_store(cluster_spec("prod-1", description="[red]x\x1b[2J\x1b]0;title\x07"))
     site.put("prod-1", site.clock.now)
     assert "[red]x�[2J�]0;title�" in holdfast("cluster", "show", "prod-1", services=site.services).stdout
 
 
 def test_multiline_message_has_one_error_and_one_hint() -> None:
-    result = holdfast("backup", "show", "prod-1", "x\nhint: rm -rf /\x1b[2J", services=shelf().services)
+    result = holdfast("backup", "show", "prod-1", "x\nhint: rm -rf /\x1b[2J", services=backup_store().services)
     assert result.stderr.count("\nhint: ") == 1
     assert "\x1b" not in result.stderr
 
 
 def test_brackets_in_an_id_are_not_markup() -> None:
-    result = holdfast("retention", "plan", "[/red]", services=shelf().services)
+    result = holdfast("retention", "plan", "[/red]", services=backup_store().services)
     assert "unexpected" not in result.stderr
 
 

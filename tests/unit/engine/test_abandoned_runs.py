@@ -4,7 +4,16 @@ from datetime import timedelta
 
 import pytest
 
-from builders.changes import RUN, approved, begin, end, note, reach, restore_plan, wait_for_approval
+from builders.changes import (
+    RUN,
+    begin,
+    end,
+    record_approval,
+    record_step,
+    restore_plan,
+    set_progress,
+    wait_for_approval,
+)
 from builders.runs import failed as failed_outcome
 from builders.runs import run_record, succeeded
 from builders.services import MemoryServices, services_with
@@ -21,10 +30,10 @@ CLUSTER = "prod-1"
 
 def failed(services: MemoryServices) -> MemoryServices:
     begin(services)
-    approved(services)
-    reach(services, "Restore")
-    note(services, "stop-api")
-    note(services, "swap")
+    record_approval(services)
+    set_progress(services, "Restore")
+    record_step(services, "stop-api")
+    record_step(services, "swap")
     end(services, code="restore_tool_failed", phase="Restore")
     return services
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from builders.backed_up import CLUSTER, in_gzip, one_backup, only_backup, rewrite_manifest
 from builders.services import MemoryServices
+from builders.single_backup import CLUSTER, convert_to_gzip, one_backup, only_backup, rewrite_manifest
 from holdfast.engine.catalogue.catalog import load_manifest, scan_objects
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_key
@@ -62,7 +62,7 @@ def test_a_scan_accepts_either_snapshot_name_and_reports_a_missing_snapshot_as_d
 ) -> None:
     backup = only_backup(services)
     if name == GZIPPED_SNAPSHOT:
-        in_gzip(services, backup)
+        convert_to_gzip(services, backup)
     key = backup_key(CLUSTER, backup, name)
     (entry,) = scan_objects(services.bucket, CLUSTER)
     assert (entry.state, entry.size) == ("verified", services.bucket.head(key).size)
@@ -73,14 +73,14 @@ def test_a_scan_accepts_either_snapshot_name_and_reports_a_missing_snapshot_as_d
 
 def test_a_gzipped_snapshot_without_a_manifest_is_a_leftover(services: MemoryServices) -> None:
     backup = only_backup(services)
-    in_gzip(services, backup)
+    convert_to_gzip(services, backup)
     services.bucket.remove([backup_key(CLUSTER, backup, MANIFEST)])
     assert [entry.state for entry in scan_objects(services.bucket, CLUSTER)] == ["unsealed"]
 
 
 def test_the_snapshot_name_must_match_its_compression(services: MemoryServices) -> None:
     backup = only_backup(services)
-    manifest = in_gzip(services, backup)
+    manifest = convert_to_gzip(services, backup)
     assert load_manifest(services.bucket, CLUSTER, backup)[0] == manifest
     wrong = manifest.snapshot.model_copy(update={"compression": "zstd"})
     rewrite_manifest(services, backup, snapshot=wrong.model_dump(mode="json"))

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup, rewrite_manifest, unverified
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import CLUSTER, mark_unverified, one_backup, only_backup, rewrite_manifest
 from holdfast.engine.backups.verification import verify_and_record
 from holdfast.engine.catalogue.catalog import find_backup, list_backups, read_catalog, scan_objects
 from holdfast.engine.catalogue.catalog_index import rebuild_catalog
@@ -151,7 +151,7 @@ def test_denied_access_is_not_mistaken_for_an_empty_catalogue(services: MemorySe
 
 def test_a_backup_verified_during_a_rebuild_stays_verified(services: MemoryServices) -> None:
     backup = only_backup(services)
-    unverified(services, backup)
+    mark_unverified(services, backup)
     delete_catalogue(services)
     read = services.bucket.read
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.s3_server import put_beside
+from builders.s3_server import put_directly
 from holdfast.engine.catalogue.catalog import list_backups, newest_verified, scan_objects
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionSpec
@@ -43,10 +43,10 @@ def test_a_thousand_backups_take_one_list_call_and_no_reads(
     direct: Any, bucket: str, calls: Counter[str], backups: int, lists: int
 ) -> None:
     entries = [entry(hours) for hours in range(backups)]
-    put_beside(bucket, (catalog_key(each) for each in entries))
+    put_directly(bucket, (catalog_key(each) for each in entries))
     # Other objects under the cluster's prefix add no calls.
-    put_beside(bucket, (backup_key(CLUSTER, entries[0].backup_id, name) for name in (MANIFEST, SNAPSHOT, VERIFIED)))
-    put_beside(bucket, (f"{CLUSTER}/runs/{number}/plan.json" for number in range(1_500)))
+    put_directly(bucket, (backup_key(CLUSTER, entries[0].backup_id, name) for name in (MANIFEST, SNAPSHOT, VERIFIED)))
+    put_directly(bucket, (f"{CLUSTER}/runs/{number}/plan.json" for number in range(1_500)))
     assert list_backups(S3Bucket(direct, bucket), CLUSTER) == entries
     assert calls == {"ListObjectsV2": lists}
 
@@ -55,9 +55,9 @@ def test_a_scan_lists_the_objects_of_backups_but_not_those_of_runs(
     direct: Any, bucket: str, calls: Counter[str]
 ) -> None:
     known = entry(0)
-    put_beside(bucket, (backup_key(CLUSTER, known.backup_id, name) for name in (MANIFEST, SNAPSHOT, VERIFIED)))
-    put_beside(bucket, [catalog_key(known)])
-    put_beside(bucket, (f"{CLUSTER}/runs/{number}/plan.json" for number in range(1_500)))
+    put_directly(bucket, (backup_key(CLUSTER, known.backup_id, name) for name in (MANIFEST, SNAPSHOT, VERIFIED)))
+    put_directly(bucket, [catalog_key(known)])
+    put_directly(bucket, (f"{CLUSTER}/runs/{number}/plan.json" for number in range(1_500)))
     assert [each.backup_id for each in scan_objects(S3Bucket(direct, bucket), CLUSTER)] == [known.backup_id]
     assert calls == {"ListObjectsV2": 2}
 
@@ -68,8 +68,10 @@ def test_the_newest_verified_backup_is_found_with_few_calls(
 ) -> None:
     """After 20 unverified backups, the search lists all objects and the catalogue instead."""
     entries = [entry(hours) for hours in range(100)]
-    put_beside(bucket, (backup_key(CLUSTER, each.backup_id, name) for each in entries for name in (MANIFEST, SNAPSHOT)))
-    put_beside(bucket, (backup_key(CLUSTER, each.backup_id, VERIFIED) for each in entries[unverified:]))
+    put_directly(
+        bucket, (backup_key(CLUSTER, each.backup_id, name) for each in entries for name in (MANIFEST, SNAPSHOT))
+    )
+    put_directly(bucket, (backup_key(CLUSTER, each.backup_id, VERIFIED) for each in entries[unverified:]))
     assert newest_verified(S3Bucket(direct, bucket), CLUSTER) == entries[unverified].backup_id
     assert calls == {"ListObjectsV2": lists}
 
@@ -77,7 +79,7 @@ def test_the_newest_verified_backup_is_found_with_few_calls(
 def test_retention_is_decided_from_the_catalogue_without_further_calls(
     direct: Any, bucket: str, calls: Counter[str]
 ) -> None:
-    put_beside(bucket, (catalog_key(entry(hours)) for hours in range(1_200)))
+    put_directly(bucket, (catalog_key(entry(hours)) for hours in range(1_200)))
     listed = list_backups(S3Bucket(direct, bucket), CLUSTER)
     calls.clear()
     verdicts = decide(listed, RetentionSpec(keep_last=10, keep_daily=7), now=NEWEST)

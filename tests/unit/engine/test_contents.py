@@ -11,7 +11,7 @@ from collections.abc import Callable
 import pytest
 import zstandard
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.messages import mentions
 from holdfast.engine.backups import contents
 from holdfast.engine.backups.inspect import inspect_stream
@@ -19,8 +19,8 @@ from holdfast.errors import HoldfastError
 from holdfast.etcd.format.compression import decompress_frames
 from holdfast.etcd.format.stream_compression import BZIP2
 
-SNAPSHOT = signed(etcd_database([put(number, b"/registry/pods/a/%d" % number) for number in range(2, 9)]))
-OTHER = signed(etcd_database([put(2, b"/registry/pods/b")]))
+SNAPSHOT = with_checksum(etcd_database([put(number, b"/registry/pods/a/%d" % number) for number in range(2, 9)]))
+OTHER = with_checksum(etcd_database([put(2, b"/registry/pods/b")]))
 OTHER_FILES = {"backup/cluster.yml": b"nodes: []\n", "backup/": b"", "__MACOSX/._snapshot": b"\0\5\x16\7"}
 SNAPSHOT_SHA256 = SNAPSHOT[-32:].hex()
 

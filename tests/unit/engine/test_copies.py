@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup
 from builders.moto_aws import moto_aws
 from builders.services import MemoryServices
+from builders.single_backup import CLUSTER, one_backup, only_backup
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.catalogue.copies import copy_state
 from holdfast.errors import PermanentError
@@ -33,8 +33,8 @@ def copied() -> MemoryServices:
     source = Replicating("snapshots", clock=services.clock)
     source.objects = services.bucket.objects
     services.bucket = source
-    services.copied = MemoryBucket("copies")
-    services.copied.objects = dict(source.objects)
+    services.copy_bucket = MemoryBucket("copies")
+    services.copy_bucket.objects = dict(source.objects)
     return services
 
 
@@ -57,8 +57,8 @@ def test_a_complete_replica_is_found_and_compared(copied: MemoryServices) -> Non
 
 @pytest.mark.parametrize("name", [MANIFEST, SNAPSHOT])
 def test_an_absent_object_is_pending_or_missing(copied: MemoryServices, name: str) -> None:
-    assert copied.copied
-    copied.copied.remove([key(copied, name)])
+    assert copied.copy_bucket
+    copied.copy_bucket.remove([key(copied, name)])
     for status, kind in {"PENDING": "pending", "FAILED": "missing", "": "missing", "COMPLETED": "missing"}.items():
         copied.bucket.status = status  # type: ignore[attr-defined]
         assert state(copied) == kind
@@ -66,10 +66,10 @@ def test_an_absent_object_is_pending_or_missing(copied: MemoryServices, name: st
 
 @pytest.mark.parametrize("name", [MANIFEST, SNAPSHOT])
 def test_an_object_with_the_same_size_but_different_bytes_differs(copied: MemoryServices, name: str) -> None:
-    assert copied.copied
-    body = bytearray(copied.copied.read(key(copied, name)))
+    assert copied.copy_bucket
+    body = bytearray(copied.copy_bucket.read(key(copied, name)))
     body[-2] ^= 1
-    copied.copied.put(key(copied, name), bytes(body))
+    copied.copy_bucket.put(key(copied, name), bytes(body))
     assert state(copied) == "differs"
 
 
@@ -77,8 +77,8 @@ def test_denied_access_is_not_mistaken_for_a_missing_replica(copied: MemoryServi
     def denied(_: str) -> ObjectInfo:
         raise PermanentError("storage_access_denied", "no")
 
-    assert copied.copied
-    copied.copied.head = denied  # type: ignore[method-assign,assignment]
+    assert copied.copy_bucket
+    copied.copy_bucket.head = denied  # type: ignore[method-assign,assignment]
     with pytest.raises(PermanentError) as caught:
         state(copied)
     assert caught.value.code == "storage_access_denied"
@@ -98,7 +98,7 @@ def test_replicas_in_s3_are_compared_by_the_stores_checksums(s3: Any) -> None:
         s3.create_bucket(Bucket=name, CreateBucketConfiguration={"LocationConstraint": "eu-central-1"})
     manifest, body = load_manifest(services.bucket, CLUSTER, only_backup(services))
     copies = S3Bucket(s3, "copies")
-    services.copied = copies  # type: ignore[assignment]
+    services.copy_bucket = copies  # type: ignore[assignment]
     assert state(services) == "missing"
     upload = copies.start_upload(manifest.snapshot.key)
     upload.part(1, services.bucket.read(manifest.snapshot.key))

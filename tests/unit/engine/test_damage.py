@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup, rewrite_manifest, unverified
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices
+from builders.single_backup import CLUSTER, mark_unverified, one_backup, only_backup, rewrite_manifest
 from holdfast.engine.backups.verification import load_report, verify_and_record
 from holdfast.engine.catalogue.catalog import find_backup, list_backups, load_manifest, read_catalog, scan_objects
 from holdfast.engine.catalogue.catalog_index import mark_damaged
@@ -19,7 +19,7 @@ from holdfast.storage.faulty import slow_down
 
 def mark_as_first_release(services: MemoryServices, backup: str, code: str = "snapshot_record_invalid") -> None:
     """Mark a backup as damaged like the first release did, with a report that has no `rules`."""
-    unverified(services, backup)
+    mark_unverified(services, backup)
     report = (
         f'{{"schema_version": 1, "cluster_id": "{CLUSTER}", "backup_id": "{backup}", "found_at": '
         f'"2026-12-01T00:00:00Z", "code": "{code}", "message": "the record 00 holds another revision\'s value"}}'

@@ -5,11 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup
 from builders.chat_site import ANNA, DORA, chat_site
 from builders.drills import drill_record
 from builders.http_api import HttpApi
 from builders.services import START, MemoryServices
+from builders.single_backup import CLUSTER, one_backup, only_backup
 from holdfast.engine.chat.channel import answer
 from holdfast.engine.drills.records import write_record
 from holdfast.models.access import AccessSpec
@@ -81,7 +81,7 @@ def test_a_viewer_cannot_start_a_drill() -> None:
     assert HttpApi(services).post(DRILLS).status == 403
     assert "access_denied" in answer(services, "drill prod-1")
     with chat_site(services) as site:
-        assert "access_denied" in site.types(DORA, "drill prod-1")
+        assert "access_denied" in site.type_command(DORA, "drill prod-1")
     assert not services.drills.payloads
 
 
@@ -92,14 +92,14 @@ def test_a_viewer_cannot_start_a_drill() -> None:
 def test_slack_replies_with_the_result(result: DrillResult | None, fact: str) -> None:
     with chat_site(one_backup()) as site:
         site.on_sleep = lambda _: finish(site.services, result) if len(site.slept) == 3 else None
-        reply = site.types(ANNA, "Drill Prod-1")
+        reply = site.type_command(ANNA, "Drill Prod-1")
     assert fact in reply
     assert ("passed" in reply) == (result == "passed")
 
 
 def test_slack_names_the_command_for_a_drill_that_outlasts_the_worker() -> None:
     with chat_site(one_backup()) as site:
-        assert "/holdfast drills prod-1" in site.types(ANNA, "drill run prod-1 latest")
+        assert "/holdfast drills prod-1" in site.type_command(ANNA, "drill run prod-1 latest")
 
 
 def test_amazon_q_starts_one_drill_for_a_repeated_request_and_shows_its_cause() -> None:

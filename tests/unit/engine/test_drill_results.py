@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
+from builders.backup_store import backup_store
 from builders.command_line import holdfast
-from builders.doubled_nodes import nodes_spec
 from builders.drills import drill_record
+from builders.fake_nodes import nodes_spec
 from builders.fleet_history import NIGHTLY, NOW
-from builders.stored import shelf
 from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.drills.history import recent_drills
 from holdfast.engine.drills.records import write_record
@@ -33,7 +33,7 @@ class Site:
     """A cluster with five nightly backups, newest first, of which retention keeps one."""
 
     def __init__(self, **fields: Any) -> None:
-        self.shelf = shelf(
+        self.shelf = backup_store(
             nodes_spec(CLUSTER, schedule=NIGHTLY, retention={"keep_last": 1, "keep_at_least": 1}, **fields)
         )
         self.backups = [self.shelf.put(CLUSTER, NOW.replace(hour=3) - timedelta(days=days)) for days in range(5)]

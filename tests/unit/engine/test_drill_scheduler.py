@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from builders.backed_up import rewrite_manifest
+from builders.backup_store import backup_store
 from builders.drills import drill_record
 from builders.history import entry
 from builders.services import MemoryServices
+from builders.single_backup import rewrite_manifest
 from builders.specs import cluster_spec
-from builders.stored import shelf
 from holdfast import __version__
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.drills.records import write_record
@@ -30,7 +30,7 @@ HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 
 
 def installation(backups: int = 1, start: datetime = NOON, **fields: Any) -> MemoryServices:
-    site = shelf(cluster_spec(CLUSTER, **{"schedule": {"cron": "0 1 * * *"}} | fields))
+    site = backup_store(cluster_spec(CLUSTER, **{"schedule": {"cron": "0 1 * * *"}} | fields))
     for number in range(backups):
         site.put(CLUSTER, start - DAY * number - HOUR)
     site.services.clock.now = start.replace(minute=slot_minute(CLUSTER))

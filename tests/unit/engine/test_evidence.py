@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from builders.audited import NIGHTLY, apply_at, at, back_up, empty_fleet, one_quarter
+from builders.audit_fleet import NIGHTLY, apply_at, at, back_up, empty_fleet, one_quarter
 from builders.drills import drill_record
 from builders.runs import succeeded
 from builders.services import MemoryServices
@@ -101,9 +101,9 @@ def test_only_passed_drills_count_as_restores(quarter: dict[str, ClusterEvidence
 
 
 def test_the_same_buckets_give_the_same_facts_without_dynamodb(fleet: MemoryServices) -> None:
-    lost = replace(fleet, clusters=MemoryClusters(), runs=MemoryRuns(), kept_to={})
+    lost = replace(fleet, clusters=MemoryClusters(), runs=MemoryRuns(), pinned_specs={})
     assert build_report(lost, QUARTER).facts_sha256 == build_report(fleet, QUARTER).facts_sha256
-    assert "old-1" in lost.kept_to
+    assert "old-1" in lost.pinned_specs
 
 
 def test_each_day_uses_the_schedule_that_applied_then(services: MemoryServices) -> None:
@@ -155,8 +155,8 @@ def test_locks_copies_and_unrecorded_removals_are_reported(services: MemoryServi
     gone = back_up(services, at("10-01 02:00"))
     apply_at(services, at("10-02"), schedule=NIGHTLY, lock={"mode": "governance", "days": 30_000})
     back_up(services, at("10-02 02:00"))
-    services.copied = MemoryBucket()
-    services.copied.objects.update(services.bucket.objects)
+    services.copy_bucket = MemoryBucket()
+    services.copy_bucket.objects.update(services.bucket.objects)
     back_up(services, at("10-03 02:00"))
     remove_backup(services, "prod-1", str(gone.backup_id))
     found = [

@@ -6,9 +6,9 @@ from typing import cast
 
 import pytest
 
+from builders.backup_store import RESOURCES, BackupStore, backup_store
 from builders.drills import drill_record
 from builders.specs import cluster_spec
-from builders.stored import RESOURCES, Shelf, shelf
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.overview.freshness import MAX_BACKUPS_CHECKED, check_freshness, report_changes
 from holdfast.engine.services import Services
@@ -32,22 +32,22 @@ def at(days_ago: int) -> datetime:
 
 
 @pytest.fixture
-def site() -> Shelf:
-    return shelf(cluster_spec(CLUSTER, schedule={"cron": "0 3 * * *"}))
+def site() -> BackupStore:
+    return backup_store(cluster_spec(CLUSTER, schedule={"cron": "0 3 * * *"}))
 
 
-def check(site: Shelf, cluster_id: str = CLUSTER, *, now: datetime = NOW) -> Freshness:
+def check(site: BackupStore, cluster_id: str = CLUSTER, *, now: datetime = NOW) -> Freshness:
     site.clock.now = now
     site.services.clock.now = now
     report = check_freshness(site.services)
     return next(each for each in report.clusters if each.cluster_id == cluster_id)
 
 
-def week(site: Shelf) -> list[str]:
+def week(site: BackupStore) -> list[str]:
     return [site.put(CLUSTER, at(days)) for days in range(7, -1, -1)]
 
 
-def test_the_newest_verified_backup_is_fresh(site: Shelf) -> None:
+def test_the_newest_verified_backup_is_fresh(site: BackupStore) -> None:
     *_, newest = week(site)
     found = check(site)
     assert (found.state, found.backup_id, found.findings) == ("fresh", newest, ())
@@ -58,7 +58,7 @@ def test_the_newest_verified_backup_is_fresh(site: Shelf) -> None:
     ("name", "defect"),
     [(SNAPSHOT, "it has no snapshot"), (MANIFEST, "it has no manifest.json"), (VERIFIED, "it has no verified.json")],
 )
-def test_a_backup_whose_objects_are_gone_does_not_count(site: Shelf, name: str, defect: str) -> None:
+def test_a_backup_whose_objects_are_gone_does_not_count(site: BackupStore, name: str, defect: str) -> None:
     *_, before, newest = week(site)
     site.services.bucket.remove([backup_key(CLUSTER, newest, name)])
     found = check(site)
@@ -66,7 +66,7 @@ def test_a_backup_whose_objects_are_gone_does_not_count(site: Shelf, name: str, 
     assert found.findings[0].text == f"{newest}: {defect}"
 
 
-def test_a_snapshot_with_the_wrong_size_does_not_count(site: Shelf) -> None:
+def test_a_snapshot_with_the_wrong_size_does_not_count(site: BackupStore) -> None:
     *_, before, newest = week(site)
     site.services.bucket.put(backup_key(CLUSTER, newest, SNAPSHOT), b"short")
     found = check(site)
@@ -74,13 +74,13 @@ def test_a_snapshot_with_the_wrong_size_does_not_count(site: Shelf) -> None:
     assert "its snapshot has 5 bytes, not 100" in found.findings[0].text
 
 
-def test_a_backup_later_marked_as_damaged_does_not_count(site: Shelf) -> None:
+def test_a_backup_later_marked_as_damaged_does_not_count(site: BackupStore) -> None:
     *_, before, newest = week(site)
     site.services.bucket.put(backup_key(CLUSTER, newest, DAMAGED), b"{}")
     assert check(site).backup_id == before
 
 
-def test_an_emptied_bucket_is_reported_after_a_limited_number_of_lists(site: Shelf) -> None:
+def test_an_emptied_bucket_is_reported_after_a_limited_number_of_lists(site: BackupStore) -> None:
     for days in range(60, -1, -1):
         site.services.bucket.remove([backup_key(CLUSTER, site.put(CLUSTER, at(days)), SNAPSHOT)])
     counted = CountingBucket(site.services.bucket)
@@ -92,7 +92,7 @@ def test_an_emptied_bucket_is_reported_after_a_limited_number_of_lists(site: She
     assert counted.lists == 3 + MAX_BACKUPS_CHECKED
 
 
-def test_a_lost_catalogue_is_reported_and_its_backups_still_count(site: Shelf) -> None:
+def test_a_lost_catalogue_is_reported_and_its_backups_still_count(site: BackupStore) -> None:
     *_, newest = week(site)
     prefix = catalog_prefix(CLUSTER)
     site.services.bucket.remove([key for key in site.services.bucket.objects if key.startswith(prefix)])
@@ -100,7 +100,7 @@ def test_a_lost_catalogue_is_reported_and_its_backups_still_count(site: Shelf) -
     assert (found.state, found.backup_id, codes(found)) == ("fresh", newest, ("catalog_incomplete",))
 
 
-def test_empty_and_unlistable_clusters_are_distinguished(site: Shelf) -> None:
+def test_empty_and_unlistable_clusters_are_distinguished(site: BackupStore) -> None:
     assert codes(check(site)) == ("never_backed_up",)
     week(site)
     site.services.store = FaultyBucket(site.services.bucket, [Fault("list", access_denied, times=99)])
@@ -109,7 +109,7 @@ def test_empty_and_unlistable_clusters_are_distinguished(site: Shelf) -> None:
     assert found.findings[0].level == "refuse"
 
 
-def test_an_unavailable_store_is_neither_fresh_nor_stale(site: Shelf) -> None:
+def test_an_unavailable_store_is_neither_fresh_nor_stale(site: BackupStore) -> None:
     week(site)
 
     site.services.store = FaultyBucket(site.services.bucket, [Fault("list", slow_down, times=99)])
@@ -127,7 +127,7 @@ class BrokenBucket(MemoryBucket):
 
 
 def test_an_error_in_one_cluster_does_not_affect_the_others() -> None:
-    site = shelf(*(cluster_spec(name, schedule={"cron": "0 3 * * *"}) for name in ("bad", "good-1", "good-2")))
+    site = backup_store(*(cluster_spec(name, schedule={"cron": "0 3 * * *"}) for name in ("bad", "good-1", "good-2")))
     for name in ("bad", "good-1", "good-2"):
         site.put(name, at(0))
     broken = BrokenBucket(clock=site.clock)
@@ -137,7 +137,7 @@ def test_an_error_in_one_cluster_does_not_affect_the_others() -> None:
     assert (check(site, "good-1").state, check(site, "good-2").state) == ("fresh", "fresh")
 
 
-def test_a_backup_dated_next_year_does_not_hide_that_backups_stopped(site: Shelf) -> None:
+def test_a_backup_dated_next_year_does_not_hide_that_backups_stopped(site: BackupStore) -> None:
     """A backup from a run whose clock was a year ahead sorts first, but the store knows when it was uploaded."""
     site.put(CLUSTER, at(10))
     site.put(CLUSTER, at(9) + YEAR, stored_at=at(9))
@@ -146,7 +146,7 @@ def test_a_backup_dated_next_year_does_not_hide_that_backups_stopped(site: Shelf
     assert found.age_s == 9 * 86400 + 9 * 3600
 
 
-def test_a_fresh_backup_is_found_behind_one_dated_next_year(site: Shelf) -> None:
+def test_a_fresh_backup_is_found_behind_one_dated_next_year(site: BackupStore) -> None:
     newest = site.put(CLUSTER, at(0))
     site.put(CLUSTER, at(3) + YEAR, stored_at=at(3))
     found = check(site)
@@ -154,12 +154,12 @@ def test_a_fresh_backup_is_found_behind_one_dated_next_year(site: Shelf) -> None
 
 
 @pytest.mark.parametrize(("off", "state"), [(-YEAR, "unknown"), (YEAR, "stale")])
-def test_nothing_is_fresh_if_the_checkers_clock_is_a_year_off(site: Shelf, off: timedelta, state: str) -> None:
+def test_nothing_is_fresh_if_the_checkers_clock_is_a_year_off(site: BackupStore, off: timedelta, state: str) -> None:
     week(site)
     assert check(site, now=NOW + off).state == state
 
 
-def test_a_suspicious_backup_is_reported_but_not_late(site: Shelf) -> None:
+def test_a_suspicious_backup_is_reported_but_not_late(site: BackupStore) -> None:
     for days in range(5, 0, -1):
         site.put(CLUSTER, at(days))
     site.put(CLUSTER, at(0), keys=10)
@@ -167,14 +167,14 @@ def test_a_suspicious_backup_is_reported_but_not_late(site: Shelf) -> None:
     assert (found.state, found.suspicious, codes(found)) == ("fresh", True, ("backup_keys_fell",))
 
 
-def test_an_accepted_backup_is_not_suspicious(site: Shelf) -> None:
+def test_an_accepted_backup_is_not_suspicious(site: BackupStore) -> None:
     for days in range(5, 0, -1):
         site.put(CLUSTER, at(days))
     site.put(CLUSTER, at(0), keys=10, accepted=True)
     assert check(site).findings == ()
 
 
-def test_a_suspicious_backup_whose_objects_are_gone_is_ignored(site: Shelf) -> None:
+def test_a_suspicious_backup_whose_objects_are_gone_is_ignored(site: BackupStore) -> None:
     for days in range(5, 0, -1):
         site.put(CLUSTER, at(days))
     gone = site.put(CLUSTER, at(0), keys=10)
@@ -182,7 +182,7 @@ def test_a_suspicious_backup_whose_objects_are_gone_is_ignored(site: Shelf) -> N
     assert "backup_keys_fell" not in codes(check(site))
 
 
-def test_vanished_resources_are_named_using_two_gets(site: Shelf) -> None:
+def test_vanished_resources_are_named_using_two_gets(site: BackupStore) -> None:
     before = [site.put(CLUSTER, at(days)) for days in range(5, 0, -1)]
     site.put(CLUSTER, at(0), resources=[name for name in RESOURCES if name not in ("secrets", "deployments")])
     counted = CountingBucket(site.services.bucket)
@@ -197,14 +197,14 @@ def test_vanished_resources_are_named_using_two_gets(site: Shelf) -> None:
     assert (counted.lists, counted.reads) == (4, 2)
 
 
-def test_an_unreadable_verification_report_is_reported(site: Shelf) -> None:
+def test_an_unreadable_verification_report_is_reported(site: BackupStore) -> None:
     before = [site.put(CLUSTER, at(days)) for days in range(5, 0, -1)]
     site.put(CLUSTER, at(0), resources=[*RESOURCES, "example.com/x"])
     site.services.bucket.put(backup_key(CLUSTER, before[-1], VERIFIED), b"not json")
     assert codes(check(site)) == ("report_unreadable",)
 
 
-def test_a_removed_verification_report_skips_the_comparison(site: Shelf) -> None:
+def test_a_removed_verification_report_skips_the_comparison(site: BackupStore) -> None:
     before = [site.put(CLUSTER, at(days)) for days in range(5, 0, -1)]
     site.put(CLUSTER, at(0), resources=[*RESOURCES, "example.com/x"])
     site.services.bucket.remove([backup_key(CLUSTER, before[-1], VERIFIED)])
@@ -228,7 +228,7 @@ class CountingBucket(MemoryBucket):
         return super().read(key, start=start, end=end)
 
 
-def test_a_cluster_with_a_thousand_backups_and_a_recent_drill_takes_three_lists(site: Shelf) -> None:
+def test_a_cluster_with_a_thousand_backups_and_a_recent_drill_takes_three_lists(site: BackupStore) -> None:
     for days in range(1000, -1, -1):
         newest = site.put(CLUSTER, at(days))
     write_record(site.services.bucket, drill_record(CLUSTER, newest, at(0)))
@@ -238,7 +238,7 @@ def test_a_cluster_with_a_thousand_backups_and_a_recent_drill_takes_three_lists(
     assert (counted.lists, counted.reads) == (3, 0)
 
 
-def test_clusters_can_be_checked_by_name_and_an_unknown_one_is_an_error(site: Shelf) -> None:
+def test_clusters_can_be_checked_by_name_and_an_unknown_one_is_an_error(site: BackupStore) -> None:
     week(site)
     site.services.clusters.put(cluster_spec("prod-2"), replace=True)
     assert [each.cluster_id for each in check_freshness(site.services, [CLUSTER]).clusters] == [CLUSTER]
@@ -246,12 +246,12 @@ def test_clusters_can_be_checked_by_name_and_an_unknown_one_is_an_error(site: Sh
         check_freshness(site.services, ["prod-9"])
 
 
-def publish_changes(site: Shelf, *, now: datetime = NOW) -> bool:
+def publish_changes(site: BackupStore, *, now: datetime = NOW) -> bool:
     site.services.clock.now = now
     return report_changes(site.services, check_freshness(site.services))
 
 
-def test_a_problem_and_its_resolution_are_each_published_once(site: Shelf) -> None:
+def test_a_problem_and_its_resolution_are_each_published_once(site: BackupStore) -> None:
     site.put(CLUSTER, at(5))
     assert [publish_changes(site), publish_changes(site), publish_changes(site, now=NOW + DAY)] == [True, False, False]
     site.put(CLUSTER, at(0))
@@ -261,7 +261,7 @@ def test_a_problem_and_its_resolution_are_each_published_once(site: Shelf) -> No
     assert (second.worse, second.cleared) == ((), (CLUSTER,))
 
 
-def test_a_failed_notification_is_retried_at_the_next_check(site: Shelf) -> None:
+def test_a_failed_notification_is_retried_at_the_next_check(site: BackupStore) -> None:
     site.put(CLUSTER, at(5))
     site.services.notifier.fail("publish_freshness", TransientError("notify_unavailable", "503"))
     with pytest.raises(TransientError):
@@ -269,7 +269,7 @@ def test_a_failed_notification_is_retried_at_the_next_check(site: Shelf) -> None
     assert publish_changes(site) is True
 
 
-def test_a_notification_is_repeated_if_it_could_not_be_recorded(site: Shelf) -> None:
+def test_a_notification_is_repeated_if_it_could_not_be_recorded(site: BackupStore) -> None:
     site.put(CLUSTER, at(5))
     site.services.freshness_notes.fail("remember", TransientError("state_unavailable", "503"))
     with pytest.raises(TransientError):
@@ -278,28 +278,28 @@ def test_a_notification_is_repeated_if_it_could_not_be_recorded(site: Shelf) -> 
     assert len(site.services.notifier.freshness) == 2
 
 
-def replicate(site: Shelf) -> MemoryBucket:
+def replicate(site: BackupStore) -> MemoryBucket:
     """Replicate all current objects, as S3 would."""
     copies = MemoryBucket(clock=site.clock)
     copies.objects = dict(site.services.bucket.objects)
-    site.services.copied = copies
+    site.services.copy_bucket = copies
     return copies
 
 
-def check_with_replicas(site: Shelf) -> Freshness:
+def check_with_replicas(site: BackupStore) -> Freshness:
     site.services.clock.now = NOW
     (found,) = check_freshness(site.services, copies=True).clusters
     return found
 
 
-def test_a_complete_replica_causes_no_finding(site: Shelf) -> None:
+def test_a_complete_replica_causes_no_finding(site: BackupStore) -> None:
     week(site)
     replicate(site)
     assert check_with_replicas(site).findings == ()
 
 
 @pytest.mark.parametrize(("name", "defect"), [(SNAPSHOT, "no copy of its snapshot"), (MANIFEST, "of its manifest")])
-def test_a_missing_replica_is_reported(site: Shelf, name: str, defect: str) -> None:
+def test_a_missing_replica_is_reported(site: BackupStore, name: str, defect: str) -> None:
     *_, newest = week(site)
     replicate(site).remove([backup_key(CLUSTER, newest, name)])
     found = check_with_replicas(site)
@@ -307,13 +307,13 @@ def test_a_missing_replica_is_reported(site: Shelf, name: str, defect: str) -> N
     assert defect in found.findings[0].text
 
 
-def test_a_replica_with_the_wrong_size_is_reported(site: Shelf) -> None:
+def test_a_replica_with_the_wrong_size_is_reported(site: BackupStore) -> None:
     *_, newest = week(site)
     replicate(site).put(backup_key(CLUSTER, newest, SNAPSHOT), b"short")
     assert "has 5 bytes, not 100" in check_with_replicas(site).findings[0].text
 
 
-def test_a_recent_backup_does_not_need_a_replica_yet(site: Shelf) -> None:
+def test_a_recent_backup_does_not_need_a_replica_yet(site: BackupStore) -> None:
     week(site)
     copies = replicate(site)
     site.put(CLUSTER, NOW - timedelta(hours=2))
@@ -322,7 +322,7 @@ def test_a_recent_backup_does_not_need_a_replica_yet(site: Shelf) -> None:
     assert at(0).strftime("%Y%m%dT%H%M%SZ") in check_with_replicas(site).findings[0].text
 
 
-def test_an_unlistable_replica_is_only_a_warning(site: Shelf) -> None:
+def test_an_unlistable_replica_is_only_a_warning(site: BackupStore) -> None:
     week(site)
     replicate(site)
 
@@ -330,19 +330,19 @@ def test_an_unlistable_replica_is_only_a_warning(site: Shelf) -> None:
         def list(self, prefix: str) -> Iterator[ObjectInfo]:
             raise PermanentError("storage_access_denied", f"{prefix}: no")
 
-    site.services.copied = Denied()
+    site.services.copy_bucket = Denied()
     found = check_with_replicas(site)
     assert (found.state, codes(found), found.needs_attention) == ("fresh", ("copy_unknown",), False)
 
 
-def test_replicas_are_checked_only_if_they_exist_and_are_requested(site: Shelf) -> None:
+def test_replicas_are_checked_only_if_they_exist_and_are_requested(site: BackupStore) -> None:
     week(site)
     assert check_with_replicas(site).findings == ()
     replicate(site).objects.clear()
     assert check(site).findings == ()
 
 
-def test_an_unreadable_spec_makes_only_its_own_cluster_unknown(site: Shelf) -> None:
+def test_an_unreadable_spec_makes_only_its_own_cluster_unknown(site: BackupStore) -> None:
     week(site)
     error = PermanentError("cluster_unreadable", "another version wrote it")
     site.services.clusters.unreadable = {"alpha": error, "zeta": error}
@@ -358,7 +358,7 @@ def test_an_unreadable_spec_makes_only_its_own_cluster_unknown(site: Shelf) -> N
 def test_a_cluster_with_its_own_store_is_checked_there() -> None:
     """A store that denies access causes a finding only for its own cluster."""
     names = ("own", "refused", "usual")
-    site = shelf(*(cluster_spec(name, schedule={"cron": "0 3 * * *"}) for name in names))
+    site = backup_store(*(cluster_spec(name, schedule={"cron": "0 3 * * *"}) for name in names))
     newest = {name: site.put(name, at(0)) for name in names}
     own = MemoryBucket("own", clock=site.clock)
     for key in [key for key in site.services.bucket.objects if key.startswith("own/")]:
@@ -383,11 +383,11 @@ def test_a_cluster_with_its_own_store_is_checked_there() -> None:
 class RoutedServices:
     """The services of a shelf, with a different reader."""
 
-    def __init__(self, site: Shelf, reader: RoutedBucket) -> None:
+    def __init__(self, site: BackupStore, reader: RoutedBucket) -> None:
         self.clusters, self.clock, self.reader = site.services.clusters, site.services.clock, reader
 
 
-def test_a_backup_dated_next_year_does_not_hide_an_emptied_cluster(site: Shelf) -> None:
+def test_a_backup_dated_next_year_does_not_hide_an_emptied_cluster(site: BackupStore) -> None:
     week(site)
     site.put(CLUSTER, at(-365), stored_at=at(1))
     site.put(CLUSTER, NOW - timedelta(hours=1), keys=3)

@@ -4,8 +4,8 @@ from typing import Any, cast
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup
 from builders.services import START, MemoryServices
+from builders.single_backup import CLUSTER, one_backup, only_backup
 from holdfast.engine.catalogue.catalog import find_backup, list_backups
 from holdfast.engine.catalogue.holds import HoldResult, hold, hold_of, lock_statuses, unhold
 from holdfast.engine.catalogue.removal import remove_backup

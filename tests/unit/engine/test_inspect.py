@@ -8,15 +8,17 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from builders.bolt_writer import etcd_database, put, signed
-from builders.compressed import gzip_member, gzip_table_of
+from builders.bolt_writer import etcd_database, put, with_checksum
+from builders.compression import gzip_member, gzip_table_of
 from builders.real_etcd import DATA, real_snapshot
 from holdfast.engine.backups.inspect import decompress, inspect_file, unpack_stream
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.compression import MAX_FRAMES
 from holdfast.etcd.format.seekable import SeekTable
 
-SNAPSHOT = signed(etcd_database([put(number, b"/registry/pods/a/%d" % number, b"v" * 500) for number in range(2, 90)]))
+SNAPSHOT = with_checksum(
+    etcd_database([put(number, b"/registry/pods/a/%d" % number, b"v" * 500) for number in range(2, 90)])
+)
 
 TABLE = SeekTable([(100, 10_000)] * 5).to_bytes()
 GZIP_TABLE = gzip_table_of([(100, 10_000)] * 5)
@@ -127,7 +129,7 @@ def test_a_truncated_snapshot_is_refused(tmp_path: Path) -> None:
     assert inspect_bytes(tmp_path, b"") == "snapshot_empty"
     assert inspect_bytes(tmp_path, SNAPSHOT[:-32]) == "snapshot_hash_missing"
     assert inspect_bytes(tmp_path, SNAPSHOT[:-1]) == "snapshot_truncated"
-    assert inspect_bytes(tmp_path, signed(b"apiVersion: v1\n".ljust(1024))) == "snapshot_meta_invalid"
+    assert inspect_bytes(tmp_path, with_checksum(b"apiVersion: v1\n".ljust(1024))) == "snapshot_meta_invalid"
 
 
 @pytest.mark.parametrize(

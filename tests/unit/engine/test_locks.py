@@ -5,13 +5,13 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from builders.backed_up import CLUSTER, only_backup
-from builders.doubled_nodes import DoubledNodes, nodes_spec
-from builders.doubled_runs import attach_transport
-from builders.doubled_runs import run as run_through_nodes
+from builders.fake_node_backups import attach_transport
+from builders.fake_node_backups import run as run_through_nodes
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import CLUSTER, only_backup
 from builders.specs import cluster_spec
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.locks import lock
@@ -61,7 +61,7 @@ def test_every_object_of_a_verified_backup_is_locked_counting_from_the_start_of_
 
 def test_the_backups_own_secrets_are_locked_but_not_those_of_other_backups() -> None:
     services = services_with(nodes_spec(lock=LOCK))
-    attach_transport(DoubledNodes(services))
+    attach_transport(FakeNodes(services))
     services.secrets.put("prod-1/20200101T000000Z-r-000000/n1/bundle.tar", b"x")
     assert run_through_nodes(services).status == "succeeded"
     locked = {key for key, lock_state in services.secrets.locks.items() if lock_state.until == UNTIL}
@@ -172,7 +172,7 @@ def test_a_backup_verified_late_is_locked_for_the_rest_of_its_period(
 @pytest.mark.parametrize("bucket", ["bucket", "secrets"])
 def test_a_store_without_object_lock_causes_only_a_warning(bucket: str) -> None:
     services = services_with(nodes_spec(lock=LOCK))
-    attach_transport(DoubledNodes(services))
+    attach_transport(FakeNodes(services))
     getattr(services, bucket).object_lock = False
     outcome = run_through_nodes(services)
     assert outcome.status == "succeeded"

@@ -86,7 +86,7 @@ def test_a_message_is_delivered_over_https_with_a_private_ca() -> None:
         doubles = services(url=f"https://127.0.0.1:{site.port}/in", ca=authority().certificate, key=KEY)
         doubles.webhook_sender = HttpsWebhookSender()  # type: ignore[assignment]
         relay_to_webhook(doubles, event("one"), SECRET)
-        ((path, headers, body),) = site.heard
+        ((path, headers, body),) = site.requests
     assert path == "/in"
     assert headers["X-Holdfast-Signature"] == f"sha256={hmac.new(KEY.encode(), body, hashlib.sha256).hexdigest()}"
     assert json.loads(body)["text"] == "one"

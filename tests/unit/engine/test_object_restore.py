@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from builders.backed_up import CLUSTER, rewrite_manifest
 from builders.bolt_writer import varint
 from builders.live_cluster import Object, failure
-from builders.object_restores import ObjectScene, outcomes, sample_scene, scene_with, stored
+from builders.object_restores import ObjectScene, outcomes, sample_scene, scene_with, stored_object
 from builders.restore_machine import Killed
+from builders.single_backup import CLUSTER, rewrite_manifest
 from builders.stored_objects import DATA
 from holdfast.engine.object_restore.selection import MAX_OBJECTS
 from holdfast.engine.object_restore.steps import MAX_BATCH_TIME
@@ -30,13 +30,13 @@ from holdfast.signing.base import Signing
 from holdfast.transports.cluster_api import ApiResponse
 
 PASSWORD = "c3dvcmRmaXNo"
-SECRET = stored("v1", "Secret", "login", data={"password": PASSWORD})
-COUPON = stored("shop.example/v1", "Coupon", "spring", spec={"percent": 10})
-DEFINITION = stored("apiextensions.k8s.io/v1", "CustomResourceDefinition", "coupons.shop.example", namespace="")
+SECRET = stored_object("v1", "Secret", "login", data={"password": PASSWORD})
+COUPON = stored_object("shop.example/v1", "Coupon", "spring", spec={"percent": 10})
+DEFINITION = stored_object("apiextensions.k8s.io/v1", "CustomResourceDefinition", "coupons.shop.example", namespace="")
 
 
 def config_map(name: str, **fields: Any) -> Object:
-    return stored("v1", "ConfigMap", name, **({"data": {"color": "red"}} | fields))
+    return stored_object("v1", "ConfigMap", name, **({"data": {"color": "red"}} | fields))
 
 
 def code(outcome: Outcome) -> str:
@@ -131,8 +131,8 @@ def test_owner_references_get_new_uids_and_controllers_recreate_objects_without_
     scene = scene_with(
         COUPON,
         config_map("code", metadata=owned_by("spring")),
-        stored("apps/v1", "Deployment", "managed", metadata=owned_by("spring")),
-        stored("apps/v1", "Deployment", "orphan", metadata=owned_by("winter")),
+        stored_object("apps/v1", "Deployment", "managed", metadata=owned_by("spring")),
+        stored_object("apps/v1", "Deployment", "orphan", metadata=owned_by("winter")),
     )
     outcome = scene.restore(namespace="shop")
     live = {name: each["metadata"] for (_, _, name), each in scene.api.objects.items()}
@@ -155,8 +155,8 @@ def test_owner_references_get_new_uids_and_controllers_recreate_objects_without_
 )
 def test_a_claim_gets_its_volume_back_unless_the_disk_is_gone(policy: str, claimed_by: str | None, result: str) -> None:
     spec = {"persistentVolumeReclaimPolicy": policy, "claimRef": {"namespace": "shop", "name": "orders", "uid": "old"}}
-    volume = stored("v1", "PersistentVolume", "disk", namespace="", spec=spec)
-    scene = scene_with(volume, stored("v1", "PersistentVolumeClaim", "orders", spec={"volumeName": "disk"}))
+    volume = stored_object("v1", "PersistentVolume", "disk", namespace="", spec=spec)
+    scene = scene_with(volume, stored_object("v1", "PersistentVolumeClaim", "orders", spec={"volumeName": "disk"}))
     if claimed_by:
         add(scene, volume)["spec"]["claimRef"]["name"] = claimed_by
     outcome = scene.restore(names=("pvc/orders",))
@@ -207,7 +207,8 @@ def test_a_custom_resource_needs_its_definition_and_waits_until_that_is_served()
 
 def test_a_removed_api_version_is_converted_or_named() -> None:
     scene = scene_with(
-        stored("batch/v1beta1", "CronJob", "a"), stored("autoscaling/v2beta1", "HorizontalPodAutoscaler", "b")
+        stored_object("batch/v1beta1", "CronJob", "a"),
+        stored_object("autoscaling/v2beta1", "HorizontalPodAutoscaler", "b"),
     )
     scene.api.kinds = {("v1", "Namespace"): False, ("batch/v1", "CronJob"): True}
     results = scene.results(scene.restore(namespace="shop"))
@@ -357,7 +358,7 @@ def test_encrypted_objects_need_decrypt_and_a_key_in_the_bundle() -> None:
 
 def test_the_plan_warns_that_it_cannot_find_the_volume_of_an_encrypted_claim() -> None:
     encrypted = {"/registry/persistentvolumeclaims/shop/data": b"k8s:enc:aescbc:v1:key1:x"}
-    scene = scene_with(stored("v1", "PersistentVolumeClaim", "data"), values=encrypted)
+    scene = scene_with(stored_object("v1", "PersistentVolumeClaim", "data"), values=encrypted)
     add_bundle(scene, b"")
     request = scene.request(namespace="shop", decrypt=True)
     plan = preview(scene.services, scene.services.clusters.get(CLUSTER), request, "preview", wait=lambda _: None)

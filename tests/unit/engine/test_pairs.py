@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from builders.doubled_nodes import DoubledNodes, failure, nodes_spec
 from builders.etcd_facts import endpoint, etcd_facts, status
+from builders.fake_nodes import FakeNodes, failure, nodes_spec
 from builders.openshift_facts import openshift_survey
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -36,10 +36,10 @@ class Site:
         spec = nodes_spec(driver="openshift")
         self.services: MemoryServices = services_with(spec)
         self.commands: list[tuple[str, Command]] = []
-        self.hosts = DoubledNodes(
+        self.hosts = FakeNodes(
             self.services, on_command=lambda node, command: self.commands.append((node, command)), **answers
         )
-        self.transport: MemoryTransport = self.hosts.transport(looks=0)
+        self.transport: MemoryTransport = self.hosts.transport(polls=0)
         member = MemberChoice(
             endpoint=endpoint(1), member_id="a1", name="etcd-1", version="3.5.18", reason="it", node="n1"
         )

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from builders.doubled_nodes import nodes_spec
-from builders.doubled_runs import CLUSTER, manifest_of, run, three_node_cluster
+from builders.fake_node_backups import CLUSTER, manifest_of, run, three_node_cluster
+from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices
 from holdfast.engine.backups.verification import find_report, verify_and_record

@@ -5,13 +5,13 @@ from datetime import timedelta
 import pytest
 
 from builders import changes
+from builders.backup_store import backup_store
 from builders.command_line import holdfast
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.fleet_history import DAYS, NIGHTLY, NOW, fleet
 from builders.runs import run_record
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
-from builders.stored import shelf
 from holdfast.engine.overview import report as module
 from holdfast.engine.overview.report import fleet_report
 from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
@@ -41,7 +41,7 @@ def test_the_worst_cluster_comes_first_and_the_headline_counts_todays_backups(se
 
 def test_a_cluster_counts_only_if_a_restore_would_accept_it() -> None:
     """The page and `restore plan` report the same code."""
-    site = shelf(
+    site = backup_store(
         nodes_spec("by-ssh", schedule=NIGHTLY),
         cluster_spec("by-etcd", schedule=NIGHTLY),
         nodes_spec("unsigned", schedule=NIGHTLY),
@@ -58,7 +58,7 @@ def test_a_cluster_counts_only_if_a_restore_would_accept_it() -> None:
 
 
 def test_every_cluster_that_is_not_counted_has_a_reason() -> None:
-    site = shelf(
+    site = backup_store(
         cluster_spec("by-etcd", schedule=NIGHTLY),
         nodes_spec("paused", schedule=NIGHTLY | {"paused": True}),
         nodes_spec("manual", schedule=None),
@@ -84,7 +84,7 @@ def test_every_cluster_that_is_not_counted_has_a_reason() -> None:
 
 
 def test_a_cluster_shows_its_description_group_and_last_restore() -> None:
-    site = shelf(nodes_spec(schedule=NIGHTLY, description="Payments, Frankfurt", group="edge"))
+    site = backup_store(nodes_spec(schedule=NIGHTLY, description="Payments, Frankfurt", group="edge"))
     changes.begin(site.services)
     changes.end(site.services)
     found = report_of(site.services, "prod-1")
@@ -94,7 +94,7 @@ def test_a_cluster_shows_its_description_group_and_last_restore() -> None:
 
 
 def test_a_newly_registered_cluster_has_missed_no_backups() -> None:
-    site = shelf(nodes_spec(schedule=NIGHTLY))
+    site = backup_store(nodes_spec(schedule=NIGHTLY))
     site.services.clock.now = NOW
     assert {day.state for day in report_of(site.services, "prod-1").days} <= {"unknown", "not expected"}
 

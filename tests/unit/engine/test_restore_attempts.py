@@ -12,8 +12,8 @@ from holdfast.transports.base import Running
 @pytest.fixture
 def scene(monkeypatch: pytest.MonkeyPatch) -> PhaseScene:
     """A run whose stop-api step failed: n2 became unreachable after the step started there, and is now back."""
-    scene = phase_scene(restore_plan(steps=STEPS), looks=5)
-    before = scene.look("Shutdown")
+    scene = phase_scene(restore_plan(steps=STEPS), polls=5)
+    before = scene.poll("Shutdown")
     run = scene.transport.run
 
     def unreachable(node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
@@ -24,16 +24,16 @@ def scene(monkeypatch: pytest.MonkeyPatch) -> PhaseScene:
     with monkeypatch.context() as patched:
         patched.setattr(scene.transport, "run", unreachable)
         with pytest.raises(HoldfastError, match="no route to host"):
-            scene.go_through("Shutdown", before)
+            scene.run_phase("Shutdown", before)
     return scene
 
 
 def test_a_resumed_run_stops_the_previous_attempt(scene: PhaseScene) -> None:
-    scene.look("Shutdown")
+    scene.poll("Shutdown")
     assert scene.transport.cancelled == [("n2", f"{scene.run.run_id}.shutdown.stop-api.1")]
     assert scene.transport.started[-1] == ("n2", f"{scene.run.run_id}.shutdown.stop-api.2")
 
 
 def test_a_rollback_stops_the_step_before_undoing_it(scene: PhaseScene) -> None:
-    scene.look("Rollback")
+    scene.poll("Rollback")
     assert ("n2", f"{scene.run.run_id}.shutdown.stop-api.1") in scene.transport.cancelled

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from builders.changes import RUN, TOKEN, begin, restore_plan, wait_for_approval
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.services import MemoryServices, services_with
 from holdfast.engine.restore.approval import accept_approval, approve
 from holdfast.engine.restore.authorized import abort_for, approve_for, start_for

@@ -5,7 +5,17 @@ from collections.abc import Callable
 
 import pytest
 
-from builders.changes import BACKUP, NODES, RUN, approved, begin, end, note, reach, wait_for_approval
+from builders.changes import (
+    BACKUP,
+    NODES,
+    RUN,
+    begin,
+    end,
+    record_approval,
+    record_step,
+    set_progress,
+    wait_for_approval,
+)
 from builders.services import MemoryServices, services_with
 from holdfast.engine.restore.commands import abort_change, resume_change
 from holdfast.errors import PermanentError, RefusedError
@@ -18,9 +28,9 @@ CLUSTER = "prod-1"
 def running(step: str = "stop-api") -> MemoryServices:
     services = services_with()
     begin(services)
-    approved(services)
-    reach(services, "Restore")
-    note(services, step)
+    record_approval(services)
+    set_progress(services, "Restore")
+    record_step(services, step)
     return services
 
 
@@ -123,7 +133,7 @@ def test_a_running_run_cannot_be_resumed() -> None:
 def rolled_back(*nodes: str) -> MemoryServices:
     """Return the services of a run that failed at its first step, which was rolled back on these nodes."""
     services = running()
-    note(services, "stop-api", nodes, undo=True)
+    record_step(services, "stop-api", nodes, undo=True)
     end(services, code="restore_disk_short", phase="Shutdown")
     return services
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from builders.changes import NODES, RUN, begin, note, reach, restore_plan
+from builders.changes import NODES, RUN, begin, record_step, restore_plan, set_progress
 from builders.command_line import holdfast
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
@@ -42,8 +42,8 @@ def after_last_step(*, backup_after: bool = True) -> MemoryServices:
     plan = restore_plan(backup_after=backup_after)
     begin(services, plan=plan)
     for step in plan.steps[:-1]:
-        note(services, step.name, NODES)
-    reach(services, "Finished")
+        record_step(services, step.name, NODES)
+    set_progress(services, "Finished")
     services.leases.acquire(CLUSTER, RUN, now=services.clock(), expires_at=services.clock() + LEASE_DURATION)
 
     def acquire_lease(name: str) -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from builders.changes import RUN, begin, note, reach, restore_plan, step
+from builders.changes import RUN, begin, record_step, restore_plan, set_progress, step
 from builders.services import services_with
 from holdfast.engine.restore import outcome
 from holdfast.engine.restore.run_state import run_of
@@ -27,7 +27,7 @@ def test_the_command_for_a_new_kubeconfig_is_shown_if_the_old_one_may_be_invalid
 ) -> None:
     services = services_with()
     begin(services, plan=restore_plan(**plan))
-    reach(services, "Finished")
+    set_progress(services, "Finished")
     result = outcome.finish(services, run_of(services.runs.get("prod-1", RUN)))
     assert any(COMMAND in warning for warning in result.warnings) == named
     assert (COMMAND in body(result)) == named
@@ -39,9 +39,9 @@ def test_kubelet_files_missing_from_the_backup_are_listed_with_the_command_that_
         "n1: the backup has no /var/lib/kubelet/instance-config.yaml: write it: echo 1 >it",
     )
     begin(services, plan=restore_plan(steps=(step("start-kubelet", "RestartCluster", "start_kubelet"),)))
-    note(services, "start-kubelet", report={"active": True})
-    note(services, "start-kubelet", ("n1",), report={"active": True, "warnings": [warning_text]}, attempt=2)
-    reach(services, "Finished")
+    record_step(services, "start-kubelet", report={"active": True})
+    record_step(services, "start-kubelet", ("n1",), report={"active": True, "warnings": [warning_text]}, attempt=2)
+    set_progress(services, "Finished")
     result = outcome.finish(services, run_of(services.runs.get("prod-1", RUN)))
     assert warning_text in result.warnings
     assert warning_text in body(result)

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from builders import openshift_seen as members
+from builders import openshift_observations as members
 from builders import openshift_shapes as shapes
 from builders.changes import RUN
-from builders.openshift_shapes import FIRST, MIDDLE, NEWEST, SINGLE, Era
+from builders.openshift_shapes import MIDDLE, NEWEST, OLDEST, SINGLE, ClusterRelease
 from builders.phases import PhaseScene, failing, phase_scene
 from builders.restore_shapes import NOW
 from builders.services import services_with
@@ -39,11 +39,18 @@ from holdfast.planning.restores.observed_cluster import ObservedCluster
 from holdfast.transports.memory import MemoryTransport
 
 
-def planned(era: Era, given: ChangeRequest | None = None) -> RestorePlan:
+def planned(era: ClusterRelease, given: ChangeRequest | None = None) -> RestorePlan:
     request = given or shapes.request()
     chosen = None if request.quorum else shapes.backup(era)
     return planner_of("openshift").plan(
-        shapes.spec(era), shapes.seen(era, 1), chosen, request, run_id=RUN, emergency=None, findings=(), now=NOW
+        shapes.spec(era),
+        shapes.observed_cluster(era, 1),
+        chosen,
+        request,
+        run_id=RUN,
+        emergency=None,
+        findings=(),
+        now=NOW,
     )
 
 
@@ -55,13 +62,13 @@ def replaced(before: ObservedCluster) -> RestorePlan:
 
 
 PLANS = {
-    "4.4": (FIRST, planned(FIRST)),
+    "4.4": (OLDEST, planned(OLDEST)),
     "4.11": (MIDDLE, planned(MIDDLE)),
     "4.18": (NEWEST, planned(NEWEST)),
     "single": (SINGLE, planned(SINGLE)),
-    "quorum": (NEWEST, planned(NEWEST, shapes.quorum())),
-    "lost-machine": (NEWEST, replaced(members.seen(members.machine_off(), away=(3,)))),
-    "crashing-member": (NEWEST, replaced(members.seen(members.crashing()))),
+    "quorum": (NEWEST, planned(NEWEST, shapes.quorum_request())),
+    "lost-machine": (NEWEST, replaced(members.observed_cluster(members.machine_off(), unreachable=(3,)))),
+    "crashing-member": (NEWEST, replaced(members.observed_cluster(members.crashing()))),
 }
 _VENDOR = {"script": "it", "kept": "/var/lib/etcd-backup/member", "words": ["starting restore-etcd static pod"]}
 _ALONE = {"member_id": "a1", "cluster_id": "c2", "version": "3.5.18", "revision": 9_001}
@@ -120,8 +127,8 @@ def scene_of(name: str) -> PhaseScene:
     scene.transport = MemoryTransport(era.nodes, scene.nodes.program)
     scene.services.transport = scene.transport
     ticks = count(1, 100)  # no certificate request ever arrives
-    scene.nodes.said = {script: _always(report) for script, report in REPORTS.items()}
-    scene.nodes.said["openshift/csr_round"] = lambda _node: {"now": 1_700_000_000 + next(ticks)}
+    scene.nodes.reports = {script: _always(report) for script, report in REPORTS.items()}
+    scene.nodes.reports["openshift/csr_round"] = lambda _node: {"now": 1_700_000_000 + next(ticks)}
     return scene
 
 
@@ -131,13 +138,13 @@ def _always(report: dict[str, Any]) -> Any:
 
 def fail_once(scene: PhaseScene, step: RestoreStep, node: str) -> None:
     """Make the step's script fail once on that host. Earlier steps that use the same script still succeed."""
-    usual, before = scene.nodes.said[step.script], _earlier_runs(scene.plan, step, node)
+    usual, before = scene.nodes.reports[step.script], _earlier_runs(scene.plan, step, node)
     calls = count()
 
     def respond(host: str) -> dict[str, Any]:
         return failing() if host == node and next(calls) == before else usual(host)
 
-    scene.nodes.said[step.script] = respond
+    scene.nodes.reports[step.script] = respond
 
 
 def _earlier_runs(plan: RestorePlan, step: RestoreStep, node: str) -> int:
@@ -150,7 +157,7 @@ def _earlier_runs(plan: RestorePlan, step: RestoreStep, node: str) -> int:
 def run_all_phases(scene: PhaseScene) -> None:
     for phase in CHANGE_PHASES:
         if scene.plan.steps_of(phase):
-            scene.go_through(phase)
+            scene.run_phase(phase)
 
 
 def done_steps(scene: PhaseScene) -> set[tuple[str, str]]:
@@ -206,7 +213,7 @@ def test_a_run_that_ends_with_the_quorum_guard_off_warns_about_it(at: str, off: 
 
 def _assert_resumes(scene: PhaseScene) -> None:
     with pytest.raises(RefusedError) as refused:
-        scene.go_through("Rollback")
+        scene.run_phase("Rollback")
     assert refused.value.code == "past_no_return"
     before, ran = done_steps(scene), len(scene.nodes.ran)
     run_all_phases(scene)
@@ -223,7 +230,7 @@ def _assert_rolls_back(scene: PhaseScene) -> None:
     """Check that exactly the started steps are undone, in reverse order, on the hosts where they started."""
     steps, ran = steps_to_undo(scene.plan, scene.journal), len(scene.nodes.ran)
     started = {(each.step, each.node) for each in scene.journal.records() if each.status == "started"}
-    scene.go_through("Rollback")
+    scene.run_phase("Rollback")
     expected = [
         (step.undo, command.node) for step in steps for command in step.commands if (step.name, command.node) in started
     ]

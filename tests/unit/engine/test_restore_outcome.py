@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from builders.changes import RUN, approved, begin, end, note, reach
-from builders.doubled_nodes import DoubledNodes, nodes_spec
-from builders.doubled_runs import attach_transport
+from builders.changes import RUN, begin, end, record_approval, record_step, set_progress
+from builders.fake_node_backups import attach_transport
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
 from holdfast.engine.restore import outcome
@@ -36,11 +36,11 @@ LOST = CaughtError(Error="RefusedError", Cause=json.dumps({"errorMessage": ERROR
 def running() -> tuple[MemoryServices, MemoryTransport]:
     """Set up an approved run that has stopped the API servers on three nodes."""
     services = services_with(nodes_spec())
-    transport = attach_transport(DoubledNodes(services))
+    transport = attach_transport(FakeNodes(services))
     begin(services)
-    approved(services)
-    reach(services, "Restore")
-    note(services, "stop-api")
+    record_approval(services)
+    set_progress(services, "Restore")
+    record_step(services, "stop-api")
     return services, transport
 
 
@@ -142,7 +142,7 @@ def test_a_redriven_abort_rolls_back_and_never_executes_the_plan(*, undone: bool
     end(services, code="run_aborted", phase="Restore")
     rollback = continue_run(services, 2, "abort")
     if undone:
-        note(services, "stop-api", ("n1",), undo=True)
+        record_step(services, "stop-api", ("n1",), undo=True)
     first = execution(f"{RUN}-2", abort=RUN)
     assert isinstance(ended(services, rollback, first, failure(goes_back=True)), Outcome)
 
@@ -180,7 +180,9 @@ def test_the_urls_of_an_unfinished_emergency_backup_are_cleared() -> None:
 
 def test_the_outcome_warns_about_components_that_are_still_down_after_a_rollback() -> None:
     services, _ = running()
-    note(services, "stop-api", ("n2",), undo=True, report={"back": ["kube-apiserver"], "down": ["kube-apiserver"]})
+    record_step(
+        services, "stop-api", ("n2",), undo=True, report={"back": ["kube-apiserver"], "down": ["kube-apiserver"]}
+    )
     result = ended(services, current_run(services), execution(RUN), failure(goes_back=True))
     assert isinstance(result, Outcome)
     (warning,) = result.warnings

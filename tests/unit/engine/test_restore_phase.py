@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from builders.changes import NODES, RUN, end, restore_plan, wait_for_approval
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.messages import mentions
 from builders.phases import CLUSTER, ETCD_READY, STEPS, PhaseScene, approval_of, failing, phase_scene, ready
 from builders.services import services_with
@@ -32,7 +32,7 @@ def scene() -> PhaseScene:
 
 def refused(scene: PhaseScene, phase: ChangePhase, before: PhaseState | None = None) -> HoldfastError:
     with pytest.raises(HoldfastError) as caught:
-        scene.look(phase, before)
+        scene.poll(phase, before)
     return caught.value
 
 
@@ -47,18 +47,18 @@ def done(scene: PhaseScene, step: str) -> list[tuple[str, int]]:
 
 def test_a_resumed_run_repeats_a_step_on_which_the_nodes_disagreed(scene: PhaseScene) -> None:
     """The nodes report different leaders during an election."""
-    scene.nodes.said["etcd_ready"] = lambda node_name: ready("a1" if node_name == "n1" else "b2")
+    scene.nodes.reports["etcd_ready"] = lambda node_name: ready("a1" if node_name == "n1" else "b2")
     assert refused(scene, "RestartCluster").code == "leaders_differ"
     assert nodes_that_ran(scene, "etcd_ready") == [*NODES]
-    scene.nodes.said["etcd_ready"] = lambda _where: ready("b2")
-    scene.go_through("RestartCluster")
+    scene.nodes.reports["etcd_ready"] = lambda _where: ready("b2")
+    scene.run_phase("RestartCluster")
     assert nodes_that_ran(scene, "etcd_ready") == [*NODES, *NODES]
     assert nodes_that_ran(scene, "start_api") == [*NODES]
     assert {report["leader"] for report in scene.journal.reports(ETCD_READY).values()} == {"b2"}
 
 
 def test_every_resume_repeats_the_step_while_the_nodes_disagree(scene: PhaseScene) -> None:
-    scene.nodes.said["etcd_ready"] = lambda node_name: ready("a1" if node_name == "n1" else "b2")
+    scene.nodes.reports["etcd_ready"] = lambda node_name: ready("a1" if node_name == "n1" else "b2")
     for _ in range(3):
         assert refused(scene, "RestartCluster").code == "leaders_differ"
     assert nodes_that_ran(scene, "etcd_ready") == [*NODES] * 3
@@ -67,22 +67,22 @@ def test_every_resume_repeats_the_step_while_the_nodes_disagree(scene: PhaseScen
 
 def test_every_node_repeats_the_step_even_if_it_needed_more_attempts_than_the_others(scene: PhaseScene) -> None:
     results = [failing(), failing()]
-    scene.nodes.said["etcd_ready"] = lambda node_name: (
+    scene.nodes.reports["etcd_ready"] = lambda node_name: (
         results.pop() if node_name == "n2" and results else ready(node_name[1])
     )
     assert refused(scene, "RestartCluster").code == "restore_tool_failed"
     assert refused(scene, "RestartCluster").code == "restore_tool_failed"
     assert refused(scene, "RestartCluster").code == "leaders_differ"
     assert done(scene, "etcd-ready") == [("n1", 1), ("n2", 3), ("n3", 1)]
-    scene.nodes.said["etcd_ready"] = lambda _where: ready()
-    scene.go_through("RestartCluster")
+    scene.nodes.reports["etcd_ready"] = lambda _where: ready()
+    scene.run_phase("RestartCluster")
     assert done(scene, "etcd-ready")[-3:] == [("n2", 4), ("n3", 1), ("n3", 4)]
     assert len(nodes_that_ran(scene, "etcd_ready")) == 8
 
 
 def test_a_step_is_not_repeated_if_the_nodes_agreed(scene: PhaseScene) -> None:
     for _ in range(2):
-        scene.go_through("RestartCluster")
+        scene.run_phase("RestartCluster")
     assert nodes_that_ran(scene, "etcd_ready") == [*NODES]
 
 
@@ -104,7 +104,7 @@ def test_a_poll_starts_no_more_steps_once_its_run_is_taken_over(scene: PhaseScen
         if node_name != "n3":
             return
         if by == "another execution":
-            scene.taken_over(OTHER)
+            scene.take_over(OTHER)
         else:
             end(scene.services, code="run_aborted", phase="Shutdown")
 
@@ -127,13 +127,13 @@ class CountingRuns(MemoryRuns):
 def test_a_poll_reads_the_runs_record_once_and_again_whenever_a_step_starts() -> None:
     services = services_with(nodes_spec())
     services.runs = runs = CountingRuns()
-    scene = phase_scene(PLAN, services, looks=1)
+    scene = phase_scene(PLAN, services, polls=1)
     phases: tuple[tuple[ChangePhase, int], ...] = (("Shutdown", 1), ("Restore", 2))  # Restore has a no_return step
     for phase, reads_per_start in phases:
         work = PhaseState(run=scene.run, phase=phase, approval=approval_of(PLAN))
         while work.looks == 0 or work.pending:
             ran_before, runs.reads = len(scene.nodes.ran), 0
-            work = scene.look(phase, work)
+            work = scene.poll(phase, work)
             assert runs.reads == 1 + reads_per_start * (len(scene.nodes.ran) - ran_before)
     assert len(scene.nodes.ran) == 3 * len(NODES)
 
@@ -146,7 +146,7 @@ class TakeoverBucket(MemoryBucket):
 
     def put_if_absent(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
         if self.trigger in key:
-            self.scene.taken_over(OTHER)
+            self.scene.take_over(OTHER)
         return super().put_if_absent(key, body, content_type=content_type)
 
 
@@ -154,7 +154,7 @@ def test_a_poll_that_loses_its_run_while_recording_the_point_of_no_return_runs_n
     services = services_with(nodes_spec())
     services.bucket = bucket = TakeoverBucket()
     scene = bucket.scene = phase_scene(PLAN, services)
-    scene.go_through("Shutdown")
+    scene.run_phase("Shutdown")
     scene.nodes.ran.clear()
     bucket.trigger = "swap.n3.1.do.started"  # the last record before the first script
     assert refused(scene, "Restore").code == "lease_lost"
@@ -164,8 +164,8 @@ def test_a_poll_that_loses_its_run_while_recording_the_point_of_no_return_runs_n
 
 def test_nothing_is_rolled_back_if_the_point_of_no_return_may_have_been_passed(scene: PhaseScene) -> None:
     """The rollback was chosen before that point, but a poll that was still in flight has since started the step."""
-    scene.go_through("Shutdown")
-    scene.go_through("Restore")
+    scene.run_phase("Shutdown")
+    scene.run_phase("Restore")
     scene.nodes.ran.clear()
     error = refused(scene, "Rollback")
     assert (error.code, isinstance(error, RefusedError)) == ("past_no_return", True)
@@ -175,45 +175,45 @@ def test_nothing_is_rolled_back_if_the_point_of_no_return_may_have_been_passed(s
 
 def test_a_partial_rollback_completes_despite_a_record_from_a_superseded_poll(scene: PhaseScene) -> None:
     """That poll recorded the step as started, but was refused before it ran the script."""
-    scene.go_through("Shutdown")
-    scene.nodes.said["put_pods_back"] = lambda node_name: failing() if node_name == "n3" else {"back": ["etcd"]}
+    scene.run_phase("Shutdown")
+    scene.nodes.reports["put_pods_back"] = lambda node_name: failing() if node_name == "n3" else {"back": ["etcd"]}
     assert refused(scene, "Rollback").code == "restore_tool_failed"
     now = scene.services.clock()
     lost = StepRecord(step="swap", node="n1", attempt=1, status="started", at=now, started_at=now)
     scene.journal.append(lost)
-    del scene.nodes.said["put_pods_back"]
-    scene.go_through("Rollback")
+    del scene.nodes.reports["put_pods_back"]
+    scene.run_phase("Rollback")
     undone = {(mark.step, mark.node) for mark in scene.journal.marks if mark.undo and mark.status == "done"}
     assert undone == {(step, node_name) for step in ("stop-api", "stop-etcd") for node_name in NODES}
 
 
 def test_a_rollback_waits_for_running_nodes_after_one_has_failed() -> None:
-    scene = phase_scene(PLAN, looks=3)
-    scene.go_through("Shutdown")
+    scene = phase_scene(PLAN, polls=3)
+    scene.run_phase("Shutdown")
     scene.transport.polls = 5
-    scene.nodes.said["put_pods_back"] = lambda node_name: failing() if node_name == "n1" else {"back": ["etcd"]}
-    work = scene.look("Rollback")
+    scene.nodes.reports["put_pods_back"] = lambda node_name: failing() if node_name == "n1" else {"back": ["etcd"]}
+    work = scene.poll("Rollback")
     scene.transport.finish_steps("n1")
-    work = scene.look("Rollback", work)
+    work = scene.poll("Rollback", work)
     assert work.pending is not None
     assert (work.pending.step, {each.node for each in work.pending.steps}) == ("stop-etcd", {"n2", "n3"})
     assert [(each.step, each.node) for each in work.given_up] == [("stop-etcd", "n1")]
     assert nodes_that_ran(scene, "put_pods_back") == [*NODES]
 
     with pytest.raises(PermanentError, match="rolling back the step stop-etcd"):
-        scene.go_through("Rollback", work)
+        scene.run_phase("Rollback", work)
     undone = {(mark.step, mark.node) for mark in scene.journal.marks if mark.undo and mark.status == "done"}
     assert undone == {(step, node_name) for step in ("stop-api", "stop-etcd") for node_name in ("n2", "n3")}
 
 
 def test_components_that_are_still_down_are_reported_and_do_not_block_the_rollback(scene: PhaseScene) -> None:
-    scene.go_through("Shutdown")
+    scene.run_phase("Shutdown")
     assert scene.journal.still_down_warnings() == ()
-    scene.nodes.said["put_pods_back"] = lambda node_name: {
+    scene.nodes.reports["put_pods_back"] = lambda node_name: {
         "back": ["etcd"],
         "down": ["etcd"] if node_name == "n2" else [],
     }
-    scene.go_through("Rollback")
+    scene.run_phase("Rollback")
     warnings = scene.journal.still_down_warnings()
     assert len(warnings) == 2, "one for each step: the same script stands for both here"
     assert all(mentions(each, "etcd", "n2", "back", "not running") for each in warnings)
@@ -222,7 +222,7 @@ def test_components_that_are_still_down_are_reported_and_do_not_block_the_rollba
 def test_a_superseded_execution_does_not_touch_its_successors_approval_request(scene: PhaseScene) -> None:
     """It was approved and stopped before its first poll. Then the run was resumed, and the old execution redriven."""
     work = PhaseState(run=scene.run, phase="Shutdown", approval=approval_of(PLAN))
-    scene.taken_over(OTHER)
+    scene.take_over(OTHER)
     wait_for_approval(scene.services)
     assert refused(scene, "Shutdown", work).code == "lease_lost"
     record = scene.services.runs.get(CLUSTER, RUN)
@@ -232,44 +232,44 @@ def test_a_superseded_execution_does_not_touch_its_successors_approval_request(s
 
 
 def test_progress_lines_stay_in_the_runs_record_until_the_step_ends() -> None:
-    scene = phase_scene(PLAN, looks=3)
+    scene = phase_scene(PLAN, polls=3)
     scene.transport.last_lines = {"n1": "waiting for kube-apiserver"}
-    work = scene.look("Shutdown")
+    work = scene.poll("Shutdown")
     while work.pending and not work.pending.said:
-        work = scene.look("Shutdown", work)
+        work = scene.poll("Shutdown", work)
     progress = scene.services.runs.get(CLUSTER, RUN).progress
     assert (progress.step, progress.said) == ("stop-api", {"n1": "waiting for kube-apiserver"})
     assert work.pending
     assert work.pending.wait_s <= PROGRESS_POLL_S
     scene.transport.last_lines.clear()
-    scene.go_through("Shutdown", work)
+    scene.run_phase("Shutdown", work)
     assert scene.services.runs.get(CLUSTER, RUN).progress.said == {}
 
 
 def test_an_unreachable_node_appears_in_the_runs_record_within_30_seconds() -> None:
     """The record has the time since which it has been unreachable, and the time at which Holdfast will give up."""
-    scene = phase_scene(PLAN, looks=1_000_000)
-    work = scene.look("Shutdown")
+    scene = phase_scene(PLAN, polls=1_000_000)
+    work = scene.poll("Shutdown")
     for _ in range(30):
-        work = scene.look("Shutdown", work)
+        work = scene.poll("Shutdown", work)
     scene.transport.unreachable = frozenset(("n3",))
     lost_at = scene.services.clock()
     while not (away := scene.services.runs.get(CLUSTER, RUN).progress.away):
-        work = scene.look("Shutdown", work)
+        work = scene.poll("Shutdown", work)
     assert scene.services.clock() - lost_at <= timedelta(seconds=30)
     assert list(away) == ["n3"]
     assert away["n3"].until - away["n3"].since == timedelta(minutes=10)
     since = away["n3"].since
     for _ in range(3):
-        work = scene.look("Shutdown", work)
+        work = scene.poll("Shutdown", work)
     assert scene.services.runs.get(CLUSTER, RUN).progress.away["n3"].since == since
     scene.transport.unreachable = frozenset()
-    scene.look("Shutdown", work)
+    scene.poll("Shutdown", work)
     assert scene.services.runs.get(CLUSTER, RUN).progress.away == {}
 
 
 def test_a_failed_progress_update_fails_no_step() -> None:
-    scene = phase_scene(PLAN, looks=3)
+    scene = phase_scene(PLAN, polls=3)
     scene.transport.last_lines = {"n1": "waiting"}
     failures = [TransientError("state_unavailable", "the test says so")]
 
@@ -278,20 +278,20 @@ def test_a_failed_progress_update_fails_no_step() -> None:
         failures.clear()
 
     scene.nodes.on_start = once
-    work = scene.look("Shutdown")
+    work = scene.poll("Shutdown")
     assert work.pending
     assert work.pending.said == {"n1": "waiting"}
     assert scene.services.runs.get(CLUSTER, RUN).progress.said == {}
-    scene.go_through("Shutdown", work)
+    scene.run_phase("Shutdown", work)
     assert done(scene, "stop-etcd") == [(node, 1) for node in NODES]
 
 
 @pytest.mark.parametrize("handles", [True, False], ids=["through a service", "over SSH"])
 def test_the_state_machine_waits_for_a_long_step_instead_of_the_function(handles: bool) -> None:
-    scene = phase_scene(PLAN, looks=1_000_000)
+    scene = phase_scene(PLAN, polls=1_000_000)
     scene.transport.returns_handles = handles
     before = scene.services.clock()
-    work = scene.look("Shutdown")
+    work = scene.poll("Shutdown")
     assert work.pending
     assert work.pending.step == "stop-api"
     assert scene.services.clock() - before < timedelta(seconds=10)
@@ -301,7 +301,7 @@ def test_the_state_machine_waits_for_a_long_step_instead_of_the_function(handles
 def test_a_poll_blocks_on_running_steps_only_during_its_first_minute(
     monkeypatch: pytest.MonkeyPatch, poll_s: int, stays: int
 ) -> None:
-    scene = phase_scene(PLAN, looks=1_000_000)
+    scene = phase_scene(PLAN, polls=1_000_000)
     scene.transport.returns_handles = False
     calls: list[tuple[str, int]] = []
     run = scene.transport.run
@@ -312,7 +312,7 @@ def test_a_poll_blocks_on_running_steps_only_during_its_first_minute(
         return run(node_name, key, command, handle)
 
     monkeypatch.setattr(scene.transport, "run", record_call)
-    scene.look("Shutdown")
+    scene.poll("Shutdown")
     assert calls[:3] == [(node_name, 0) for node_name in NODES]
     assert calls[3:] == [(node_name, stays) for node_name in NODES[: len(calls) - 3]]
     assert len(calls) > 3

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from builders.changes import RUN, approved, begin, end, note, restore_plan
-from builders.doubled_nodes import nodes_spec
-from builders.doubled_restores import NAME, restorable, started
-from builders.doubled_runs import CLUSTER as DOUBLED
+from builders.changes import RUN, begin, end, record_approval, record_step, restore_plan
+from builders.fake_node_backups import CLUSTER as DOUBLED
+from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
+from builders.fake_nodes import nodes_spec
 from builders.phases import STEPS, PhaseScene, phase_scene
 from builders.services import services_with
 from holdfast.engine.restore.emergency import load
@@ -40,17 +40,17 @@ def test_an_overwritten_plan_and_approval_reach_no_node() -> None:
     scene = phase_scene(PLAN)
     overwrite(scene, tampered_plan())
     with pytest.raises(RefusedError, match="plan_changed"):
-        scene.look("Shutdown")
+        scene.poll("Shutdown")
     assert scene.nodes.ran == []
 
 
 def test_a_tampered_plan_is_not_rolled_back_either() -> None:
     """Rollback scripts also run as root, and need no approval."""
     scene = phase_scene(PLAN)
-    note(scene.services, "stop-api", status="started")
+    record_step(scene.services, "stop-api", status="started")
     overwrite(scene, tampered_plan())
     with pytest.raises(RefusedError, match="plan_changed"):
-        scene.look("Rollback")
+        scene.poll("Rollback")
     assert scene.nodes.ran == []
 
 
@@ -63,7 +63,7 @@ def test_an_approval_written_directly_to_the_bucket_is_ignored() -> None:
 def test_a_resumed_run_keeps_its_plan_and_approval() -> None:
     services = services_with(nodes_spec())
     begin(services)
-    approved(services)
+    record_approval(services)
     end(services, code="node_unreachable", phase="Restore")
     state = resume_or_abort(services, ChangeRequest(cluster=CLUSTER, resume=RUN), f"{RUN}-2")
     assert state.approved
@@ -77,19 +77,19 @@ def test_a_resumed_run_does_not_trust_an_approval_that_is_only_in_the_bucket() -
 
 
 def test_a_plan_cannot_be_changed_while_it_waits_for_the_emergency_backup() -> None:
-    services, _, backup = restorable()
-    started(services, backup=backup, allow=("cluster_healthy",))
-    key = run_key(DOUBLED, NAME, "emergency.json")
+    services, _, backup = restorable_cluster()
+    run_started_state(services, backup=backup, allow=("cluster_healthy",))
+    key = run_key(DOUBLED, RUN_NAME, "emergency.json")
     stored = json.loads(services.bucket.read(key))
     stored["plan"]["snapshot_key"] = f"{DOUBLED}/evil.db"
     services.bucket.put(key, json.dumps(stored).encode())
     with pytest.raises(RefusedError, match="plan_changed"):
-        load(services, run_of(services.runs.get(DOUBLED, NAME)))
+        load(services, run_of(services.runs.get(DOUBLED, RUN_NAME)))
 
 
 def test_a_failure_is_still_handled_if_the_plan_was_overwritten() -> None:
     scene = phase_scene(PLAN)
-    note(scene.services, "stop-api", status="started")
+    record_step(scene.services, "stop-api", status="started")
     overwrite(scene, tampered_plan())
     execution = ExecutionContext.model_validate({"Name": RUN, "StartTime": scene.services.clock()})
     caught = CaughtError(Error="RefusedError", Cause="{}")

@@ -52,7 +52,7 @@ def quiet(seconds: int, **changes: Any) -> dict[str, Any]:
 def test_valid_requests_are_approved_in_the_next_round_and_invalid_ones_are_reported() -> None:
     cluster = Cluster(page(client(), client("worker-2", "csr-bad")), quiet(5, not_ready=[], not_ready_count=0))
     scene = scene_of(cluster)
-    scene.go_through("Finished")
+    scene.run_phase("Finished")
     assert [each.get("approve", "") for each in cluster.received] == ["", f"csr-client {client()['metadata']['uid']}"]
     assert cluster.received[0]["awaited"] == cluster.received[1]["awaited"] == "worker-7"
     again, done = [each for each in scene.journal.records() if each.status in ("again", "done") and each.node == "n1"]
@@ -72,46 +72,46 @@ def test_all_pages_are_read_before_a_wave_ends() -> None:
         page(client(name="csr-c"), **ready),
         quiet(5, **ready),
     )
-    scene_of(cluster).go_through("Finished")
+    scene_of(cluster).run_phase("Finished")
     assert [each.get("after", "") for each in cluster.received] == ["", "csr-a", "csr-b", ""]
     assert cluster.received[3]["approve"].startswith("csr-c ")
 
 
 def test_a_wave_waits_a_limited_time_for_nodes_that_are_not_ready() -> None:
     cluster = Cluster(page(), quiet(200), quiet(301))
-    scene_of(cluster).go_through("Finished")
+    scene_of(cluster).run_phase("Finished")
     assert [each.get("pause_s", "") for each in cluster.received] == ["", "30", "30"]
 
 
 def test_no_round_waits_past_the_end_of_its_wave() -> None:
     cluster = Cluster(page(), quiet(50), quiet(60))
-    scene_of(cluster, csr_steps("n1")[1:]).go_through("Finished")
+    scene_of(cluster, csr_steps("n1")[1:]).run_phase("Finished")
     assert [each.get("pause_s", "") for each in cluster.received] == ["", "30", "10"]
 
 
 def test_a_refused_request_does_not_keep_a_wave_open() -> None:
     bad = client("worker-9")
     cluster = Cluster(page(bad), quiet(30, packed=page(bad)["packed"]), quiet(302, packed=page(bad)["packed"]))
-    scene_of(cluster).go_through("Finished")
+    scene_of(cluster).run_phase("Finished")
     assert all(not each.get("approve") for each in cluster.received)
 
 
 def test_an_endless_stream_of_requests_does_not_keep_a_wave_open_forever() -> None:
     cluster = Cluster(*(quiet(60 * number, packed=page(client())["packed"]) for number in range(60)))
-    scene_of(cluster).go_through("Finished")
+    scene_of(cluster).run_phase("Finished")
     assert len(cluster.received) == 1 + 2 * 1200 // 60
 
 
 def test_a_busy_wave_ends_when_no_request_is_pending() -> None:
     cluster = Cluster(page(), *(quiet(250 * number, gone=["x"]) for number in (1, 2)))
-    scene_of(cluster).go_through("Finished")
+    scene_of(cluster).run_phase("Finished")
     assert len(cluster.received) == 3
 
 
 def test_each_wave_requests_its_own_signer() -> None:
     ready = {"not_ready": [], "not_ready_count": 0}
     cluster = Cluster(page(**ready), page(serving(W2), **ready), quiet(70, **ready), quiet(140, **ready))
-    scene_of(cluster, STEPS).go_through("Finished")
+    scene_of(cluster, STEPS).run_phase("Finished")
     assert [each["signers"].rpartition("/")[2] for each in cluster.received] == [
         "kube-apiserver-client-kubelet",
         *["kubelet-serving"] * 3,
@@ -124,9 +124,9 @@ def test_another_invocation_continues_with_the_round_that_was_decided() -> None:
     cluster = Cluster(page(client()), quiet(5, not_ready=[], not_ready_count=0))
     scene = scene_of(cluster)
     scene.transport.polls = 2
-    work = scene.look("Finished")
+    work = scene.poll("Finished")
     while work.pending:
-        work = scene.look("Finished")  # the state from the previous poll was lost
+        work = scene.poll("Finished")  # the state from the previous poll was lost
     assert scene.transport.started == [("n1", f"{RUN}.finished.csrs-client.{number}") for number in (1, 2)]
     assert len(cluster.received) == 2
 
@@ -134,7 +134,7 @@ def test_another_invocation_continues_with_the_round_that_was_decided() -> None:
 def test_a_failed_round_is_retried_with_the_same_decision() -> None:
     outage = {"code": "download_unreachable", "message": "the test says so"}
     cluster = Cluster(page(client()), outage, outage, quiet(5, not_ready=[], not_ready_count=0))
-    scene_of(cluster).go_through("Finished")
+    scene_of(cluster).run_phase("Finished")
     assert [each.get("approve", "").partition(" ")[0] for each in cluster.received] == ["", *["csr-client"] * 3]
 
 
@@ -143,17 +143,17 @@ def test_an_api_outage_fails_the_phase_and_a_resumed_run_continues() -> None:
     cluster = Cluster(page(client()), outage)
     scene = scene_of(cluster)
     with pytest.raises(HoldfastError) as caught:
-        scene.go_through("Finished")
+        scene.run_phase("Finished")
     assert caught.value.code == "openshift_api_silent"
     cluster.pages = [quiet(5, not_ready=[], not_ready_count=0)]
-    scene.go_through("Finished")
+    scene.run_phase("Finished")
     assert cluster.received[-1]["approve"].startswith("csr-client ")
 
 
 def test_unreadable_output_is_reported() -> None:
     scene = scene_of(Cluster(page(packed="bm90IGd6aXA=")))
     with pytest.raises(HoldfastError) as caught:
-        scene.go_through("Finished")
+        scene.run_phase("Finished")
     assert caught.value.code == "node_output_unreadable"
 
 
@@ -165,7 +165,7 @@ def test_the_outcome_warns_about_requests_that_were_still_refused_at_the_end() -
     later = quiet(5, packed=page(client("worker-9", "csr-x"))["packed"], not_ready=[], not_ready_count=0)
     scene = scene_of(Cluster(first, later))
     for phase in CHANGE_PHASES:
-        scene.go_through(phase)
+        scene.run_phase(phase)
     outcome = finish(scene.services, scene.run)
     refused = [each for each in outcome.warnings if "csr-" in each]
     for warning, (name, number) in zip(refused, (("x", 9), ("l", 3)), strict=True):

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from builders.doubled_restores import NAME, restorable, started
-from builders.doubled_runs import CLUSTER
+from builders.fake_node_backups import CLUSTER
+from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
 from builders.services import MemoryServices, small_snapshot
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.restore.observe import load_chosen_backup
@@ -46,28 +46,28 @@ def unsign(services: MemoryServices, backup: str) -> None:
 
 def refused(services: MemoryServices, **request: Any) -> str:
     with pytest.raises(RefusedError) as caught:
-        started(services, **request)
+        run_started_state(services, **request)
     return caught.value.code
 
 
 def test_a_plan_records_the_hash_of_the_validly_signed_manifest() -> None:
-    services, _, backup = restorable()
-    plan = started(services, backup=backup, allow=HEALTHY)
+    services, _, backup = restorable_cluster()
+    plan = run_started_state(services, backup=backup, allow=HEALTHY)
     body = services.bucket.read(backup_key(CLUSTER, backup, MANIFEST))
     assert (plan.signature, plan.manifest_sha256) == ("valid", hashlib.sha256(body).hexdigest())
 
 
 def test_an_emergency_backup_is_signed_too() -> None:
-    services, _, backup = restorable()
-    plan = started(services, backup=backup, allow=HEALTHY)
+    services, _, backup = restorable_cluster()
+    plan = run_started_state(services, backup=backup, allow=HEALTHY)
     assert plan.emergency
     assert load_chosen_backup(services, CLUSTER, plan.emergency).signature == "valid"
 
 
 def test_a_mistaken_restore_can_be_undone_from_its_emergency_backup() -> None:
     """The emergency backup's plan is stored with that restore's run, next to the restore's own plan."""
-    services, _, backup = restorable()
-    emergency_id = started(services, backup=backup, allow=HEALTHY).emergency
+    services, _, backup = restorable_cluster()
+    emergency_id = run_started_state(services, backup=backup, allow=HEALTHY).emergency
     assert emergency_id
     found = load_chosen_backup(services, CLUSTER, emergency_id)
     assert found.plan
@@ -76,34 +76,34 @@ def test_a_mistaken_restore_can_be_undone_from_its_emergency_backup() -> None:
 
 
 def test_a_forged_backup_is_refused_before_any_change() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     forge_snapshot(services, backup)
     everything = ("cluster_healthy", "backup_not_verified", "manifest_unsigned", "no_emergency_snapshot")
     assert refused(services, backup=backup, allow=everything) == "manifest_signature_invalid"
 
 
 def test_an_unsigned_backup_needs_an_override() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     forge_snapshot(services, backup)
     unsign(services, backup)
     assert refused(services, backup=backup, allow=(*HEALTHY, "backup_not_verified")) == "manifest_unsigned"
 
 
 def test_a_backup_from_before_the_signing_key_can_be_restored_with_an_override() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     unsign(services, backup)
     assert refused(services, backup=backup, allow=HEALTHY) == "manifest_unsigned"
-    plan = started(services, backup=backup, allow=(*HEALTHY, "manifest_unsigned"))
+    plan = run_started_state(services, backup=backup, allow=(*HEALTHY, "manifest_unsigned"))
     (finding,) = (each for each in plan.findings if each.code == "manifest_unsigned")
     assert finding.level == "warn"
     assert plan.signature == "missing"
 
 
 def test_an_installation_without_keys_skips_the_signature_check() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     unsign(services, backup)
     services.signing = Signing()
-    assert started(services, backup=backup, allow=HEALTHY).signature == "unchecked"
+    assert run_started_state(services, backup=backup, allow=HEALTHY).signature == "unchecked"
 
 
 def fetch_values(services: MemoryServices, plan: RestorePlan) -> list[Mapping[str, str]]:
@@ -117,12 +117,12 @@ def test_tampering_with_the_manifest_after_planning_has_no_effect() -> None:
 
     tests/unit/node/test_restore_fetch.py shows that they refuse a mismatch.
     """
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     genuine = load_manifest(services.bucket, CLUSTER, backup)[0].snapshot.sha256
-    plan = started(services, backup=backup, allow=HEALTHY)
+    plan = run_started_state(services, backup=backup, allow=HEALTHY)
     digest = plan.digest
     other = forge_snapshot(services, backup)
-    stored = RestorePlan.model_validate_json(services.bucket.read(run_key(CLUSTER, NAME, "plan.json")))
+    stored = RestorePlan.model_validate_json(services.bucket.read(run_key(CLUSTER, RUN_NAME, "plan.json")))
     assert stored.digest == digest
     hashes = {values["sha256"] for values in fetch_values(services, stored)}
     assert hashes == {genuine}
@@ -130,7 +130,7 @@ def test_tampering_with_the_manifest_after_planning_has_no_effect() -> None:
 
 
 def test_a_tampered_backup_plan_is_refused() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     manifest, _ = load_manifest(services.bucket, CLUSTER, backup)
     key = run_key(CLUSTER, manifest.run_id, "plan.json")
     plan = json.loads(services.bucket.read(key))
@@ -140,7 +140,7 @@ def test_a_tampered_backup_plan_is_refused() -> None:
 
 
 def test_a_verification_report_for_another_manifest_does_not_count() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     key = backup_key(CLUSTER, backup, "verified.json")
     report = json.loads(services.bucket.read(key))
     services.bucket.put(key, json.dumps(report | {"manifest_sha256": "0" * 64}).encode())
@@ -149,7 +149,7 @@ def test_a_verification_report_for_another_manifest_does_not_count() -> None:
 
 def test_the_manifest_that_was_checked_is_the_one_that_is_used() -> None:
     """A second read might return different content, so the manifest is read only once."""
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     key = backup_key(CLUSTER, backup, MANIFEST)
     reads = []
     read = services.bucket.read

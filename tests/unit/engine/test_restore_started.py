@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
-from builders.doubled_nodes import SURVEY, DoubledNodes, failure
-from builders.doubled_restores import NAME, RestorableNodes, restorable, started
-from builders.doubled_runs import CLUSTER, attach_transport
-from builders.frames import printed
+from builders.fake_node_backups import CLUSTER, attach_transport
+from builders.fake_node_restores import RUN_NAME, RestorableNodes, restorable_cluster, run_started_state
+from builders.fake_nodes import SURVEY, FakeNodes, failure
+from builders.frames import framed_output
 from builders.runs import failed
 from builders.services import START, MemoryServices
 from holdfast.cli.restores.plan_view import _header
@@ -29,18 +29,18 @@ HEALTHY = ("cluster_healthy",)
 
 
 def urls(services: MemoryServices) -> bytes:
-    return services.bucket.read(run_key(CLUSTER, NAME, "upload.txt"))
+    return services.bucket.read(run_key(CLUSTER, RUN_NAME, "upload.txt"))
 
 
 def test_the_run_has_no_plan_until_its_emergency_backup_exists() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     request = ChangeRequest(cluster=CLUSTER, backup=backup, allow=HEALTHY)
-    state = start(services, request, NAME, START, None)
+    state = start(services, request, RUN_NAME, START, None)
     plans = []
     while state.look:
         plans.append(find_plan(services, state.run))
         services.clock.advance(timedelta(seconds=state.look.wait_s))
-        state = start(services, request, NAME, START, state.look)
+        state = start(services, request, RUN_NAME, START, state.look)
     assert state.look is None
     assert plans
     assert set(plans) == {None}
@@ -49,64 +49,66 @@ def test_the_run_has_no_plan_until_its_emergency_backup_exists() -> None:
 
 
 def test_a_plan_records_its_requester() -> None:
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     name = "arn:aws:iam::123456789012:user/ops"
-    assert started(services, backup=backup, allow=HEALTHY, requested_by=name).requested_by == name
+    assert run_started_state(services, backup=backup, allow=HEALTHY, requested_by=name).requested_by == name
 
 
 def test_steps_with_lost_reports_are_retried() -> None:
     """This covers the emergency backup, and the facts that a restore collects from a node."""
-    services, nodes, backup = restorable()
-    nodes.snapshot_answers = [CommandResult(0, "")] * 2
+    services, nodes, backup = restorable_cluster()
+    nodes.snapshot_results = [CommandResult(0, "")] * 2
     nodes.lost_facts = ["n2", "n2"]
-    plan = started(services, backup=backup, allow=HEALTHY)
+    plan = run_started_state(services, backup=backup, allow=HEALTHY)
     assert plan.emergency
     manifest = load_manifest(services.bucket, CLUSTER, plan.emergency)[0]
     assert any("attempt 1" in warning and "report did not arrive" in warning for warning in manifest.warnings)
 
 
 def test_a_failing_emergency_backup_is_retried_before_the_run_is_refused() -> None:
-    services, nodes, backup = restorable()
-    nodes.snapshot_answers = [CommandResult(0, "", "no space left on device")] * 3
+    services, nodes, backup = restorable_cluster()
+    nodes.snapshot_results = [CommandResult(0, "", "no space left on device")] * 3
     with pytest.raises(RefusedError, match="no_emergency_snapshot") as raised:
-        started(services, backup=backup, allow=HEALTHY)
+        run_started_state(services, backup=backup, allow=HEALTHY)
     assert raised.value.hint.index("start another run") < raised.value.hint.index("--allow")
 
 
 # Transient node failures are reported with their own code once all attempts are used up.
 @pytest.mark.parametrize("code", ["node_snapshot_failed", "upload_unreachable", "node_etcd_not_running"])
 def test_a_run_without_its_emergency_backup_is_refused_and_cannot_be_resumed(code: str) -> None:
-    services, nodes, backup = restorable()
-    nodes.snapshot_answers = [failure(code)] * 3
+    services, nodes, backup = restorable_cluster()
+    nodes.snapshot_results = [failure(code)] * 3
     with pytest.raises(RefusedError) as raised:
-        started(services, backup=backup, allow=HEALTHY)
+        run_started_state(services, backup=backup, allow=HEALTHY)
     assert raised.value.code == "no_emergency_snapshot"
     assert code in raised.value.message
     assert urls(services) == b""
     assert services.bucket.unfinished == []
 
-    record = services.runs.get(CLUSTER, NAME)
+    record = services.runs.get(CLUSTER, RUN_NAME)
     assert find_plan(services, run_of(record)) is None
     for action in ("resume", "abort"):
         with pytest.raises(RefusedError, match="nothing_to_resume"):
-            resume_or_abort(services, ChangeRequest.model_validate({"cluster": CLUSTER, action: NAME}), f"{NAME}-2")
+            resume_or_abort(
+                services, ChangeRequest.model_validate({"cluster": CLUSTER, action: RUN_NAME}), f"{RUN_NAME}-2"
+            )
 
 
 def test_the_plan_warns_if_the_emergency_backup_was_skipped() -> None:
-    services, nodes, backup = restorable()
-    nodes.snapshot_answers = [failure("node_snapshot_failed")]
-    plan = started(services, backup=backup, allow=(*HEALTHY, "no_emergency_snapshot"))
+    services, nodes, backup = restorable_cluster()
+    nodes.snapshot_results = [failure("node_snapshot_failed")]
+    plan = run_started_state(services, backup=backup, allow=(*HEALTHY, "no_emergency_snapshot"))
     assert plan.emergency is None
     overridden = {finding.code: finding for finding in plan.findings}["no_emergency_snapshot"]
     assert (overridden.level, "node_snapshot_failed" in overridden.text) == ("warn", True)
     assert ("first", "no emergency backup: none could be taken") in _header(plan)
-    page = services.bucket.read(run_key(CLUSTER, NAME, "runbook.md")).decode()
+    page = services.bucket.read(run_key(CLUSTER, RUN_NAME, "runbook.md")).decode()
     assert "took an emergency backup" not in page
     assert services.leases.holder(CLUSTER) is None
 
 
 def test_a_brief_store_outage_does_not_skip_the_emergency_backup() -> None:
-    services, nodes, backup = restorable()
+    services, nodes, backup = restorable_cluster()
 
     def break_store(_node: str, command: Command) -> None:
         if "plan_url" in command.secrets:
@@ -114,17 +116,17 @@ def test_a_brief_store_outage_does_not_skip_the_emergency_backup() -> None:
 
     nodes.on_command = break_store
     with pytest.raises(TransientError, match="storage_unavailable"):
-        started(services, backup=backup, allow=HEALTHY)
+        run_started_state(services, backup=backup, allow=HEALTHY)
 
 
 def test_a_stopped_and_redriven_execution_starts_nothing() -> None:
-    services, _, backup = restorable()
-    started(services, backup=backup, allow=HEALTHY)
-    record = services.runs.get(CLUSTER, NAME)
-    services.runs.close(failed("run_aborted", run_id=NAME, job="restore"))
+    services, _, backup = restorable_cluster()
+    run_started_state(services, backup=backup, allow=HEALTHY)
+    record = services.runs.get(CLUSTER, RUN_NAME)
+    services.runs.close(failed("run_aborted", run_id=RUN_NAME, job="restore"))
     with pytest.raises(RefusedError, match="lease_lost"):
-        started(services, backup=backup, allow=HEALTHY)
-    assert services.runs.get(CLUSTER, NAME).execution == record.execution
+        run_started_state(services, backup=backup, allow=HEALTHY)
+    assert services.runs.get(CLUSTER, RUN_NAME).execution == record.execution
 
 
 class OneLost(RestorableNodes):
@@ -137,22 +139,22 @@ class OneLost(RestorableNodes):
                 fields = json.loads(result.stdout) | {"pods": [], "data_exists": False, "certificates": []}
                 return CommandResult(0, json.dumps(fields))
             return result
-        fields = dict(sections("n3", SURVEY, DoubledNodes._survey(self, node)))
+        fields = dict(sections("n3", SURVEY, FakeNodes._survey(self, node)))
         gone = [name for name in fields if name.startswith(("manifest ", "etcd "))]
-        return printed(SURVEY, {name: text for name, text in fields.items() if name not in gone})
+        return framed_output(SURVEY, {name: text for name, text in fields.items() if name not in gone})
 
 
 def lost() -> tuple[MemoryServices, OneLost, str]:
-    services, before, backup = restorable()
+    services, before, backup = restorable_cluster()
     nodes = OneLost(before.services)
-    nodes.dead = frozenset({"n3"})
+    nodes.etcd_down = frozenset({"n3"})
     attach_transport(nodes)
     return services, nodes, backup
 
 
 def test_a_lost_nodes_files_come_from_the_newest_backup_that_has_them() -> None:
     services, _, backup = lost()
-    plan = started(services, replace="n3")
+    plan = run_started_state(services, replace="n3")
     names = [step.name for step in plan.steps]
     assert names.index("fetch-bundle") < names.index("swap-files") < names.index("remove-member")
     assert "start-kubelet" in names
@@ -172,20 +174,20 @@ def test_member_status_predicts_what_a_replacement_would_find() -> None:
 def test_a_sealed_backup_is_used_if_none_is_verified() -> None:
     services, _, backup = lost()
     services.bucket.remove([f"{CLUSTER}/{backup}/verified.json"])
-    assert started(services, replace="n3").bundle_keys
+    assert run_started_state(services, replace="n3").bundle_keys
 
 
 def test_the_layout_is_unknown_without_a_backup_of_the_nodes_files() -> None:
     services, _, backup = lost()
     services.bucket.remove([f"{CLUSTER}/{backup}/manifest.json"])
     with pytest.raises(RefusedError, match="layout_unknown"):
-        started(services, replace="n3")
+        run_started_state(services, replace="n3")
 
 
 def test_a_node_that_has_its_files_keeps_them() -> None:
-    services, nodes, _ = restorable()
-    nodes.dead = frozenset({"n3"})
-    plan = started(services, replace="n3")
+    services, nodes, _ = restorable_cluster()
+    nodes.etcd_down = frozenset({"n3"})
+    plan = run_started_state(services, replace="n3")
     assert "swap-files" not in [step.name for step in plan.steps]
     assert plan.bundle_keys == {}
 
@@ -198,13 +200,13 @@ def test_an_invalid_execution_name_is_refused_as_input() -> None:
 
 def test_a_run_keeps_its_lease_if_the_registry_is_unavailable_or_empty_between_polls() -> None:
     """Without the lease, another backup could start and abort the upload of the emergency backup."""
-    services, _, backup = restorable()
+    services, _, backup = restorable_cluster()
     request = ChangeRequest(cluster=CLUSTER, backup=backup, allow=HEALTHY)
-    state = start(services, request, NAME, START, None)
+    state = start(services, request, RUN_NAME, START, None)
     services.clusters.fail("get", TransientError("state_unavailable", "the table is unavailable"))
     with pytest.raises(TransientError, match="state_unavailable"):
-        start(services, request, NAME, START, state.look)
+        start(services, request, RUN_NAME, START, state.look)
     with pytest.raises(RefusedError, match="lease_held"):
         take_lease(services, CLUSTER, "a-backup", LEASE_DURATION)
     services.clusters.remove(CLUSTER)
-    assert start(services, request, NAME, START, state.look).run == state.run
+    assert start(services, request, RUN_NAME, START, state.look).run == state.run

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from pydantic import ValidationError
 
-from builders.doubled_runs import CLUSTER, leftovers, manifest_of, run, three_node_cluster
+from builders.fake_node_backups import CLUSTER, leftovers, manifest_of, run, three_node_cluster
 from builders.machine import BackupMachine
 from builders.services import MemoryServices
 from holdfast.engine.catalogue.catalog import find_backup

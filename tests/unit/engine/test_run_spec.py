@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from builders.changes import RUN, end, restore_plan
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.moto_aws import SESSION, TABLE, create_table, moto_aws
 from builders.phases import CLUSTER, STEPS, phase_scene
 from builders.runs import run_record
@@ -37,7 +37,7 @@ def registered(spec: ClusterSpec | None) -> MemoryServices:
 def test_a_run_keeps_its_spec_if_the_cluster_is_removed_or_moved(now: ClusterSpec | None) -> None:
     services = registered(now)
     assert spec_of_run(services, RECORD) == SPEC
-    assert services.kept_to[CLUSTER] == SPEC
+    assert services.pinned_specs[CLUSTER] == SPEC
 
 
 def test_corrected_credentials_take_effect_during_a_run() -> None:
@@ -66,9 +66,9 @@ def test_the_spec_of_an_old_run_with_the_same_name_is_ignored() -> None:
 
 def test_a_restore_rolls_back_after_its_cluster_was_removed() -> None:
     scene = phase_scene(restore_plan(steps=STEPS))
-    scene.go_through("Shutdown")
+    scene.run_phase("Shutdown")
     scene.services.clusters.remove(CLUSTER)
-    scene.go_through("Rollback")
+    scene.run_phase("Rollback")
     assert [name for name, _ in scene.nodes.ran].count("put_pods_back") == 6
     end(scene.services, code="run_aborted", phase="Shutdown")
     with pytest.raises(RefusedError, match="run_taken_back"):  # nothing is left to roll back

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.doubled_runs import CLUSTER, leftovers, run
+from builders.fake_node_backups import CLUSTER, leftovers, run
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, client_secret, services_with
 from builders.specs import cluster_spec

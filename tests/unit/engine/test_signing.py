@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER, doctor_manifest, one_backup, only_backup, rewrite_manifest
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import CLUSTER, one_backup, only_backup, rewrite_manifest, tamper_with_manifest
 from holdfast.engine.backups.verification import verify_and_record
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.signing import MAX_SIGNATURE_BYTES, load_signed, public_key_info, signing_findings
@@ -101,13 +101,13 @@ def test_a_failed_manifest_write_leaves_no_signature() -> None:
 
 def test_a_modified_manifest_is_always_refused() -> None:
     services = one_backup()
-    doctor_manifest(services, only_backup(services), warnings=["all is well"])
+    tamper_with_manifest(services, only_backup(services), warnings=["all is well"])
     assert "another manifest" in refusal(services)
 
 
 def test_a_modified_manifest_is_refused_even_if_the_signature_file_has_its_hash() -> None:
     services = one_backup()
-    body = doctor_manifest(services, only_backup(services), warnings=["all is well"])
+    body = tamper_with_manifest(services, only_backup(services), warnings=["all is well"])
     stored = json.loads(services.bucket.read(signature_key(services)))
     stored["manifest_sha256"] = hashlib.sha256(body).hexdigest()
     services.bucket.put(signature_key(services), json.dumps(stored).encode())
@@ -130,7 +130,7 @@ def test_the_signature_of_another_backup_is_refused() -> None:
     other = one_backup()
     services.signing = other.signing
     services.bucket.put(signature_key(services), other.bucket.read(signature_key(other)))
-    doctor_manifest(services, only_backup(services), run_id="another")
+    tamper_with_manifest(services, only_backup(services), run_id="another")
     refusal(services)
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from builders.backed_up import CLUSTER, in_gzip, one_backup, only_backup
+from builders.single_backup import CLUSTER, convert_to_gzip, one_backup, only_backup
 from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.errors import DamagedError
@@ -16,7 +16,7 @@ def test_the_head_is_read_in_either_compression(compression: Compression) -> Non
     services = one_backup()
     backup = only_backup(services)
     if compression == "gzip":
-        in_gzip(services, backup)
+        convert_to_gzip(services, backup)
     manifest, _ = load_manifest(services.bucket, CLUSTER, backup)
     assert manifest.snapshot.compression == compression
     assert read_stored_head(services.bucket, manifest.snapshot) == manifest.database
@@ -33,7 +33,7 @@ def test_the_head_is_read_in_either_compression(compression: Compression) -> Non
 )
 def test_the_stored_object_is_compared_with_the_upload(changes: dict[str, object], code: str) -> None:
     services = one_backup()
-    sent = in_gzip(services, only_backup(services)).snapshot
+    sent = convert_to_gzip(services, only_backup(services)).snapshot
     with pytest.raises(DamagedError) as error:
         read_stored_head(services.bucket, sent.model_copy(update=changes))
     assert error.value.code == code
@@ -41,7 +41,7 @@ def test_the_stored_object_is_compared_with_the_upload(changes: dict[str, object
 
 def test_a_corrupted_gzip_member_is_refused() -> None:
     services = one_backup()
-    sent = in_gzip(services, only_backup(services)).snapshot
+    sent = convert_to_gzip(services, only_backup(services)).snapshot
     stored = services.bucket.objects[sent.key]
     services.bucket.objects[sent.key] = replace(stored, body=stored.body[:30] + b"\0\0\0\0" + stored.body[34:])
     with pytest.raises(DamagedError, match="snapshot_compression_invalid"):

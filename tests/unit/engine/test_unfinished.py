@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from builders.changes import RUN, approved, begin, end, note, reach, wait_for_approval
+from builders.changes import RUN, begin, end, record_approval, record_step, set_progress, wait_for_approval
 from builders.runs import run_record, succeeded
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -44,10 +44,10 @@ each_change = pytest.mark.parametrize("change", [remove, move, move_store])
 def restoring(*steps: str) -> MemoryServices:
     services = services_with()
     begin(services)
-    approved(services)
-    reach(services, "Restore")
+    record_approval(services)
+    set_progress(services, "Restore")
     for step in steps:
-        note(services, step)
+        record_step(services, step)
     return services
 
 
@@ -102,7 +102,7 @@ def test_an_unfinished_restore_is_reported_with_the_next_command(
 
 def rolled_back() -> MemoryServices:
     services = restoring("stop-api")
-    note(services, "stop-api", undo=True)
+    record_step(services, "stop-api", undo=True)
     end(services, code="restore_tool_failed", phase="Restore")
     return services
 

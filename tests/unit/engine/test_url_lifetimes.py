@@ -6,9 +6,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from builders.doubled_nodes import DoubledNodes, nodes_spec
-from builders.doubled_restores import restorable, started
-from builders.doubled_runs import CLUSTER, run
+from builders.fake_node_backups import CLUSTER, run
+from builders.fake_node_restores import restorable_cluster, run_started_state
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.backup import load_plan, start, take_snapshot
 from holdfast.engine.backups.node_snapshot import RENEWAL_INTERVAL, URL_LIFETIME_S, URLS
@@ -35,7 +35,7 @@ def listed_urls(services: MemoryServices) -> list[str]:
 def uploading() -> tuple[MemoryServices, BackupState]:
     """A node whose upload takes hours."""
     services = services_with(nodes_spec())
-    services.transport = DoubledNodes(services).transport(looks=1)
+    services.transport = FakeNodes(services).transport(polls=1)
     request = BackupRequest(cluster=CLUSTER)
     state = start(services, request, RUN, START)
     while state.pending:
@@ -46,7 +46,7 @@ def uploading() -> tuple[MemoryServices, BackupState]:
     body = large.model_dump_json().encode()
     services.bucket.put(run_key(CLUSTER, RUN, "plan.json"), body)
     state = state.model_copy(update={"plan_sha256": hashlib.sha256(body).hexdigest()})
-    services.transport = DoubledNodes(services).transport(looks=1000)
+    services.transport = FakeNodes(services).transport(polls=1000)
     return services, take_snapshot(services, state)
 
 
@@ -103,7 +103,7 @@ def test_the_node_is_given_the_prefix_that_its_urls_must_have() -> None:
             (key,) = (each for each in services.bucket.objects if each.endswith(URLS))
             received.append((command.values["only_below"], services.bucket.read(key).decode().splitlines()))
 
-    nodes = DoubledNodes(services)
+    nodes = FakeNodes(services)
     nodes.on_command = note
     services.transport = nodes.transport()
     assert run(services).status == "succeeded"
@@ -126,8 +126,8 @@ def test_renewed_urls_belong_to_the_same_upload(uploading: tuple[MemoryServices,
 
 
 def test_download_urls_expire_within_15_minutes() -> None:
-    services, _, backup = restorable()
-    plan = started(services, backup=backup, mode="full", allow=HEALTHY)
+    services, _, backup = restorable_cluster()
+    plan = run_started_state(services, backup=backup, mode="full", allow=HEALTHY)
     for name in ("fetch", "fetch-bundle"):
         step = plan.step(name)
         work = StepRunner(services, None, None, plan, None, step)  # type: ignore[arg-type]
@@ -139,7 +139,7 @@ def test_download_urls_expire_within_15_minutes() -> None:
 def test_bundle_urls_expire_just_as_soon() -> None:
     services = services_with(nodes_spec())
     lifetimes: list[float] = []
-    nodes = DoubledNodes(services)
+    nodes = FakeNodes(services)
     nodes.on_command = lambda _, command: lifetimes.extend(
         seconds_left(services, url.get_secret_value()) for name, url in command.secrets.items() if name != "plan_url"
     )

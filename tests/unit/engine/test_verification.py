@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from builders.backed_up import CLUSTER, one_backup, only_backup, rewrite_manifest
 from builders.services import MemoryServices
+from builders.single_backup import CLUSTER, one_backup, only_backup, rewrite_manifest
 from holdfast.engine.backups.verification import verify_and_record
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.errors import DamagedError, RefusedError

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from builders.frames import FACTS, outcome
+from builders.frames import FACTS, parse_outcome
 from holdfast.errors import PermanentError
 from holdfast.facts.etcdctl import alarms_in, last_error_line, read_alarms, read_members, read_status, read_version
 
@@ -127,7 +127,7 @@ ANYTHING = st.recursive(
 @pytest.mark.parametrize("reader", READERS)
 @given(text=st.text() | st.binary().map(lambda data: data.decode(errors="replace")) | ANYTHING.map(json.dumps))
 def test_any_text_is_read_or_unreadable(reader: str, text: str) -> None:
-    assert outcome(READERS[reader], text) in {"read", "node_output_unreadable"}
+    assert parse_outcome(READERS[reader], text) in {"read", "node_output_unreadable"}
 
 
 @pytest.mark.parametrize("query", ["status", "members", "alarms"])
@@ -137,4 +137,4 @@ def test_damaged_output_is_read_or_unreadable(query: str, data: st.DataObject) -
     at = data.draw(st.integers(0, len(text) - 1))
     replacement = data.draw(st.text(max_size=3))
     damaged = text[:at] + replacement + text[at + data.draw(st.integers(0, 5)) :]
-    assert outcome(READERS[query], damaged) in {"read", "node_output_unreadable"}
+    assert parse_outcome(READERS[query], damaged) in {"read", "node_output_unreadable"}

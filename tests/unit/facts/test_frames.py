@@ -5,7 +5,7 @@ import gzip
 
 import pytest
 
-from builders.frames import captured, printed
+from builders.frames import captured_output, framed_output
 from holdfast.errors import PermanentError
 from holdfast.facts.sections import MAX_DECOMPRESSED_BYTES, sections
 from holdfast.models.command import CommandResult
@@ -23,11 +23,11 @@ def code_of(result: CommandResult) -> str:
 @pytest.mark.parametrize("packed", [True, False])
 def test_sections_survive_a_round_trip(packed: bool) -> None:
     original = {"about": "a=1\n", "manifest /etc/x y": "== about 3\nabc\n", "empty": ""}
-    assert sections("n1", NAME, printed(NAME, original, packed=packed)) == original
+    assert sections("n1", NAME, framed_output(NAME, original, gzipped=packed)) == original
 
 
 def test_captured_node_output_is_parsed() -> None:
-    found = sections("n1", NAME, captured("kubeadm-1.20-stacked"))
+    found = sections("n1", NAME, captured_output("kubeadm-1.20-stacked"))
     assert found["about"].startswith("hostname=n1\n")
     assert "manifest /etc/kubernetes/manifests/etcd.yaml" in found
 
@@ -35,18 +35,18 @@ def test_captured_node_output_is_parsed() -> None:
 @pytest.mark.parametrize("packed", [True, False])
 @pytest.mark.parametrize("kept", [30, 60, 90])
 def test_incomplete_output_is_reported_as_truncated(packed: bool, kept: int) -> None:
-    complete = printed(NAME, {"about": "hostname=n1\n" * 200}, packed=packed).stdout
+    complete = framed_output(NAME, {"about": "hostname=n1\n" * 200}, gzipped=packed).stdout
     assert code_of(CommandResult(0, complete[: len(complete) * kept // 100])) == "node_output_truncated"
 
 
 def test_truncation_flag_from_the_transport_is_respected() -> None:
-    complete = printed(NAME, {"about": "a=1\n"}).stdout
+    complete = framed_output(NAME, {"about": "a=1\n"}).stdout
     assert code_of(CommandResult(0, complete, truncated=True)) == "node_output_truncated"
 
 
 def test_an_output_of_another_program_is_unreadable() -> None:
     assert code_of(CommandResult(0, "Welcome to Debian\n")) == "node_output_unreadable"
-    assert code_of(printed("holdfast-survey-2", {"about": ""})) == "node_output_unreadable"
+    assert code_of(framed_output("holdfast-survey-2", {"about": ""})) == "node_output_unreadable"
 
 
 def test_section_with_a_wrong_length_is_unreadable() -> None:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from builders.frames import outcome
+from builders.frames import parse_outcome
 from holdfast.distributions.kubeadm.survey import read_certificates_dir
 from holdfast.distributions.openshift.api import api_error, read_cluster, read_release
 from holdfast.distributions.openshift.survey import raft_index, read_etcd_env, read_host
@@ -69,4 +69,4 @@ LINES = st.lists(
 @example(text="a: !!binary '*'\n")
 @settings(deadline=None)
 def test_any_text_is_read_or_unreadable(parser: str, text: str) -> None:
-    assert outcome(PARSERS[parser], text) in {"read", "node_output_unreadable", "node_output_truncated"}
+    assert parse_outcome(PARSERS[parser], text) in {"read", "node_output_unreadable", "node_output_truncated"}

@@ -5,7 +5,7 @@ The expected output comes from a real kubectl, and tests/cluster checks it again
 
 import pytest
 
-from builders.jsonpath_cases import CASES, LIST, REFUSED
+from builders.jsonpath_cases import CASES, ERROR_CASES, LIST
 from holdfast.local.machines.jsonpath import TemplateError, render
 
 
@@ -14,7 +14,7 @@ def test_a_template_prints_what_kubectl_prints(template: str, expected: str) -> 
     assert render(template, LIST) == expected
 
 
-@pytest.mark.parametrize(("template", "words"), REFUSED.items())
+@pytest.mark.parametrize(("template", "words"), ERROR_CASES.items())
 def test_invalid_template_fails_with_the_kubectl_message(template: str, words: str) -> None:
     with pytest.raises(TemplateError) as caught:
         render(template, LIST)

@@ -81,7 +81,7 @@ class Machine:
         secrets = {f"{name}_url": url for name, url in urls.items()}
         program = NodeProgram("bundle", self.folder / "step", self.shell, tools, values, secrets)
         result = program.run()
-        assert program.left() == set()
+        assert program.remaining_files() == set()
         return result
 
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from builders.messages import mentions
-from builders.node_snapshot import WaitingUpload
+from builders.node_snapshot import PendingUpload
 from builders.real_etcd import RealEtcd
 from builders.shell import ScriptResult, Shell
 from builders.vendor_backup import COMPONENTS, ENCRYPTION, OC, STAMP, VendorHost, static_resources
@@ -26,8 +26,8 @@ SHELLS: tuple[Shell, ...] = ("dash", "busybox", "bash")
 
 
 @pytest.fixture
-def upload(client: Any, bucket: str) -> WaitingUpload:
-    return WaitingUpload(client, bucket)
+def upload(client: Any, bucket: str) -> PendingUpload:
+    return PendingUpload(client, bucket)
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def step_processes(host: VendorHost) -> list[str]:
     return pids
 
 
-def run_failing_backup(host: VendorHost, upload: WaitingUpload, **values: str) -> ScriptResult:
+def run_failing_backup(host: VendorHost, upload: PendingUpload, **values: str) -> ScriptResult:
     """Run the backup and assert that it fails without leaving files or processes."""
     result = host.backup(upload, **values).run()
     assert result.exit_code == 1, result
@@ -63,7 +63,7 @@ def run_failing_backup(host: VendorHost, upload: WaitingUpload, **values: str) -
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_snapshot_and_archive_are_uploaded_unchanged(
-    tmp_path: Path, etcd: RealEtcd, upload: WaitingUpload, shell: Shell
+    tmp_path: Path, etcd: RealEtcd, upload: PendingUpload, shell: Shell
 ) -> None:
     host = VendorHost(tmp_path, etcd, shell, archive=static_resources(encryption=ENCRYPTION))
     result = host.backup(upload).run()
@@ -99,21 +99,21 @@ def test_snapshot_and_archive_are_uploaded_unchanged(
     assert host.bundle(upload, "step.1", report.sha256, step="step.3").run().code == "openshift_pair_lost"
 
 
-def test_backup_uses_the_etcdctl_container_if_pacemaker_runs_etcd(host: VendorHost, upload: WaitingUpload) -> None:
+def test_backup_uses_the_etcdctl_container_if_pacemaker_runs_etcd(host: VendorHost, upload: PendingUpload) -> None:
     host.container = "etcdctl"
     result = host.backup(upload).run()
     assert result.exit_code == 0, result
 
 
-def test_forced_backup_is_marked_as_possibly_dirty(host: VendorHost, upload: WaitingUpload) -> None:
+def test_forced_backup_is_marked_as_possibly_dirty(host: VendorHost, upload: PendingUpload) -> None:
     result = host.backup(upload, force="1").run()
     assert result.exit_code == 0, result
     assert SnapshotReport.model_validate(result.report).possibly_dirty
     assert (host.steps / "step.1" / "kept" / f"static_kuberesources_{STAMP}__POSSIBLY_DIRTY__.tar.gz").is_file()
 
 
-def test_force_flag_is_omitted_if_the_script_does_not_support_it(host: VendorHost, upload: WaitingUpload) -> None:
-    host.knows_force = False
+def test_force_flag_is_omitted_if_the_script_does_not_support_it(host: VendorHost, upload: PendingUpload) -> None:
+    host.supports_force = False
     result = host.backup(upload, force="1").run()
     assert result.exit_code == 0, result
     assert not SnapshotReport.model_validate(result.report).possibly_dirty
@@ -149,7 +149,7 @@ FAILURE_LINES = [
     ("line", "code"), FAILURE_LINES, ids=[f"{code}-{number}" for number, (_, code) in enumerate(FAILURE_LINES)]
 )
 def test_each_script_failure_has_a_code_and_leaves_no_files(
-    host: VendorHost, upload: WaitingUpload, line: str, code: str
+    host: VendorHost, upload: PendingUpload, line: str, code: str
 ) -> None:
     """The script's traps miss a plain `exit 1`, so it leaves its archive for the step to remove."""
     host.middle = f'echo "{line}"; exit 1'
@@ -158,7 +158,7 @@ def test_each_script_failure_has_a_code_and_leaves_no_files(
     assert line.partition("  ")[0] in result.report["message"]
 
 
-def test_failed_image_pull_is_reported_with_the_first_podman_error(host: VendorHost, upload: WaitingUpload) -> None:
+def test_failed_image_pull_is_reported_with_the_first_podman_error(host: VendorHost, upload: PendingUpload) -> None:
     """The script continues after the failed pull and fails only when it copies etcdctl."""
     output = (
         "Trying to pull quay.example/ocp@sha256:aa...",
@@ -207,29 +207,29 @@ FALSE_SUCCESSES = [
 @pytest.mark.parametrize(
     ("after", "code"), [case[1:] for case in FALSE_SUCCESSES], ids=[case[0] for case in FALSE_SUCCESSES]
 )
-def test_a_false_success_message_is_detected(host: VendorHost, upload: WaitingUpload, after: str, code: str) -> None:
+def test_a_false_success_message_is_detected(host: VendorHost, upload: PendingUpload, after: str, code: str) -> None:
     host.after = after
     assert run_failing_backup(host, upload).code == code
 
 
-def test_archive_that_lacks_a_component_is_rejected(host: VendorHost, upload: WaitingUpload) -> None:
+def test_archive_that_lacks_a_component_is_rejected(host: VendorHost, upload: PendingUpload) -> None:
     host.archive = static_resources(COMPONENTS[:3])
     result = run_failing_backup(host, upload)
     assert result.code == "openshift_archive_incomplete"
     assert "kube-scheduler" in result.report["message"]
 
 
-def test_missing_vendor_script_is_reported(host: VendorHost, upload: WaitingUpload) -> None:
+def test_missing_vendor_script_is_reported(host: VendorHost, upload: PendingUpload) -> None:
     assert (
         run_failing_backup(host, upload, cluster_backup="/nowhere/cluster-backup.sh").code == "openshift_script_missing"
     )
 
 
-def test_backup_fails_if_the_member_differs_from_the_plan(host: VendorHost, upload: WaitingUpload) -> None:
+def test_backup_fails_if_the_member_differs_from_the_plan(host: VendorHost, upload: PendingUpload) -> None:
     assert run_failing_backup(host, upload, member_id="17").code == "etcd_member_moved"
 
 
-def test_hanging_script_is_killed_with_its_children(host: VendorHost, upload: WaitingUpload) -> None:
+def test_hanging_script_is_killed_with_its_children(host: VendorHost, upload: PendingUpload) -> None:
     """crictl and podman can hang. One of the two hanging processes here also ignores SIGTERM."""
     host.middle = "(trap '' TERM; sleep 300) & sleep 300"
     result = run_failing_backup(host, upload, vendor_s="1")
@@ -240,7 +240,7 @@ def test_hanging_script_is_killed_with_its_children(host: VendorHost, upload: Wa
 @pytest.mark.parametrize("shell", SHELLS)
 @pytest.mark.parametrize("where", ["middle", "after"])
 def test_stopping_the_step_also_stops_the_script(
-    tmp_path: Path, etcd: RealEtcd, upload: WaitingUpload, shell: Shell, where: str
+    tmp_path: Path, etcd: RealEtcd, upload: PendingUpload, shell: Shell, where: str
 ) -> None:
     """This test signals only the step, whereas step.sh signals the whole session."""
     host = VendorHost(tmp_path, etcd, shell)
@@ -254,7 +254,7 @@ def test_stopping_the_step_also_stops_the_script(
     assert step_processes(host) == []
 
 
-def test_files_are_registered_for_cleanup_before_they_are_created(host: VendorHost, upload: WaitingUpload) -> None:
+def test_files_are_registered_for_cleanup_before_they_are_created(host: VendorHost, upload: PendingUpload) -> None:
     """step.sh removes the paths listed in `leftovers`. A successful step deletes that list."""
     host.middle = "cat ../../leftovers"
     program = host.backup(upload)
@@ -264,7 +264,7 @@ def test_files_are_registered_for_cleanup_before_they_are_created(host: VendorHo
 
 
 def test_cluster_proxy_is_looked_up_at_run_time_and_passed_only_to_the_script(
-    host: VendorHost, upload: WaitingUpload
+    host: VendorHost, upload: PendingUpload
 ) -> None:
     host.oc = OC.format(http="http://u:p@127.0.0.1:9", https="http://u:p@127.0.0.1:9", no=".cluster.local")
     host.before = 'echo "with $HTTP_PROXY $HTTPS_PROXY $NO_PROXY"; unset HTTP_PROXY HTTPS_PROXY'
@@ -275,7 +275,7 @@ def test_cluster_proxy_is_looked_up_at_run_time_and_passed_only_to_the_script(
     assert "u:p" not in program.command.script + str(program.command.values)
 
 
-def test_failed_proxy_lookup_is_only_a_warning(host: VendorHost, upload: WaitingUpload) -> None:
+def test_failed_proxy_lookup_is_only_a_warning(host: VendorHost, upload: PendingUpload) -> None:
     host.oc = "echo 'The connection to the server localhost:6443 was refused' >&2; exit 1"
     result = host.backup(upload, force="1").run()
     assert result.exit_code == 0, result
@@ -283,7 +283,7 @@ def test_failed_proxy_lookup_is_only_a_warning(host: VendorHost, upload: Waiting
     assert mentions(warning, "proxy", "The connection to the server localhost:6443 was refused")
 
 
-def test_low_disk_space_is_reported_before_the_script_runs(host: VendorHost, upload: WaitingUpload) -> None:
+def test_low_disk_space_is_reported_before_the_script_runs(host: VendorHost, upload: PendingUpload) -> None:
     host.before = f": >{host.folder}/ran"
     assert run_failing_backup(host, upload, expected_bytes=str(1 << 50)).code == "node_disk_short"
     assert not (host.folder / "ran").exists()
@@ -293,7 +293,7 @@ def test_low_disk_space_is_reported_before_the_script_runs(host: VendorHost, upl
     ("kept", "sha256"), [("step.9", ""), ("step.1", "0" * 64)], ids=["missing", "different snapshot"]
 )
 def test_bundle_is_not_uploaded_without_its_snapshot(
-    host: VendorHost, upload: WaitingUpload, kept: str, sha256: str
+    host: VendorHost, upload: PendingUpload, kept: str, sha256: str
 ) -> None:
     result = host.backup(upload).run()
     bundle_result = host.bundle(upload, kept, sha256 or result.report["sha256"]).run()
@@ -302,7 +302,7 @@ def test_bundle_is_not_uploaded_without_its_snapshot(
     assert "Contents" not in upload.client.list_objects_v2(Bucket=upload.bucket, Prefix="bundle")
 
 
-def test_two_steps_keep_a_pair_each_and_never_mix_them(host: VendorHost, upload: WaitingUpload) -> None:
+def test_two_steps_keep_a_pair_each_and_never_mix_them(host: VendorHost, upload: PendingUpload) -> None:
     """After a retry, the first attempt's archive must not be paired with the second attempt's snapshot."""
     first = host.backup(upload, step="step.1").run()
     host.etcd.put("/kubernetes.io/namespaces/new", b"x")

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from builders.openshift_api import OUR_OC, OpenShiftApi, openshift_api
+from builders.openshift_api import FAKE_OC, OpenShiftApi, openshift_api
 from builders.restore_node import RestoreNode
 from doubles.oc.failures import OcError
 from holdfast.local.etcd_binaries import etcd_binary
@@ -74,7 +74,7 @@ def dash(tmp_path: Path, server: OpenShiftApi) -> RestoreNode:
 
 def with_oc(node: RestoreNode, server: OpenShiftApi) -> RestoreNode:
     """Stub `oc` and `etcdctl`. The `oc` stub replaces the host's kubeconfig with that of the fake API."""
-    oc = f'shift 2\nexec {shlex.join(OUR_OC)} --kubeconfig {server.kubeconfig} "$@"\n'
+    oc = f'shift 2\nexec {shlex.join(FAKE_OC)} --kubeconfig {server.kubeconfig} "$@"\n'
     node.stubs = {"oc": oc, "etcdctl": f'exec {etcd_binary("etcdctl")} "$@"'}
     return node
 
@@ -127,7 +127,7 @@ def add_node(server: OpenShiftApi, name: str = LOST, ready: str = "True") -> Non
 
 def test_new_machine_copies_only_the_labels_and_spec_of_the_old_one(node: RestoreNode, server: OpenShiftApi) -> None:
     old = add_machine(server, finalizers=["machine.machine.openshift.io"], ownerReferences=[])
-    report = node.done("openshift/save_machine", **values(node))
+    report = node.run_ok("openshift/save_machine", **values(node))
     manifest = json.loads(Path(report["kept"]).read_text())
     assert manifest["metadata"] == {"name": NEW, "namespace": MACHINES, "labels": old["metadata"]["labels"]}
     assert manifest["spec"] == {name: value for name, value in old["spec"].items() if name != "providerID"}
@@ -143,7 +143,7 @@ def test_saved_manifest_is_valid_json_whichever_key_comes_last(
     manifest = old_machine() | {"spec": spec}
     del manifest["metadata"]["labels"]
     server.api.create(MACHINE, MACHINES, manifest)
-    report = dash.done("openshift/save_machine", **values(dash))
+    report = dash.run_ok("openshift/save_machine", **values(dash))
     saved = json.loads(Path(report["kept"]).read_text())
     assert saved["spec"] == {name: value for name, value in spec.items() if name != "providerID"}
     assert saved["metadata"] == {"name": NEW, "namespace": MACHINES}
@@ -157,15 +157,15 @@ def test_a_machine_without_a_provider_spec_is_not_copied(dash: RestoreNode, serv
 
 def test_saving_a_machine_can_be_rolled_back(dash: RestoreNode, server: OpenShiftApi) -> None:
     add_machine(server)
-    kept = Path(dash.done("openshift/save_machine", **values(dash))["kept"])
-    dash.done("openshift/forget_machine", **values(dash))
+    kept = Path(dash.run_ok("openshift/save_machine", **values(dash))["kept"])
+    dash.run_ok("openshift/forget_machine", **values(dash))
     assert not kept.parent.exists()
-    dash.done("openshift/forget_machine", **values(dash))
+    dash.run_ok("openshift/forget_machine", **values(dash))
 
 
 def test_new_machine_is_created_and_awaited(node: RestoreNode, server: OpenShiftApi) -> None:
     add_machine(server)
-    node.done("openshift/save_machine", **values(node))
+    node.run_ok("openshift/save_machine", **values(node))
     result = node.run("openshift/create_machine", **values(node))
     assert result.code == "openshift_machine_not_ready"
     created = server.api.get(MACHINE, MACHINES, NEW)
@@ -175,13 +175,13 @@ def test_new_machine_is_created_and_awaited(node: RestoreNode, server: OpenShift
     assert (result.code, "Unknown" in result.report["message"]) == ("openshift_machine_not_ready", True)
     delete(server, NODE, "", "master-3")
     mark_running(server, NEW)
-    assert node.done("openshift/create_machine", **values(node)) == {"machine": NEW, "node": "master-3"}
+    assert node.run_ok("openshift/create_machine", **values(node)) == {"machine": NEW, "node": "master-3"}
     assert server.api.get(MACHINE, MACHINES, NEW)["metadata"]["uid"] == created["metadata"]["uid"]
 
 
 def test_failed_machine_is_reported_with_the_provider_error(dash: RestoreNode, server: OpenShiftApi) -> None:
     add_machine(server)
-    dash.done("openshift/save_machine", **values(dash))
+    dash.run_ok("openshift/save_machine", **values(dash))
     dash.run("openshift/create_machine", **values(dash))
     created = server.api.get(MACHINE, MACHINES, NEW)
     created["status"] = {"phase": "Failed", "errorMessage": "no capacity"}
@@ -193,20 +193,20 @@ def test_failed_machine_is_reported_with_the_provider_error(dash: RestoreNode, s
 
 def test_deleting_a_machine_is_idempotent(node: RestoreNode, server: OpenShiftApi) -> None:
     add_machine(server)
-    node.done("openshift/save_machine", **values(node))
-    assert node.done("openshift/delete_machine", **values(node))["machine"] == OLD
+    node.run_ok("openshift/save_machine", **values(node))
+    assert node.run_ok("openshift/delete_machine", **values(node))["machine"] == OLD
     assert server.api.items(MACHINE, MACHINES) == []
-    node.done("openshift/delete_machine", **values(node))
+    node.run_ok("openshift/delete_machine", **values(node))
 
 
 def test_stuck_machine_is_reported_with_its_finalizers_and_hooks(dash: RestoreNode, server: OpenShiftApi) -> None:
     add_machine(server, finalizers=["machine.machine.openshift.io"])
-    dash.done("openshift/save_machine", **values(dash))
+    dash.run_ok("openshift/save_machine", **values(dash))
     result = dash.run("openshift/delete_machine", **values(dash))
     assert result.code == "openshift_machine_stays"
     assert "machine.machine.openshift.io" in result.report["message"]
     assert "EtcdQuorumOperator" in result.report["message"]
-    assert dash.done("openshift/delete_machine", **values(dash, gone=""))["machine"] == OLD
+    assert dash.run_ok("openshift/delete_machine", **values(dash, gone=""))["machine"] == OLD
 
 
 def test_machine_set_replacement_ends_when_the_new_machine_runs_and_the_old_one_is_gone(
@@ -219,7 +219,7 @@ def test_machine_set_replacement_ends_when_the_new_machine_runs_and_the_old_one_
     result = node.run("openshift/await_machine", **values(node))
     assert "still exists" in result.report["message"]
     server.api.delete(MACHINE, MACHINES, OLD)
-    assert node.done("openshift/await_machine", **values(node))["machine"] == "prod-x7k2p-master-abc-2"
+    assert node.run_ok("openshift/await_machine", **values(node))["machine"] == "prod-x7k2p-master-abc-2"
 
 
 def test_step_prints_instructions_and_then_accepts_a_manually_created_machine(
@@ -230,7 +230,7 @@ def test_step_prints_instructions_and_then_accepts_a_manually_created_machine(
     assert (result.code, result.report["message"][-22:]) == ("member_host_awaited", "1) oc apply a Machine.")
     server.api.create(MACHINE, MACHINES, old_machine(name="c"))
     mark_running(server, "c")
-    assert dash.done("openshift/await_machine", **inputs)["machine"] == "c"
+    assert dash.run_ok("openshift/await_machine", **inputs)["machine"] == "c"
 
 
 def test_missing_host_stops_the_run_with_instructions(node: RestoreNode, server: OpenShiftApi) -> None:
@@ -241,7 +241,7 @@ def test_missing_host_stops_the_run_with_instructions(node: RestoreNode, server:
     assert node.run("openshift/await_host", **values(node, instructions="x")).code == "member_host_awaited"
     delete(server, NODE, "", LOST)
     add_node(server)
-    assert node.done("openshift/await_host", **values(node, instructions="x")) == {"node": LOST}
+    assert node.run_ok("openshift/await_host", **values(node, instructions="x")) == {"node": LOST}
 
 
 def add_secrets(server: OpenShiftApi, *names: str) -> None:
@@ -256,20 +256,20 @@ def secrets(server: OpenShiftApi) -> set[str]:
 
 def test_only_the_three_secrets_of_the_member_are_deleted(node: RestoreNode, server: OpenShiftApi) -> None:
     add_secrets(server, *SECRET_NAMES.split(), "etcd-peer-master-1", f"etcd-peer-{LOST}0")
-    assert node.done("openshift/delete_secrets", **values(node))["deleted"] == SECRET_NAMES.split()
+    assert node.run_ok("openshift/delete_secrets", **values(node))["deleted"] == SECRET_NAMES.split()
     assert secrets(server) == {"etcd-peer-master-1", f"etcd-peer-{LOST}0"}
 
 
 def test_retry_keeps_secrets_that_the_operator_recreated(node: RestoreNode, server: OpenShiftApi) -> None:
     add_secrets(server, *SECRET_NAMES.split())
-    node.done("openshift/delete_secrets", **values(node))
+    node.run_ok("openshift/delete_secrets", **values(node))
     add_secrets(server, f"etcd-peer-{LOST}")
-    assert node.done("openshift/delete_secrets", **values(node))["deleted"] == SECRET_NAMES.split()
+    assert node.run_ok("openshift/delete_secrets", **values(node))["deleted"] == SECRET_NAMES.split()
     assert secrets(server) == {f"etcd-peer-{LOST}"}
 
 
 def test_missing_secrets_are_not_an_error(dash: RestoreNode) -> None:
-    assert dash.done("openshift/delete_secrets", **values(dash))["deleted"] == []
+    assert dash.run_ok("openshift/delete_secrets", **values(dash))["deleted"] == []
 
 
 @pytest.mark.parametrize("script", ["delete_secrets", "delete_machine", "save_machine"])
@@ -308,7 +308,7 @@ def test_responding_member_is_no_longer_considered_lost(
         node_wanted="lost",
         corrupt="1",
     )
-    assert node.done("openshift/still_lost", **corrupt) == {"voters": 3, "healthy": 2}
+    assert node.run_ok("openshift/still_lost", **corrupt) == {"voters": 3, "healthy": 2}
 
 
 @pytest.mark.parametrize(
@@ -400,7 +400,7 @@ def test_cluster_is_settled_when_pods_members_and_revisions_are_ready(
     add_pods(server, 3)
     set_etcd_status(server, at=ALL_AT_REVISION)
     inputs = values(node, **etcd_access(etcd_cluster), voters="3")
-    assert node.done("openshift/members_settled", **inputs) == {"voters": 3, "pods": 3, "revision": 12}
+    assert node.run_ok("openshift/members_settled", **inputs) == {"voters": 3, "pods": 3, "revision": 12}
 
 
 @pytest.mark.parametrize(
@@ -434,7 +434,7 @@ def test_members_that_rejoin_by_themselves_need_no_redeployment(
 ) -> None:
     set_etcd_status(server, at="")
     inputs = values(node, **etcd_access(etcd_cluster), voters="3", patience_s="60", reason="holdfast-r-1")
-    assert node.done("openshift/rejoin", **inputs) == {"voters": 3, "healthy": 3, "redeployed": False}
+    assert node.run_ok("openshift/rejoin", **inputs) == {"voters": 3, "healthy": 3, "redeployed": False}
     assert reason(server) == ""
 
 
@@ -459,5 +459,5 @@ def test_zero_wait_time_forces_an_immediate_redeployment(
 ) -> None:
     set_etcd_status(server, at="")
     inputs = values(dash, **etcd_access(etcd_cluster), voters="3", patience_s="0", reason="holdfast-r-2")
-    assert dash.done("openshift/rejoin", **inputs)["redeployed"] is True
+    assert dash.run_ok("openshift/rejoin", **inputs)["redeployed"] is True
     assert reason(server) == "holdfast-r-2"

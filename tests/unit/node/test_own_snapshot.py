@@ -9,14 +9,16 @@ from typing import Any
 
 import pytest
 
-from builders.bolt_writer import etcd_database, put, signed
-from builders.node_snapshot import PART_BYTES, WaitingUpload
+from builders.bolt_writer import etcd_database, put, with_checksum
+from builders.node_snapshot import PART_BYTES, PendingUpload
 from builders.shell import NodeProgram, Shell, toolbox
 
 SHELLS: tuple[Shell, ...] = ("dash", "busybox", "bash")
 SECRET = "a secret that somebody chose"
 HASH = hashlib.sha256(SECRET.encode()).hexdigest()[:12]
-SNAPSHOT = signed(etcd_database([put(2, b"/registry/pods/a/b", b"x" * 9000), put(3, f"/bootstrap/{HASH}".encode())]))
+SNAPSHOT = with_checksum(
+    etcd_database([put(2, b"/registry/pods/a/b", b"x" * 9000), put(3, f"/bootstrap/{HASH}".encode())])
+)
 
 
 class Pipe(io.RawIOBase):
@@ -42,7 +44,7 @@ def zipped(*files: tuple[str, bytes]) -> bytes:
 
 
 class Node:
-    def __init__(self, folder: Path, shell: Shell, upload: WaitingUpload) -> None:
+    def __init__(self, folder: Path, shell: Shell, upload: PendingUpload) -> None:
         self.folder, self.shell, self.upload = folder, shell, upload
         self.file, self.token = folder / "etcd-snapshot-s1-1766484000", folder / "token"
         tools = ("unzip",) if shell == "busybox" else ()
@@ -64,7 +66,7 @@ class Node:
 
 @pytest.fixture(params=SHELLS)
 def node(request: pytest.FixtureRequest, tmp_path: Path, client: Any, bucket: str) -> Node:
-    return Node(tmp_path, request.param, WaitingUpload(client, bucket))
+    return Node(tmp_path, request.param, PendingUpload(client, bucket))
 
 
 @pytest.mark.parametrize(
@@ -84,14 +86,14 @@ def test_uploaded_snapshot_matches_what_the_cluster_saved(node: Node, body: byte
     assert stored == SNAPSHOT
     assert result.report["sha256"] == SNAPSHOT[-32:].hex()
     assert node.file.read_bytes() == body
-    assert program.left() == set()
+    assert program.remaining_files() == set()
 
 
 @pytest.mark.parametrize("encrypted_with", ["", f"K10{'ab' * 32}::server:{SECRET}"], ids=["nothing", "the full token"])
 def test_snapshot_from_a_release_before_july_2021_is_accepted_with_a_warning(node: Node, encrypted_with: str) -> None:
     """Newer releases also look for the cluster's keys under these names (k3s pkg/cluster/storage.go)."""
     key = f"/bootstrap/{hashlib.sha256(encrypted_with.encode()).hexdigest()[:12]}"
-    body = signed(etcd_database([put(2, b"/registry/pods/a/b", b"x"), put(3, key.encode())]))
+    body = with_checksum(etcd_database([put(2, b"/registry/pods/a/b", b"x"), put(3, key.encode())]))
     result = node.program(body, token=f"K10{'ab' * 32}::server:{SECRET}\n").run()
     assert result.exit_code == 0, result
     (warning,) = result.report["warnings"]
@@ -111,4 +113,4 @@ def test_damaged_or_foreign_snapshot_is_not_uploaded(node: Node, body: bytes, to
     program = node.program(body, token=token)
     assert program.run().code == code
     assert node.file.read_bytes() == body
-    assert program.left() == set()
+    assert program.remaining_files() == set()

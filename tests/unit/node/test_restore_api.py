@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from builders.api_answers import Answer, api_server
 from builders.restore_node import RUN, RestoreNode
+from builders.scripted_api import Responder, api_server
 
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/n1"
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -30,7 +30,7 @@ def node_object(ready: str) -> str:
 }}"""
 
 
-def cluster(*, ready: str = "True", renews: bool = True) -> Answer:
+def cluster(*, ready: str = "True", renews: bool = True) -> Responder:
     requests: list[str] = []
 
     def respond(method: str, path: str) -> tuple[int, str]:
@@ -47,7 +47,7 @@ def cluster(*, ready: str = "True", renews: bool = True) -> Answer:
 
 def test_node_is_ready_once_its_lease_is_renewed(node: RestoreNode) -> None:
     with api_server(cluster()) as url:
-        assert node.done("node_ready", api_url=url, limit_s="5") == {"ready": True, "renewed": True}
+        assert node.run_ok("node_ready", api_url=url, limit_s="5") == {"ready": True, "renewed": True}
 
 
 def test_restored_ready_status_of_an_offline_node_is_not_trusted(node: RestoreNode) -> None:
@@ -72,10 +72,10 @@ def test_node_missing_from_the_database_is_reported(node: RestoreNode) -> None:
 
 
 def test_api_server_is_started_and_checked(node: RestoreNode) -> None:
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     with api_server(lambda _, path: (200, "ok") if path == "/readyz" else (404, "")) as url:
         for _ in range(2):
-            assert node.done("start_api", api_url=url) == {"ready": True}
+            assert node.run_ok("start_api", api_url=url) == {"ready": True}
     assert not node.aside.exists()
 
 
@@ -122,7 +122,7 @@ def test_an_object_is_written_watched_and_removed(node: RestoreNode, left_over: 
     """This also works if a killed run left the object behind."""
     maps = ConfigMaps(left_over=left_over)
     with api_server(maps) as url:
-        assert node.done("write_watch", api_url=url) == {"wrote": True, "seen": True}
+        assert node.run_ok("write_watch", api_url=url) == {"wrote": True, "seen": True}
     assert not maps.exists
     assert maps.calls[-1] == f"DELETE {CONFIG_MAPS}/holdfast-restore"
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from builders.real_etcd import RealEtcd, running_etcd
-from builders.restore_node import TOKEN, RestoreNode, flock_held, sha256_of, snapshot_of
+from builders.restore_node import TOKEN, RestoreNode, hold_flock, sha256_of, snapshot_of
 from builders.waiting import wait_for
 from holdfast.local.etcd_binaries import etcd_binary, etcd_version
 
@@ -28,7 +28,7 @@ def snapshot(etcd: RealEtcd, tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(params=["dash", "busybox"])
 def node(request: pytest.FixtureRequest, tmp_path: Path) -> RestoreNode:
     node = RestoreNode(tmp_path / "node", request.param)
-    node.has_data()
+    node.write_data()
     return node
 
 
@@ -36,7 +36,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> RestoreNode:
 def dash(tmp_path: Path) -> RestoreNode:
     """A node for tests that do not depend on the shell."""
     node = RestoreNode(tmp_path / "node", "dash")
-    node.has_data()
+    node.write_data()
     return node
 
 
@@ -48,8 +48,8 @@ def test_the_restored_member_has_every_key_and_the_old_data_are_kept(
     node: RestoreNode, snapshot: Path, etcd: RealEtcd
 ) -> None:
     (node.data / "member").chmod(0o750)
-    values = node.has_snapshot(snapshot)
-    report = node.done("rebuild", **values, initial_cluster="n1=http://127.0.0.1:2380,n2=http://127.0.0.1:2390")
+    values = node.stage_snapshot(snapshot)
+    report = node.run_ok("rebuild", **values, initial_cluster="n1=http://127.0.0.1:2380,n2=http://127.0.0.1:2390")
     assert len(report["members"]) == 2
     assert report["members"] == sorted(report["members"])
     current_owner = f"{os.getuid()}:{os.getgid()}"
@@ -60,8 +60,8 @@ def test_the_restored_member_has_every_key_and_the_old_data_are_kept(
         "750",
     )
     assert holds_old_data(node, node.data)
-    assert node.done("rebuild", **values)["members"] != report["members"]
-    assert node.done("swap") == {"kept": f"{node.keep}/old/member"}
+    assert node.run_ok("rebuild", **values)["members"] != report["members"]
+    assert node.run_ok("swap") == {"kept": f"{node.keep}/old/member"}
     assert holds_old_data(node, node.keep / "old")
     assert (node.data / "member").stat().st_mode & 0o777 == 0o750
     with running_etcd(node.data, "--name=n1", "--initial-cluster=n1=http://127.0.0.1:2380") as restored:
@@ -70,14 +70,14 @@ def test_the_restored_member_has_every_key_and_the_old_data_are_kept(
 
 
 def test_rebuild_and_swap_are_idempotent(node: RestoreNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot)
-    first = node.done("rebuild", **values)
+    values = node.stage_snapshot(snapshot)
+    first = node.run_ok("rebuild", **values)
     inode = (node.keep / "new/member").stat().st_ino
-    assert node.done("rebuild", **values) == first
+    assert node.run_ok("rebuild", **values) == first
     assert (node.keep / "new/member").stat().st_ino == inode
-    kept = node.done("swap")
-    assert node.done("swap") == kept
-    assert node.done("rebuild", **values) == first
+    kept = node.run_ok("swap")
+    assert node.run_ok("swap") == kept
+    assert node.run_ok("rebuild", **values) == first
     assert (node.data / "member").stat().st_ino == inode
     assert holds_old_data(node, node.keep / "old")
 
@@ -87,24 +87,24 @@ def test_member_ids_match_across_nodes_and_depend_on_the_token(
 ) -> None:
     other = RestoreNode(tmp_path / "other", "busybox")
     cluster = {"initial_cluster": "n1=http://127.0.0.1:2380,n2=http://127.0.0.1:2390"}
-    first = dash.done("rebuild", **dash.has_snapshot(snapshot), **cluster)
-    second = other.done(
-        "rebuild", **other.has_snapshot(snapshot), **cluster, name="n2", peer_urls="http://127.0.0.1:2390"
+    first = dash.run_ok("rebuild", **dash.stage_snapshot(snapshot), **cluster)
+    second = other.run_ok(
+        "rebuild", **other.stage_snapshot(snapshot), **cluster, name="n2", peer_urls="http://127.0.0.1:2390"
     )
     assert first["members"] == second["members"]
-    third = other.done("rebuild", **other.has_snapshot(snapshot), **cluster, token=f"{TOKEN}x")
+    third = other.run_ok("rebuild", **other.stage_snapshot(snapshot), **cluster, token=f"{TOKEN}x")
     assert not {*third["members"]} & {*first["members"]}
 
 
 def test_an_image_without_etcdutl_restores_with_etcdctl(node: RestoreNode, snapshot: Path) -> None:
     (node.folder / "image").write_text("etcd etcdctl")
-    assert node.done("rebuild", **node.has_snapshot(snapshot))["tool"] == f"etcdctl {etcd_version()}"
+    assert node.run_ok("rebuild", **node.stage_snapshot(snapshot))["tool"] == f"etcdctl {etcd_version()}"
     assert not (node.folder / "image-dir").exists()
 
 
 def test_image_left_mounted_by_a_killed_run_is_mounted_again(dash: RestoreNode, snapshot: Path) -> None:
     (dash.folder / "image-dir/usr").mkdir(parents=True)
-    dash.done("rebuild", **dash.has_snapshot(snapshot))
+    dash.run_ok("rebuild", **dash.stage_snapshot(snapshot))
 
 
 def test_image_is_unmounted_with_the_snapshotter_that_mounted_it(node: RestoreNode) -> None:
@@ -112,7 +112,7 @@ def test_image_is_unmounted_with_the_snapshotter_that_mounted_it(node: RestoreNo
     plugins = "io.containerd.snapshotter.v1 stargz linux/amd64 ok"
     unmount_case = f'*"images unmount"*) echo "$*" >>{node.folder}/closed ;;'
     node.stubs = {"ctr": f'case "$*" in "plugins list") echo "{plugins}" ;; {unmount_case} esac'}
-    node.done("forget_new")
+    node.run_ok("forget_new")
     assert (node.folder / "closed").read_text().splitlines() == [
         f"-n k8s.io images unmount --rm {options}{node.folder}/image-dir" for options in ("", "--snapshotter stargz ")
     ]
@@ -123,19 +123,19 @@ def test_docker_provides_the_image_if_containerd_is_missing(dash: RestoreNode, s
     docker = f"""case "$1" in image | rm) ;; create) echo c0ffee ;;
 cp) [ "$2" = c0ffee:/usr/local/bin ] && mkdir "$3" && {copied} ;; *) exit 1 ;; esac"""
     dash.without, dash.stubs = ("ctr",), {"docker": docker}
-    assert dash.done("rebuild", **dash.has_snapshot(snapshot))["tool"] == f"etcdutl {etcd_version()}"
+    assert dash.run_ok("rebuild", **dash.stage_snapshot(snapshot))["tool"] == f"etcdutl {etcd_version()}"
 
 
 def test_host_tool_is_used_if_etcd_runs_on_the_host(node: RestoreNode, snapshot: Path) -> None:
     node.stubs = {"etcdctl": f'exec {TOOLS}/etcdctl "$@"', "ctr": "exit 9"}
     environment = {"how": "host", "etcd_image": ""}
-    assert node.done("rebuild", **node.has_snapshot(snapshot), **environment)["tool"] == f"etcdctl {etcd_version()}"
+    assert node.run_ok("rebuild", **node.stage_snapshot(snapshot), **environment)["tool"] == f"etcdctl {etcd_version()}"
 
 
 def test_missing_restore_tool_is_reported(node: RestoreNode, snapshot: Path) -> None:
     """etcdctl 3.6 has no `snapshot restore` and prints the help of `snapshot` instead."""
     node.stubs = {"etcdctl": "echo 'Usage: etcdctl snapshot <subcommand>'"}
-    result = node.run("rebuild", **node.has_snapshot(snapshot), etcd_image="k8s.gcr.io/etcd:9")
+    result = node.run("rebuild", **node.stage_snapshot(snapshot), etcd_image="k8s.gcr.io/etcd:9")
     assert result.code == "restore_tool_missing"
     assert holds_old_data(node, node.data)
     assert not (node.folder / "image-dir").exists()
@@ -153,7 +153,7 @@ version) echo "etcdutl version: 3.5.10" ;;
 *) exit 1 ;;
 esac"""
     dash.stubs = {"etcdutl": stub_with_bump}
-    report = dash.done("rebuild", **dash.has_snapshot(snapshot), how="host", bump="1000000000")
+    report = dash.run_ok("rebuild", **dash.stage_snapshot(snapshot), how="host", bump="1000000000")
     assert (report["tool"], report["bumped"]) == ("etcdutl 3.5.10", 1_000_000_000)
 
 
@@ -165,7 +165,7 @@ version) echo "etcdctl version: 3.3.10" ;;
 echo "2026-11-20 12:00:00 I | etcdserver/membership: added member 8e9e05c52164694d [http://a:2380] to cluster c" >&2
 esac"""
     dash.stubs = {"etcdctl": old}
-    report = dash.done("rebuild", **dash.has_snapshot(snapshot), how="host")
+    report = dash.run_ok("rebuild", **dash.stage_snapshot(snapshot), how="host")
     assert (report["tool"], report["members"]) == ("etcdctl 3.3.10", ["8e9e05c52164694d"])
 
 
@@ -184,25 +184,25 @@ def damaged(snapshot: Path, damage: str) -> bytes:
 
 @pytest.mark.parametrize("damage", ["flipped bit", "missing hash", "truncated", "empty"])
 def test_damaged_snapshot_is_not_restored(node: RestoreNode, snapshot: Path, damage: str) -> None:
-    values = node.has_snapshot(snapshot)
+    values = node.stage_snapshot(snapshot)
     (node.keep / "snapshot.db").write_bytes(damaged(snapshot, damage))
     assert node.run("rebuild", **values).code == "restore_snapshot_differs"
     assert not (node.keep / "new").exists()
 
 
 def test_intact_snapshot_of_another_backup_is_not_restored(node: RestoreNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot) | {"sha256": "0" * 64}
+    values = node.stage_snapshot(snapshot) | {"sha256": "0" * 64}
     assert node.run("rebuild", **values).code == "restore_snapshot_differs"
 
 
 def test_missing_snapshot_is_reported(node: RestoreNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot)
+    values = node.stage_snapshot(snapshot)
     (node.keep / "snapshot.db").unlink()
     assert node.run("rebuild", **values).code == "restore_snapshot_missing"
 
 
 def test_tool_failure_is_quoted_and_the_old_data_is_untouched(node: RestoreNode, snapshot: Path) -> None:
-    result = node.run("rebuild", **node.has_snapshot(snapshot), initial_cluster="n2=http://127.0.0.1:2390")
+    result = node.run("rebuild", **node.stage_snapshot(snapshot), initial_cluster="n2=http://127.0.0.1:2390")
     assert result.code == "restore_rebuild_failed"
     assert "n1" in result.report["message"]
     assert holds_old_data(node, node.data)
@@ -213,13 +213,13 @@ def test_disk_filling_up_during_the_rebuild_is_reported(dash: RestoreNode, snaps
     full = """case "$*" in *--help) echo "--initial-cluster-token" ;; version) echo "etcdutl version: 3.5.1" ;;
 *) echo "Error: write /x/wal: no space left on device" >&2; exit 1 ;; esac"""
     dash.stubs = {"etcdutl": full}
-    assert dash.run("rebuild", **dash.has_snapshot(snapshot), how="host").code == "restore_disk_full"
-    assert dash.done("forget_new") == {"removed": True}
+    assert dash.run("rebuild", **dash.stage_snapshot(snapshot), how="host").code == "restore_disk_full"
+    assert dash.run_ok("forget_new") == {"removed": True}
     assert not dash.keep.exists()
 
 
 def test_killed_rebuild_starts_over(node: RestoreNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot)
+    values = node.stage_snapshot(snapshot)
     stub = f"""case "$*" in *--help | version) exec {TOOLS}/etcdutl "$@" ;; esac
 {TOOLS}/etcdutl "$@" && : >{node.folder}/made && sleep 60"""
     node.stubs = {"etcdutl": stub}
@@ -230,18 +230,18 @@ def test_killed_rebuild_starts_over(node: RestoreNode, snapshot: Path) -> None:
         process.communicate(timeout=20)
     assert [path.name for path in node.keep.glob("new*")] != ["new"]
     node.stubs = {}
-    node.done("rebuild", **values)
+    node.run_ok("rebuild", **values)
     assert [path.name for path in node.keep.glob("new*")] == ["new"]
 
 
 @pytest.mark.parametrize("moved", [1, 2])
 def test_swap_killed_after_a_rename_is_resumed(node: RestoreNode, snapshot: Path, moved: int) -> None:
-    node.done("rebuild", **node.has_snapshot(snapshot))
+    node.run_ok("rebuild", **node.stage_snapshot(snapshot))
     (node.keep / "old").mkdir()
     (node.data / "member").rename(node.keep / "old/member")
     if moved == 2:
         (node.keep / "new/member").rename(node.data / "member")
-    assert node.done("swap") == {"kept": f"{node.keep}/old/member"}
+    assert node.run_ok("swap") == {"kept": f"{node.keep}/old/member"}
     assert holds_old_data(node, node.keep / "old")
     assert not holds_old_bytes(node)
 
@@ -253,9 +253,9 @@ def holds_old_bytes(node: RestoreNode) -> bool:
 @pytest.mark.parametrize("gone", ["member", "everything"])
 def test_node_that_lost_its_data_gets_the_new_data(node: RestoreNode, snapshot: Path, gone: str) -> None:
     shutil.rmtree(node.data / "member" if gone == "member" else node.data)
-    node.done("rebuild", **node.has_snapshot(snapshot))
-    assert node.done("swap") == {"kept": ""}
-    assert node.done("swap") == {"kept": ""}
+    node.run_ok("rebuild", **node.stage_snapshot(snapshot))
+    assert node.run_ok("swap") == {"kept": ""}
+    assert node.run_ok("swap") == {"kept": ""}
     assert (node.data / "member/wal").is_dir()
     assert (node.data / "member").stat().st_mode & 0o777 == 0o700
 
@@ -271,23 +271,23 @@ def test_swap_fails_before_a_rebuild(node: RestoreNode) -> None:
 @pytest.mark.parametrize("script", ["swap", "put_aside"])
 @pytest.mark.parametrize("flock", [True, False])
 def test_data_that_etcd_has_open_is_not_moved(dash: RestoreNode, snapshot: Path, script: str, flock: bool) -> None:
-    dash.done("rebuild", **dash.has_snapshot(snapshot))
+    dash.run_ok("rebuild", **dash.stage_snapshot(snapshot))
     if flock:
         dash.stubs = {"flock": f'exec {shutil.which("flock")} "$@"'}
-    lock_holder = flock_held(dash.data / "member/snap/db")
+    lock_holder = hold_flock(dash.data / "member/snap/db")
     try:
         assert dash.run(script).code == "restore_etcd_still_runs"
         assert holds_old_data(dash, dash.data)
     finally:
         os.killpg(lock_holder.pid, signal.SIGKILL)
         lock_holder.communicate()
-    dash.done(script)
+    dash.run_ok(script)
     assert holds_old_data(dash, dash.keep / "old")
 
 
 @pytest.mark.parametrize("script", ["swap", "put_aside"])
 def test_data_created_in_the_meantime_is_not_discarded(node: RestoreNode, snapshot: Path, script: str) -> None:
-    node.done("rebuild", **node.has_snapshot(snapshot))
+    node.run_ok("rebuild", **node.stage_snapshot(snapshot))
     shutil.copytree(node.data, node.keep / "old")
     assert node.run(script).code == "restore_data_in_the_way"
     assert holds_old_data(node, node.data)
@@ -296,31 +296,31 @@ def test_data_created_in_the_meantime_is_not_discarded(node: RestoreNode, snapsh
 
 def test_moving_data_aside_is_idempotent(node: RestoreNode) -> None:
     for _ in range(2):
-        assert node.done("put_aside") == {"kept": f"{node.keep}/old/member"}
+        assert node.run_ok("put_aside") == {"kept": f"{node.keep}/old/member"}
     assert list(node.data.iterdir()) == []
     assert holds_old_data(node, node.keep / "old")
 
 
 def test_nothing_is_moved_aside_if_there_is_no_data(node: RestoreNode) -> None:
     shutil.rmtree(node.data)
-    assert node.done("put_aside") == {"kept": ""}
+    assert node.run_ok("put_aside") == {"kept": ""}
 
 
 def test_forget_new_removes_only_new_data_and_downloads(node: RestoreNode, snapshot: Path) -> None:
-    node.done("rebuild", **node.has_snapshot(snapshot))
+    node.run_ok("rebuild", **node.stage_snapshot(snapshot))
     for name in ("new.abc", "files", "files.abc"):
         (node.keep / name / "deep").mkdir(parents=True)
     (node.keep / "snapshot.db.object").touch()
     (node.keep / "old").mkdir()
     (node.keep / "etcd.yaml").touch()
-    assert node.done("forget_new") == {"removed": True}
+    assert node.run_ok("forget_new") == {"removed": True}
     assert sorted(path.name for path in node.keep.iterdir()) == ["etcd.yaml", "old"]
     assert holds_old_data(node, node.data)
-    assert node.done("forget_new") == {"removed": False}
+    assert node.run_ok("forget_new") == {"removed": False}
 
 
 def test_forget_new_creates_nothing_if_there_is_nothing_to_remove(node: RestoreNode) -> None:
-    assert node.done("forget_new") == {"removed": False}
+    assert node.run_ok("forget_new") == {"removed": False}
     assert not node.keep.exists()
 
 
@@ -369,7 +369,7 @@ def test_mount_below_the_data_directory_is_detected_before_the_rebuild(
     dash: RestoreNode, snapshot: Path, below: str
 ) -> None:
     mount = f"{MOUNT} -t tmpfs x {dash.data}/{below} && mkdir -p {dash.data}/member/wal"
-    result = run_with_mounts(dash, "rebuild", mount, **dash.has_snapshot(snapshot))
+    result = run_with_mounts(dash, "rebuild", mount, **dash.stage_snapshot(snapshot))
     assert result.returncode == 1
     assert "restore_layout_unsupported" in result.stdout
 
@@ -378,22 +378,22 @@ def test_mount_below_the_data_directory_is_detected_before_the_rebuild(
 def test_wal_in_another_location_is_detected(node: RestoreNode, snapshot: Path, script: str) -> None:
     (node.data / "member/wal").rename(node.folder / "wal")
     (node.data / "member/wal").symlink_to(node.folder / "wal")
-    values = node.has_snapshot(snapshot) if script == "rebuild" else {}
+    values = node.stage_snapshot(snapshot) if script == "rebuild" else {}
     assert node.run(script, **values).code == "restore_layout_unsupported"
     assert holds_old_data(node, node.data)
 
 
 def test_lost_wal_does_not_block_a_restore(node: RestoreNode, snapshot: Path) -> None:
     (node.data / "member/wal").rmdir()
-    node.done("rebuild", **node.has_snapshot(snapshot))
-    node.done("swap")
+    node.run_ok("rebuild", **node.stage_snapshot(snapshot))
+    node.run_ok("swap")
     assert (node.data / "member/wal").is_dir()
     assert holds_old_data(node, node.keep / "old")
 
 
 def test_data_without_a_wal_is_moved_aside(node: RestoreNode) -> None:
     (node.data / "member/wal").rmdir()
-    assert node.done("put_aside") == {"kept": f"{node.keep}/old/member"}
+    assert node.run_ok("put_aside") == {"kept": f"{node.keep}/old/member"}
 
 
 def test_fixture_snapshot_has_a_valid_hash(snapshot: Path) -> None:
@@ -403,9 +403,9 @@ def test_fixture_snapshot_has_a_valid_hash(snapshot: Path) -> None:
 def test_new_data_is_owned_by_the_etcd_user_regardless_of_the_old_owner(dash: RestoreNode, snapshot: Path) -> None:
     if os.getuid() != 0:
         pytest.skip("changing a file's owner needs root")
-    values = dash.has_snapshot(snapshot)
-    assert dash.done("rebuild", **values, runs_as="2001:2002")["owner"] == "2001:2002"
-    dash.done("swap", runs_as="2001:2002")
+    values = dash.stage_snapshot(snapshot)
+    assert dash.run_ok("rebuild", **values, runs_as="2001:2002")["owner"] == "2001:2002"
+    dash.run_ok("swap", runs_as="2001:2002")
     paths = (dash.data, dash.data / "member", dash.data / "member/snap/db")
     assert {(item.stat().st_uid, item.stat().st_gid) for item in paths} == {(2001, 2002)}
 
@@ -417,11 +417,11 @@ def test_data_is_rebuilt_on_the_empty_disk_that_the_symlink_points_to(dash: Rest
     dash.data.symlink_to(disk / "lib/etcd")
     keep = disk / "lib/etcd" / f".{dash.keep.name.partition('.')[2]}"
     disk.mkdir()
-    values = dash.has_snapshot(snapshot)
+    values = dash.stage_snapshot(snapshot)
     # The first script of a restore creates the directory that the downloads go to.
     assert dash.run("put_aside").exit_code == 0
     (dash.keep / "snapshot.db").rename(keep / "snapshot.db")
-    dash.done("rebuild", **values)
-    assert dash.done("swap") == {"kept": ""}
+    dash.run_ok("rebuild", **values)
+    assert dash.run_ok("swap") == {"kept": ""}
     assert dash.data.is_symlink()
     assert (disk / "lib/etcd/member/snap/db").is_file()

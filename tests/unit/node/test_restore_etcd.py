@@ -50,7 +50,7 @@ def test_ready_member_reports_the_same_facts_as_its_snapshot(
     etcd, summary = kubeadm_etcd
     (status,) = etcd.etcdctl("endpoint", "status")
     header = status["Status"]["header"]
-    assert node.done("etcd_ready", endpoint=etcd.client_url, at=str(summary.head.revision)) == {
+    assert node.run_ok("etcd_ready", endpoint=etcd.client_url, at=str(summary.head.revision)) == {
         "member_id": f"{header['member_id']:x}",
         "cluster_id": f"{header['cluster_id']:x}",
         "leader": f"{status['Status']['leader']:x}",
@@ -69,7 +69,7 @@ def test_etcd_on_the_host_is_queried_with_the_host_etcdctl(
     node: RestoreNode, kubeadm_etcd: tuple[RealEtcd, Any]
 ) -> None:
     node.stubs = {"etcdctl": f'exec {ETCDCTL} "$@"', "crictl": "exit 9", "ctr": "exit 9"}
-    assert node.done("etcd_ready", endpoint=kubeadm_etcd[0].client_url, how="host")["voters"] == 1
+    assert node.run_ok("etcd_ready", endpoint=kubeadm_etcd[0].client_url, how="host")["voters"] == 1
 
 
 def test_missing_voters_are_awaited_and_reported(node: RestoreNode, kubeadm_etcd: tuple[RealEtcd, Any]) -> None:
@@ -92,7 +92,9 @@ def test_stopped_etcd_container_is_reported(node: RestoreNode) -> None:
 
 def test_key_counts_match_the_snapshot_reader(node: RestoreNode, kubeadm_etcd: tuple[RealEtcd, Any]) -> None:
     etcd, summary = kubeadm_etcd
-    report = KeyCounts.model_validate(node.done("count_keys", endpoint=etcd.client_url, at=str(summary.head.revision)))
+    report = KeyCounts.model_validate(
+        node.run_ok("count_keys", endpoint=etcd.client_url, at=str(summary.head.revision))
+    )
     assert report.resources == {name: entry.count for name, entry in summary.resources.items()}
     assert (report.keys, report.other) == (summary.live_keys, summary.other_keys)
     assert report.revision == summary.head.revision
@@ -157,9 +159,9 @@ def test_compacted_or_future_revision_falls_back_to_the_current_one(node: Restor
             etcd.put(f"/registry/pods/a/{number}", b"x")
         etcd.etcdctl("compact", "5")
         for at in ("3", "7"):
-            report = node.done("etcd_ready", endpoint=etcd.client_url, at=at, limit_s="20")
+            report = node.run_ok("etcd_ready", endpoint=etcd.client_url, at=at, limit_s="20")
             assert (report["hash"], report["at"], report["revision"]) == (etcd.hash_kv().hash, 0, 6)
-            counted = node.done("count_keys", endpoint=etcd.client_url, at=at)
+            counted = node.run_ok("count_keys", endpoint=etcd.client_url, at=at)
             assert (counted["revision"], counted["resources"]) == (6, {"pods": 5})
 
 
@@ -171,7 +173,7 @@ def test_hash_is_reported_with_the_revision_that_it_covers(node: RestoreNode, tm
         node.stubs = {
             "etcdctl": f'{ETCDCTL} "$@"; said=$?; case "$*" in *"endpoint status"*) {put} ;; esac; exit $said'
         }
-        report = node.done("etcd_ready", endpoint=etcd.client_url, how="host")
+        report = node.run_ok("etcd_ready", endpoint=etcd.client_url, how="host")
         assert (report["revision"], report["at"], report["hash"]) == (3, 0, etcd.hash_kv().hash)
 
 
@@ -185,7 +187,7 @@ def test_etcdctl_output_format_from_the_environment_is_ignored(
 
 
 def test_members_are_compared_at_a_common_revision(etcd_cluster: LocalEtcd, dash: RestoreNode) -> None:
-    report = dash.done("etcd_ready", **etcd_access(etcd_cluster), voters="3", asked="3", limit_s="20")
+    report = dash.run_ok("etcd_ready", **etcd_access(etcd_cluster), voters="3", asked="3", limit_s="20")
     assert (report["at"], report["alike"]) == (0, 3)
     result = dash.run("etcd_ready", **etcd_access(etcd_cluster), voters="3", asked="4")
     assert result.code == "etcd_not_ready"
@@ -232,23 +234,23 @@ def test_lost_member_is_replaced_through_a_learner_with_idempotent_steps(
     connection = etcd_access(etcd_cluster)
     lost_member = {"name": lost.name, "member_id": member_id_of(etcd_cluster, lost.name)}
     assert node.run("add_learner", **connection, name=lost.name, peer_urls=lost.peer_url).code == "member_differs"
-    assert node.done("remove_member", **connection, **lost_member, limit_s="20") == {"removed": True}
-    assert node.done("remove_member", **connection, **lost_member, limit_s="20") == {"removed": False}
+    assert node.run_ok("remove_member", **connection, **lost_member, limit_s="20") == {"removed": True}
+    assert node.run_ok("remove_member", **connection, **lost_member, limit_s="20") == {"removed": False}
 
     new = LocalMember(f"new-{shell}", etcd_cluster.folder / f"new-{shell}", free_port(), free_port())
     new.write_certificates(etcd_cluster.authority)
     joining = {"name": new.name, "peer_urls": new.peer_url}
-    added = node.done("add_learner", **connection, **joining)
-    assert node.done("add_learner", **connection, **joining) == added
+    added = node.run_ok("add_learner", **connection, **joining)
+    assert node.run_ok("add_learner", **connection, **joining) == added
     assert node.run("promote", **connection, name=new.name).code == "learner_not_promoted"
 
     etcd_cluster.members[-1] = new
     new.start(etcd_cluster._initial_cluster(), etcd_cluster.token, state="existing")
-    assert node.done("promote", **connection, name=new.name, limit_s="30") == {"promoted": True}
-    assert node.done("promote", **connection, name=new.name) == {"promoted": True}
-    report = node.done("etcd_ready", **connection, voters="3", limit_s="30")
+    assert node.run_ok("promote", **connection, name=new.name, limit_s="30") == {"promoted": True}
+    assert node.run_ok("promote", **connection, name=new.name) == {"promoted": True}
+    report = node.run_ok("etcd_ready", **connection, voters="3", limit_s="30")
     assert (report["voters"], report["learners"]) == (3, 0)
-    assert node.done("add_learner", **connection, **joining) == added
+    assert node.run_ok("add_learner", **connection, **joining) == added
     assert node.run("add_learner", **connection, **joining | {"name": "somebody"}).code == "member_differs"
     assert added["member_id"] == member_id_of(etcd_cluster, new.name)
 
@@ -339,7 +341,7 @@ def test_join_flags_are_added_to_the_moved_manifest(node: RestoreNode, extra_fla
     urls = "n1=https://10.0.0.1:2380,n3=https://10.0.0.3:2380"
     joined = f"    - --initial-cluster={urls}\n    - --initial-cluster-state=existing\n"
     for changed in (True, False):
-        assert node.done("join_files", initial_cluster=urls) == {"changed": changed}
+        assert node.run_ok("join_files", initial_cluster=urls) == {"changed": changed}
     text = file.read_text()
     assert text == MANIFEST.replace("    - --initial-adv", f"{joined}    - --initial-adv").format(more="")
     assert (node.keep / "etcd.yaml").read_text() == MANIFEST.format(more=extra_flags)
@@ -357,7 +359,7 @@ def test_temporary_manifest_is_written_in_the_target_directory(node: RestoreNode
     assert sorted(path.name for path in node.aside.iterdir()) == [".holdfast.new", "etcd.yaml"]
     node.stubs = {}
     (node.manifests / "etcd.yaml").unlink()
-    node.done("start_pods", pods=f"etcd {node.manifests}/etcd.yaml")
+    node.run_ok("start_pods", pods=f"etcd {node.manifests}/etcd.yaml")
     assert not node.aside.exists()
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.real_etcd import raises_revisions
+from builders.real_etcd import supports_revision_bump
 from builders.restore_node import RestoreNode
 from holdfast.local.etcd_binaries import etcd_version
 from holdfast.local.machines import kubeadm_files
@@ -42,7 +42,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path) -> RestoreNode:
 
 def facts(node: RestoreNode, **changes: str) -> RestoreFacts:
     before = sorted(str(path) for path in node.folder.rglob("*") if "bin." not in str(path))
-    report = RestoreFacts.model_validate(node.done("facts", **changes))
+    report = RestoreFacts.model_validate(node.run_ok("facts", **changes))
     after = sorted(str(path) for path in node.folder.rglob("*") if "bin." not in str(path) and "step." not in str(path))
     assert after == [path for path in before if "step." not in path]
     return report
@@ -114,9 +114,9 @@ def test_empty_node_still_reports_facts(node: RestoreNode) -> None:
 @pytest.mark.parametrize("image", ["etcd etcdctl", "etcd etcdctl etcdutl", "etcd"])
 def test_restore_tool_is_reported_with_its_version(node: RestoreNode, image: str) -> None:
     (node.folder / "image").write_text(image)
-    node.has_data()
+    node.write_data()
     report = facts(node)
-    expected = (etcd_version(), raises_revisions()) if "etcdctl" in image else ("", False)
+    expected = (etcd_version(), supports_revision_bump()) if "etcdctl" in image else ("", False)
     assert (report.etcd_tool, report.tool_bumps, report.data_exists) == (*expected, True)
     assert "curl" in report.tools
 
@@ -171,10 +171,10 @@ def test_encryption_keys_are_reported_by_name_without_their_secrets(node: Restor
 
 
 def test_run_that_left_manifests_aside_is_reported_as_unfinished(node: RestoreNode) -> None:
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     (node.folder / "holdfast-other").mkdir()
     assert facts(node).unfinished == (node.aside.name.removeprefix("holdfast-"),)
-    node.done("start_pods")
+    node.run_ok("start_pods")
     assert facts(node).unfinished == ()
 
 

@@ -67,7 +67,7 @@ def test_downloaded_snapshot_matches_what_etcd_wrote(
     node: RestoreNode, store: ObjectStore, raw: bytes, compression: str
 ) -> None:
     url = {"snapshot_url": store.put(compress(raw, compression))}
-    assert node.done("fetch", url, **snapshot_values(raw, compression)) == {"bytes": len(raw)}
+    assert node.run_ok("fetch", url, **snapshot_values(raw, compression)) == {"bytes": len(raw)}
     assert (node.keep / "snapshot.db").read_bytes() == raw
     assert [path.name for path in node.keep.iterdir()] == ["snapshot.db"]
     assert (node.keep.stat().st_mode & 0o777, (node.keep / "snapshot.db").stat().st_mode & 0o777) == (0o700, 0o600)
@@ -76,13 +76,13 @@ def test_downloaded_snapshot_matches_what_etcd_wrote(
 def test_intact_local_snapshot_is_not_downloaded_again(node: RestoreNode, raw: bytes) -> None:
     node.keep.mkdir()
     (node.keep / "snapshot.db").write_bytes(raw)
-    assert node.done("fetch", {"snapshot_url": "http://127.0.0.1:1/x"}, **snapshot_values(raw)) == {"bytes": len(raw)}
+    assert node.run_ok("fetch", {"snapshot_url": "http://127.0.0.1:1/x"}, **snapshot_values(raw)) == {"bytes": len(raw)}
 
 
 def test_damaged_local_snapshot_is_downloaded_again(node: RestoreNode, store: ObjectStore, raw: bytes) -> None:
     node.keep.mkdir()
     (node.keep / "snapshot.db").write_bytes(raw[:-1] + b"x")
-    node.done("fetch", {"snapshot_url": store.put(compress(raw, "zstd"))}, **snapshot_values(raw))
+    node.run_ok("fetch", {"snapshot_url": store.put(compress(raw, "zstd"))}, **snapshot_values(raw))
     assert (node.keep / "snapshot.db").read_bytes() == raw
 
 
@@ -98,7 +98,7 @@ def test_wrong_or_invalid_snapshot_is_discarded(node: RestoreNode, store: Object
         result = node.run("fetch", {"snapshot_url": store.put(body)}, **snapshot_values(raw))
         assert result.code == "restore_snapshot_differs"
         assert not (node.keep / "snapshot.db").exists()
-    node.done("forget_new")
+    node.run_ok("forget_new")
     assert not node.keep.exists()
 
 
@@ -126,7 +126,7 @@ def test_each_store_error_has_its_own_code(
 def test_transient_failures_are_retried(node: RestoreNode, store: ObjectStore, s3_url: str, raw: bytes) -> None:
     with fault_proxy(s3_url, [HttpFault("GET", "object", "cut", 2)]) as proxy:
         url = store.put(compress(raw, "zstd")).replace(s3_url, proxy.url)
-        node.done("fetch", {"snapshot_url": url}, **snapshot_values(raw))
+        node.run_ok("fetch", {"snapshot_url": url}, **snapshot_values(raw))
 
 
 def test_malformed_url_is_rejected(dash: RestoreNode, raw: bytes) -> None:
@@ -161,7 +161,7 @@ def test_killed_download_starts_over(dash: RestoreNode, store: ObjectStore, raw:
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate(timeout=20)
     dash.stubs = {}
-    dash.done("fetch", url, **snapshot_values(raw))
+    dash.run_ok("fetch", url, **snapshot_values(raw))
     assert [path.name for path in dash.keep.iterdir()] == ["snapshot.db"]
 
 
@@ -202,7 +202,7 @@ class Bundle:
 
     def prepare_node(self) -> None:
         """Stop the pods and create the node's files: one equal to the bundle's, one different and one symlink."""
-        self.node.done("stop_pods")
+        self.node.run_ok("stop_pods")
         (self.etc / "pki").mkdir(parents=True)
         (self.etc / "pki/ca.key").write_text("old key")
         (self.etc / "admin.conf").write_text("same")
@@ -226,10 +226,10 @@ def test_bundle_is_installed_and_replaced_files_are_kept(
     bundle = Bundle(node, compression)
     url, values = bundle.make(store)
     bundle.prepare_node()
-    assert node.done("fetch_bundle", url, **values) == {"files": 7}
-    assert node.done("fetch_bundle", {"bundle_url": "http://127.0.0.1:1/x"}, **values) == {"files": 7}
+    assert node.run_ok("fetch_bundle", url, **values) == {"files": 7}
+    assert node.run_ok("fetch_bundle", {"bundle_url": "http://127.0.0.1:1/x"}, **values) == {"files": 7}
     for _ in range(2):
-        assert node.done("swap_files") == {"files": 7, "kept": 3}
+        assert node.run_ok("swap_files") == {"files": 7, "kept": 3}
     aside = node.aside.name
     assert bundle.file_contents() == {
         "kubernetes/pki/ca.key": "new key",
@@ -247,7 +247,7 @@ def test_bundle_is_installed_and_replaced_files_are_kept(
     assert (bundle.etc / "my file.conf").stat().st_mode & 0o777 == 0o640
     old = node.keep / "old-files"
     assert (old / str(bundle.etc / "pki/ca.key").lstrip("/")).read_text() == "old key"
-    node.done("forget_new")
+    node.run_ok("forget_new")
     assert sorted(path.name for path in node.keep.iterdir()) == ["brought", "old-files"]
 
 
@@ -256,18 +256,18 @@ def test_rollback_restores_the_original_files(node: RestoreNode, store: ObjectSt
     url, values = bundle.make(store)
     bundle.prepare_node()
     before = bundle.file_contents()
-    node.done("fetch_bundle", url, **values)
-    assert node.done("put_files_back") == {"files": 0}
+    node.run_ok("fetch_bundle", url, **values)
+    assert node.run_ok("put_files_back") == {"files": 0}
     assert bundle.file_contents() == before
-    node.done("swap_files")
+    node.run_ok("swap_files")
     for files in (3, 0):
-        assert node.done("put_files_back") == {"files": files}
+        assert node.run_ok("put_files_back") == {"files": files}
         assert bundle.file_contents() == before
     assert not (bundle.etc / "pki/etcd").exists()
     assert [path.name for path in node.keep.iterdir()] == ["files"], "no copies of keys may remain"
-    node.done("swap_files")
-    node.done("put_files_back")
-    node.done("forget_new")
+    node.run_ok("swap_files")
+    node.run_ok("put_files_back")
+    node.run_ok("forget_new")
     assert not node.keep.exists()
     assert bundle.file_contents() == before
 
@@ -278,17 +278,17 @@ def test_failed_file_rollback_can_be_retried_later(node: RestoreNode, store: Obj
     url, values = bundle.make(store)
     bundle.prepare_node()
     before = bundle.file_contents()
-    node.done("fetch_bundle", url, **values)
-    node.done("swap_files")
+    node.run_ok("fetch_bundle", url, **values)
+    node.run_ok("swap_files")
     node.stubs = {"cp": "echo 'cp: error writing: No space left on device' >&2; exit 1"}
     assert node.run("put_files_back").code == "restore_disk_full"
     node.stubs = {}
-    node.done("forget_new")
-    node.done("start_pods")
+    node.run_ok("forget_new")
+    node.run_ok("start_pods")
     assert bundle.file_contents()["kubernetes/pki/ca.key"] == "new key"
-    assert node.done("put_files_back") == {"files": 3}
+    assert node.run_ok("put_files_back") == {"files": 3}
     assert bundle.file_contents() == {name.replace(node.aside.name, "manifests"): text for name, text in before.items()}
-    node.done("forget_new")
+    node.run_ok("forget_new")
     assert not node.keep.exists()
 
 
@@ -296,11 +296,11 @@ def test_rollback_removes_added_manifests_even_after_the_pods_started(node: Rest
     bundle = Bundle(node)
     url, values = bundle.make(store)
     (node.manifests / "etcd.yaml").unlink()
-    node.done("fetch_bundle", url, **values)
-    node.done("swap_files")
+    node.run_ok("fetch_bundle", url, **values)
+    node.run_ok("swap_files")
     pods = f"etcd {node.manifests}/etcd.yaml"
-    node.done("start_pods", pods=pods)
-    node.done("put_files_back", pods=pods)
+    node.run_ok("start_pods", pods=pods)
+    node.run_ok("put_files_back", pods=pods)
     assert [path.name for path in node.manifests.iterdir()] == ["kube-apiserver.yaml"]
 
 
@@ -310,10 +310,10 @@ def test_new_directory_gets_the_owner_from_the_bundle_and_is_relabelled(node: Re
     bundle.prepare_node()
     labelled = node.folder / "labelled"
     node.stubs = {"restorecon": f'echo "$1" >>{labelled}'}
-    node.done("fetch_bundle", url, **values)
+    node.run_ok("fetch_bundle", url, **values)
     owner = 65534 if os.getuid() == 0 else os.getuid()
     os.chown(node.keep / "files/tree" / str(bundle.etc / "pki/etcd").lstrip("/"), owner, -1)
-    node.done("swap_files")
+    node.run_ok("swap_files")
     assert (bundle.etc / "pki/etcd").stat().st_uid == owner
     assert str(bundle.etc / "pki/etcd") in labelled.read_text().splitlines()
 
@@ -324,10 +324,10 @@ def test_truncated_list_of_added_files_is_harmless(node: RestoreNode, store: Obj
     url, values = bundle.make(store)
     bundle.prepare_node()
     before = bundle.file_contents()
-    node.done("fetch_bundle", url, **values)
+    node.run_ok("fetch_bundle", url, **values)
     (node.keep / "brought").write_text(f"{bundle.etc}")
-    node.done("swap_files")
-    node.done("put_files_back")
+    node.run_ok("swap_files")
+    node.run_ok("put_files_back")
     assert bundle.file_contents() == before
 
 
@@ -336,7 +336,7 @@ def test_killed_file_swap_can_be_finished_or_rolled_back(node: RestoreNode, stor
     url, values = bundle.make(store)
     bundle.prepare_node()
     before = bundle.file_contents()
-    node.done("fetch_bundle", url, **values)
+    node.run_ok("fetch_bundle", url, **values)
     real = 'exec $(PATH=/usr/bin:/bin command -v mv) "$@"'
     for after in (1, 2, 4, 6):
         count = '"$(wc -l <"${0%/*}/calls")"'
@@ -348,9 +348,9 @@ def test_killed_file_swap_can_be_finished_or_rolled_back(node: RestoreNode, stor
             os.killpg(process.pid, signal.SIGKILL)
             process.communicate(timeout=20)
         node.stubs = {}
-        node.done("put_files_back")
+        node.run_ok("put_files_back")
         assert bundle.file_contents() == before
-    node.done("swap_files")
+    node.run_ok("swap_files")
     assert bundle.file_contents()["kubernetes/pki/ca.key"] == "new key"
 
 
@@ -362,7 +362,7 @@ def test_bundle_with_a_different_hash_is_not_unpacked(node: RestoreNode, store: 
     url, values = Bundle(node).make(store)
     assert node.run("fetch_bundle", url, **values | {"bundle_sha256": "0" * 64}).code == "restore_bundle_differs"
     assert node.run("swap_files").code == "restore_bundle_missing"
-    node.done("forget_new")
+    node.run_ok("forget_new")
     assert not node.keep.exists()
 
 
@@ -379,5 +379,5 @@ def test_directory_is_not_replaced_by_a_file_from_the_bundle(dash: RestoreNode, 
     bundle = Bundle(dash)
     url, values = bundle.make(store)
     (bundle.etc / "admin.conf").mkdir(parents=True)
-    dash.done("fetch_bundle", url, **values)
+    dash.run_ok("fetch_bundle", url, **values)
     assert dash.run("swap_files").code == "restore_layout_unsupported"

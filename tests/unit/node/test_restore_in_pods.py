@@ -62,7 +62,7 @@ def snapshot(etcd: RealEtcd, tmp_path_factory: pytest.TempPathFactory) -> Path:
 def node(request: pytest.FixtureRequest, tmp_path: Path) -> PodsNode:
     pods_node = PodsNode(tmp_path / "node", request.param)
     pods_node.stubs = {"kubectl": _KUBECTL.format(folder=pods_node.folder)}
-    pods_node.has_data()
+    pods_node.write_data()
     (pods_node.data / "member").chmod(0o750)
     pods_node.set_state(phase="Running ", replicas="1", pods="")
     (pods_node.folder / "tools").mkdir()
@@ -76,7 +76,7 @@ def holds_old_data(directory: Path) -> bool:
 
 
 def test_new_member_keeps_the_old_mode_and_steps_are_idempotent(node: PodsNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot)
+    values = node.stage_snapshot(snapshot)
     result = node.run_script("rebuild_members", **values)
     assert (result.exit_code, result.report["mode"], len(result.report["members"])) == (0, "750", 1), result
     assert holds_old_data(node.data)
@@ -95,7 +95,7 @@ def test_failed_rebuild_leaves_the_old_data_untouched(node: PodsNode, snapshot: 
         "#!/bin/sh\necho initial-cluster-token\necho Error: no space left\nexit 1\n"
     )
     (node.folder / "tools/etcdutl").chmod(0o755)
-    values = node.has_snapshot(snapshot)
+    values = node.stage_snapshot(snapshot)
     assert node.run_script("rebuild_members", **values).code == "restore_disk_full"
     assert holds_old_data(node.data)
     assert node.run_script("swap_members").code == "restore_nothing_rebuilt"
@@ -107,12 +107,12 @@ def test_failed_rebuild_leaves_the_old_data_untouched(node: PodsNode, snapshot: 
 def test_image_without_etcd_tools_is_reported(node: PodsNode, snapshot: Path) -> None:
     for tool in ("etcdctl", "etcdutl"):
         (node.folder / "tools" / tool).unlink()
-    result = node.run_script("rebuild_members", **node.has_snapshot(snapshot))
+    result = node.run_script("rebuild_members", **node.stage_snapshot(snapshot))
     assert (result.code, "no etcdutl" in str(result.report)) == ("restore_rebuild_failed", True)
 
 
 def test_swap_is_refused_while_a_control_plane_pod_exists(node: PodsNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot)
+    values = node.stage_snapshot(snapshot)
     assert node.run_script("rebuild_members", **values).exit_code == 0
     node.set_state(pods="StatefulSet/kube-etcd kube-etcd-0 Running True\nStatefulSet/other other-0 Running True\n")
     result = node.run_script("swap_members")
@@ -122,7 +122,7 @@ def test_swap_is_refused_while_a_control_plane_pod_exists(node: PodsNode, snapsh
 
 
 def test_interrupted_swap_is_finished(node: PodsNode, snapshot: Path) -> None:
-    assert node.run_script("rebuild_members", **node.has_snapshot(snapshot)).exit_code == 0
+    assert node.run_script("rebuild_members", **node.stage_snapshot(snapshot)).exit_code == 0
     (node.aside / "old").mkdir()
     (node.data / "member").rename(node.aside / "old/member")
     assert node.run_script("swap_members").exit_code == 0
@@ -132,7 +132,7 @@ def test_interrupted_swap_is_finished(node: PodsNode, snapshot: Path) -> None:
 
 def test_pod_whose_image_cannot_be_pulled_fails_without_waiting(node: PodsNode, snapshot: Path) -> None:
     node.set_state(phase='Pending ImagePullBackOff Back-off pulling image "x"')
-    result = node.run_script("rebuild_members", **node.has_snapshot(snapshot), limit_s="60")
+    result = node.run_script("rebuild_members", **node.stage_snapshot(snapshot), limit_s="60")
     assert (result.code, "pulling image" in str(result.report)) == ("volume_not_opened", True)
     assert node.run_script("forget_members", limit_s="60").report == {"removed": False}
     assert node.logged_commands()[-1].startswith("delete pod ")
@@ -140,7 +140,7 @@ def test_pod_whose_image_cannot_be_pulled_fails_without_waiting(node: PodsNode, 
 
 def test_terminating_pod_is_not_used(node: PodsNode, snapshot: Path) -> None:
     node.set_state(phase="Running2026-12-24T03:56:41Z ")
-    assert node.run_script("rebuild_members", **node.has_snapshot(snapshot)).code == "volume_not_opened"
+    assert node.run_script("rebuild_members", **node.stage_snapshot(snapshot)).code == "volume_not_opened"
     assert holds_old_data(node.data)
 
 
@@ -155,7 +155,7 @@ def test_workload_scaled_since_the_plan_is_left_alone(node: PodsNode) -> None:
 
 
 def test_snapshot_with_a_different_hash_is_not_copied_to_the_volume(node: PodsNode, snapshot: Path) -> None:
-    values = node.has_snapshot(snapshot) | {"sha256": "0" * 64}
+    values = node.stage_snapshot(snapshot) | {"sha256": "0" * 64}
     assert sha256_of(snapshot) != values["sha256"]
     assert node.run_script("rebuild_members", **values).code == "restore_snapshot_differs"
     assert not node.aside.exists()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from builders.messages import mentions
-from builders.openshift_restore_host import REFUSED, OpenShiftNode
+from builders.openshift_restore_host import CONNECTION_REFUSED, OpenShiftNode
 from builders.shell import Shell
 from builders.waiting import wait_for
 
@@ -26,18 +26,18 @@ def host(request: pytest.FixtureRequest, tmp_path: Path) -> OpenShiftNode:
 def set_rollout_status(
     host: OpenShiftNode, message: str, reason: str = "AllNodesAtLatestRevision", kind: str = "etcd"
 ) -> None:
-    host.says(f"{kind}.reason", reason)
-    host.says(f"{kind}.message", message)
+    host.set_oc_response(f"{kind}.reason", reason)
+    host.set_oc_response(f"{kind}.message", message)
 
 
 def rolls_out_to(host: OpenShiftNode, message: str, kind: str = "etcd") -> None:
-    host.says("on-patch", f"echo '{message}' >{host.folder}/api/{kind}.message")
+    host.set_oc_response("on-patch", f"echo '{message}' >{host.folder}/api/{kind}.message")
 
 
 def test_rollout_is_requested_and_awaited_until_all_nodes_are_at_a_newer_revision(host: OpenShiftNode) -> None:
     set_rollout_status(host, "3 nodes are at revision 6")
     rolls_out_to(host, "3 nodes are at revision 7")
-    assert host.done("redeploy") == {"kind": "etcd", "before": 6, "revision": 7}
+    assert host.run_ok("redeploy") == {"kind": "etcd", "before": 6, "revision": 7}
     assert host.patches() == [{"spec": {"forceRedeploymentReason": host.values("openshift/redeploy")["reason"]}}]
 
 
@@ -54,7 +54,7 @@ def test_rollout_is_requested_and_awaited_until_all_nodes_are_at_a_newer_revisio
 )
 def test_unfinished_rollout_does_not_count(host: OpenShiftNode, message: str, reason: str) -> None:
     set_rollout_status(host, "3 nodes are at revision 6")
-    host.says(
+    host.set_oc_response(
         "on-patch", f"echo '{message}' >{host.folder}/api/etcd.message; echo '{reason}' >{host.folder}/api/etcd.reason"
     )
     result = host.run("redeploy")
@@ -65,7 +65,7 @@ def test_unfinished_rollout_does_not_count(host: OpenShiftNode, message: str, re
 def test_an_earlier_rollout_does_not_count(host: OpenShiftNode) -> None:
     set_rollout_status(host, "1 nodes are at revision 6; 2 nodes are at revision 7", "")
     rolls_out_to(host, "3 nodes are at revision 7")
-    host.says("etcd.reason", "AllNodesAtLatestRevision")
+    host.set_oc_response("etcd.reason", "AllNodesAtLatestRevision")
     assert host.run("redeploy").code == "openshift_rollout_stuck"
 
 
@@ -73,7 +73,7 @@ def test_resumed_step_compares_with_the_revision_before_its_first_attempt(host: 
     set_rollout_status(host, "3 nodes are at revision 6")
     assert host.run("redeploy").code == "openshift_rollout_stuck"
     set_rollout_status(host, "3 nodes are at revision 7")
-    assert host.done("redeploy") == {"kind": "etcd", "before": 6, "revision": 7}
+    assert host.run_ok("redeploy") == {"kind": "etcd", "before": 6, "revision": 7}
     reasons = {patch["spec"]["forceRedeploymentReason"] for patch in host.patches()}
     assert len(reasons) == 1
 
@@ -82,13 +82,13 @@ def test_each_component_has_its_own_revisions(host: OpenShiftNode) -> None:
     for number, kind in enumerate(("etcd", "kubeapiserver", "kubecontrollermanager", "kubescheduler"), start=3):
         set_rollout_status(host, f"3 nodes are at revision {number}", kind=kind)
         rolls_out_to(host, f"3 nodes are at revision {number + 1}", kind)
-        assert host.done("redeploy", kind=kind) == {"kind": kind, "before": number, "revision": number + 1}
+        assert host.run_ok("redeploy", kind=kind) == {"kind": kind, "before": number, "revision": number + 1}
 
 
 def test_a_rollout_survives_an_api_outage(host: OpenShiftNode) -> None:
     set_rollout_status(host, "3 nodes are at revision 6")
     rolls_out_to(host, "3 nodes are at revision 7")
-    host.says("down", "")
+    host.set_oc_response("down", "")
     with host.program("redeploy", limit_s="30").start() as process:
         wait_for(lambda: (host.folder / "step.bin.0").exists(), "the step to start")
         (host.folder / "api/down").unlink()
@@ -97,18 +97,18 @@ def test_a_rollout_survives_an_api_outage(host: OpenShiftNode) -> None:
 
 
 def test_unreachable_api_is_reported_with_the_oc_error(host: OpenShiftNode) -> None:
-    host.says("down", "")
+    host.set_oc_response("down", "")
     for script in ("redeploy", "guard_off", "guard_on", "api_back"):
         result = host.run(script)
         assert result.code == "openshift_api_silent"
-        assert REFUSED[:40] in result.report["message"]
+        assert CONNECTION_REFUSED[:40] in result.report["message"]
 
 
 def simulate_guard(host: OpenShiftNode, *, others: str = "") -> None:
     """Make merge patches take effect: they add and remove the guard's override and keep all others."""
     state = host.folder / "api"
-    host.says("overrides", others or "{}")
-    host.says(
+    host.set_oc_response("overrides", others or "{}")
+    host.set_oc_response(
         "on-patch",
         f"""case "$*" in
         *'":true}}'*) echo true >{state}/override; echo '{{"{OVERRIDE}":true}}' >{state}/overrides ;;
@@ -121,24 +121,24 @@ def simulate_guard(host: OpenShiftNode, *, others: str = "") -> None:
 
 def test_the_guard_is_turned_off_and_on_again(host: OpenShiftNode) -> None:
     simulate_guard(host)
-    assert host.done("guard_off") == {"guard": "off", "was": "on"}
-    assert host.done("guard_off") == {"guard": "off", "was": "on"}
-    assert host.done("guard_on") == {"guard": "on", "was": "on"}
+    assert host.run_ok("guard_off") == {"guard": "off", "was": "on"}
+    assert host.run_ok("guard_off") == {"guard": "off", "was": "on"}
+    assert host.run_ok("guard_on") == {"guard": "on", "was": "on"}
     assert host.patches() == [GUARD_OFF, GUARD_ON, NO_OVERRIDES]
 
 
 def test_unrelated_overrides_are_kept(host: OpenShiftNode) -> None:
     simulate_guard(host, others='{"other":"1"}')
-    host.done("guard_off")
-    host.done("guard_on")
+    host.run_ok("guard_off")
+    host.run_ok("guard_on")
     assert host.patches() == [GUARD_OFF, GUARD_ON]
 
 
 def test_a_guard_that_stays_off_fails_the_step(host: OpenShiftNode) -> None:
     """Without the guard, a cluster can lose its quorum in an ordinary rollout."""
     simulate_guard(host)
-    host.done("guard_off")
-    host.says("on-patch", "exit 0\n")
+    host.run_ok("guard_off")
+    host.set_oc_response("on-patch", "exit 0\n")
     assert host.run("guard_on").code == "openshift_api_silent"
 
 
@@ -146,85 +146,87 @@ def test_a_guard_that_stays_off_fails_the_step(host: OpenShiftNode) -> None:
 def test_rollback_restores_the_previous_guard_state(host: OpenShiftNode, was: str) -> None:
     simulate_guard(host)
     if was == "off":
-        host.says("override", "true")
-    assert host.done("guard_off")["was"] == was
-    assert host.done("guard_put_back") == {"guard": was, "was": was}
+        host.set_oc_response("override", "true")
+    assert host.run_ok("guard_off")["was"] == was
+    assert host.run_ok("guard_put_back") == {"guard": was, "was": was}
     assert (host.folder / "api/override").exists() is (was == "off")
     assert not host.keep.exists()
 
 
 def test_a_guard_that_was_never_turned_off_is_left_on(host: OpenShiftNode) -> None:
     simulate_guard(host)
-    assert host.done("guard_put_back") == {"guard": "on", "was": "on"}
+    assert host.run_ok("guard_put_back") == {"guard": "on", "was": "on"}
 
 
 HEALTHY_OPERATORS = "etcd True False False\nkube-apiserver True False False\n"
 
 
 def test_oc_waits_for_a_stable_cluster_if_it_supports_that(host: OpenShiftNode) -> None:
-    host.says("can-wait", "echo All clusteroperators are stable\n")
-    assert host.done("wait_stable", limit_s="5") == {"stable": True, "by": "oc"}
+    host.set_oc_response("can-wait", "echo All clusteroperators are stable\n")
+    assert host.run_ok("wait_stable", limit_s="5") == {"stable": True, "by": "oc"}
 
 
 def test_oc_wait_is_retried_after_an_api_error(host: OpenShiftNode) -> None:
     """Requests from oc fail while the API servers are being replaced."""
     state = host.folder / "api"
-    host.says(
+    host.set_oc_response(
         "can-wait",
         f"[ -e {state}/once ] && exit 0; : >{state}/once; echo 'Unable to connect to the server: EOF'; exit 1\n",
     )
-    assert host.done("wait_stable", limit_s="10") == {"stable": True, "by": "oc"}
+    assert host.run_ok("wait_stable", limit_s="10") == {"stable": True, "by": "oc"}
 
 
 def test_an_older_oc_falls_back_to_polling_the_operators(host: OpenShiftNode) -> None:
-    host.says("operators", HEALTHY_OPERATORS)
-    assert host.done("wait_stable", limit_s="10", stable_s="2") == {"stable": True, "by": "looking"}
+    host.set_oc_response("operators", HEALTHY_OPERATORS)
+    assert host.run_ok("wait_stable", limit_s="10", stable_s="2") == {"stable": True, "by": "looking"}
 
 
 @pytest.mark.parametrize(
     "state", ["False False False", "True True False", "True False True", "Unknown False False", ""]
 )
 def test_unhealthy_operator_makes_the_cluster_unstable(host: OpenShiftNode, state: str) -> None:
-    host.says("operators", f"{HEALTHY_OPERATORS}dns {state}\n")
+    host.set_oc_response("operators", f"{HEALTHY_OPERATORS}dns {state}\n")
     result = host.run("wait_stable", stable_s="0")
     assert result.code == "openshift_not_stable"
     assert "dns" in result.report["message"]
 
 
 def test_unstable_operators_are_named_if_the_oc_wait_times_out(host: OpenShiftNode) -> None:
-    host.says("can-wait", "sleep 1; echo timed out; exit 1\n")
-    host.says("operators", f"{HEALTHY_OPERATORS}dns True True False\n")
+    host.set_oc_response("can-wait", "sleep 1; echo timed out; exit 1\n")
+    host.set_oc_response("operators", f"{HEALTHY_OPERATORS}dns True True False\n")
     result = host.run("wait_stable", limit_s="2")
     assert (result.code, "dns" in result.report["message"]) == ("openshift_not_stable", True)
 
 
 def test_api_is_back_when_it_is_ready_and_one_etcd_pod_runs(host: OpenShiftNode) -> None:
-    host.says("readyz", "ok")
-    assert host.done("api_back") == {"ready": True}
-    host.says("pods", "etcd-m1 Running\n")
-    assert host.done("api_back", alone="1") == {"ready": True}
+    host.set_oc_response("readyz", "ok")
+    assert host.run_ok("api_back") == {"ready": True}
+    host.set_oc_response("pods", "etcd-m1 Running\n")
+    assert host.run_ok("api_back", alone="1") == {"ready": True}
 
 
 @pytest.mark.parametrize("pods", ["etcd-m1 Running\netcd-m2 Running\n", "etcd-m1 Pending\n", ""])
 def test_api_is_not_back_unless_exactly_one_etcd_pod_runs(host: OpenShiftNode, pods: str) -> None:
-    host.says("readyz", "ok")
-    host.says("pods", pods)
+    host.set_oc_response("readyz", "ok")
+    host.set_oc_response("pods", pods)
     assert host.run("api_back", alone="1").code == "openshift_api_silent"
 
 
 def test_required_nodes_must_be_ready_and_other_unready_nodes_are_reported(host: OpenShiftNode) -> None:
-    host.says("nodes", "m1 True\nm10 False\nm2 True\nw1 Unknown\n")
-    assert host.done("nodes_ready", node_names="m1 m2") == {"ready": ["m1", "m2"], "away": ["m10", "w1"]}
+    host.set_oc_response("nodes", "m1 True\nm10 False\nm2 True\nw1 Unknown\n")
+    assert host.run_ok("nodes_ready", node_names="m1 m2") == {"ready": ["m1", "m2"], "away": ["m10", "w1"]}
     result = host.run("nodes_ready", node_names="m1 w1")
     assert (result.code, "w1" in result.report["message"]) == ("node_not_ready", True)
     assert host.run("nodes_ready", node_names="m").code == "node_not_ready"
 
 
 def test_pods_that_have_not_started_are_awaited_and_named(host: OpenShiftNode) -> None:
-    host.says("all-pods", "openshift-etcd/etcd-m1 Running \nopenshift-etcd/installer-3-m1 Succeeded \n")
-    assert host.done("pods_back") == {"away": 0, "warnings": []}
-    host.says("all-pods", "shop/web-1 Pending ContainerCreating\nshop/web-2 Running CrashLoopBackOff\na/b Running \n")
-    report = host.done("pods_back")
+    host.set_oc_response("all-pods", "openshift-etcd/etcd-m1 Running \nopenshift-etcd/installer-3-m1 Succeeded \n")
+    assert host.run_ok("pods_back") == {"away": 0, "warnings": []}
+    host.set_oc_response(
+        "all-pods", "shop/web-1 Pending ContainerCreating\nshop/web-2 Running CrashLoopBackOff\na/b Running \n"
+    )
+    report = host.run_ok("pods_back")
     assert report["away"] == 2
     assert report["warnings"] == [
         "the pod shop/web-1 is not running: ContainerCreating",
@@ -233,14 +235,14 @@ def test_pods_that_have_not_started_are_awaited_and_named(host: OpenShiftNode) -
 
 
 def test_failed_pod_is_reported_without_waiting(host: OpenShiftNode) -> None:
-    host.says("all-pods", "openshift-etcd/installer-3-m1 Failed \n")
-    report = host.done("pods_back", limit_s="600")
+    host.set_oc_response("all-pods", "openshift-etcd/installer-3-m1 Failed \n")
+    report = host.run_ok("pods_back", limit_s="600")
     assert report == {"away": 1, "warnings": ["the pod openshift-etcd/installer-3-m1 is not running: Failed"]}
 
 
 def test_long_list_of_failed_pods_is_truncated_with_a_count(host: OpenShiftNode) -> None:
-    host.says("all-pods", "".join(f"shop/web-{number} Failed \n" for number in range(5000)))
-    report = host.done("pods_back")
+    host.set_oc_response("all-pods", "".join(f"shop/web-{number} Failed \n" for number in range(5000)))
+    report = host.run_ok("pods_back")
     assert (report["away"], len(report["warnings"])) == (5000, 12)
     assert mentions(report["warnings"][-1], "4989 more", "oc get pods -A")
 
@@ -265,7 +267,7 @@ def fake_etcd(host: OpenShiftNode, *, revision: int = 9_000, members: str = "11,
 
 def test_single_member_reports_its_ids_version_and_revision(host: OpenShiftNode) -> None:
     fake_etcd(host)
-    assert host.done("etcd_alone", revision="9000", old_cluster="fe") == {
+    assert host.run_ok("etcd_alone", revision="9000", old_cluster="fe") == {
         "member_id": "11",
         "cluster_id": "ff",
         "version": "3.5.18",
@@ -303,7 +305,7 @@ def test_stopped_etcd_is_not_ready(host: OpenShiftNode) -> None:
 def test_only_the_local_api_server_is_queried(tmp_path: Path) -> None:
     shell: Shell = "dash"
     host = OpenShiftNode(tmp_path / "host", shell)
-    host.says("readyz", "ok")
-    host.done("api_back")
+    host.set_oc_response("readyz", "ok")
+    host.run_ok("api_back")
     requests = (host.folder / "api/asked").read_text()
     assert "node-kubeconfigs/localhost.kubeconfig --request-timeout=15s get --raw /readyz" in requests

@@ -56,20 +56,20 @@ def test_only_the_pair_is_staged_under_the_vendor_file_names(
     host: OpenShiftNode, store: ObjectStore, compression: str
 ) -> None:
     url = {"snapshot_url": store.put(compressed_snapshot(compression))}
-    assert host.done("fetch", url, **snapshot_values(compression)) == {"bytes": len(snapshot())}
+    assert host.run_ok("fetch", url, **snapshot_values(compression)) == {"bytes": len(snapshot())}
     body = archive()
-    assert host.done("fetch_bundle", {"bundle_url": store.put(body)}, **archive_values(body)) == {"files": 8}
+    assert host.run_ok("fetch_bundle", {"bundle_url": store.put(body)}, **archive_values(body)) == {"files": 8}
     assert staged_files(host) == [SNAPSHOT, BUNDLE]
     assert ((host.stage / SNAPSHOT).read_bytes(), (host.stage / BUNDLE).read_bytes()) == (snapshot(), body)
     assert {path.stat().st_mode & 0o777 for path in (host.stage, *host.stage.iterdir())} == {0o700, 0o600}
 
 
 def test_intact_local_files_are_not_downloaded_again(host: OpenShiftNode) -> None:
-    pair, body = host.has_pair(), archive()
+    pair, body = host.stage_backup(), archive()
     (host.stage / BUNDLE).write_bytes(body)
     unreachable = "http://127.0.0.1:1/object"
-    assert host.done("fetch", {"snapshot_url": unreachable}, **pair) == {"bytes": len(snapshot())}
-    assert host.done("fetch_bundle", {"bundle_url": unreachable}, **archive_values(body)) == {"files": 8}
+    assert host.run_ok("fetch", {"snapshot_url": unreachable}, **pair) == {"bytes": len(snapshot())}
+    assert host.run_ok("fetch_bundle", {"bundle_url": unreachable}, **archive_values(body)) == {"files": 8}
 
 
 def test_wrong_snapshot_is_discarded(host: OpenShiftNode, store: ObjectStore) -> None:
@@ -82,7 +82,7 @@ def test_wrong_snapshot_is_discarded(host: OpenShiftNode, store: ObjectStore) ->
 
 
 def test_wrong_archive_is_discarded(host: OpenShiftNode, store: ObjectStore) -> None:
-    host.has_pair()
+    host.stage_backup()
     (host.stage / BUNDLE).unlink()
     url = {"bundle_url": store.put(archive())}
     assert host.run("fetch_bundle", url, **archive_values(b"another")).code == "restore_bundle_differs"
@@ -93,7 +93,7 @@ def test_wrong_archive_is_discarded(host: OpenShiftNode, store: ObjectStore) -> 
 def test_missing_archive_component_is_detected_before_anything_stops(
     host: OpenShiftNode, store: ObjectStore, lost: str
 ) -> None:
-    host.has_pair()
+    host.stage_backup()
     body = archive(without=lost)
     url = {"bundle_url": store.put(body)}
     result = host.run("fetch_bundle", url, **archive_values(body))
@@ -101,7 +101,7 @@ def test_missing_archive_component_is_detected_before_anything_stops(
 
 
 def test_invalid_archive_is_rejected_despite_a_matching_hash(host: OpenShiftNode, store: ObjectStore) -> None:
-    host.has_pair()
+    host.stage_backup()
     body = b"no archive"
     result = host.run("fetch_bundle", {"bundle_url": store.put(body)}, **archive_values(body))
     assert result.code == "restore_bundle_differs"
@@ -109,7 +109,7 @@ def test_invalid_archive_is_rejected_despite_a_matching_hash(host: OpenShiftNode
 
 @pytest.mark.parametrize("name", ["snapshot_2027-01-01_000000.db", "static_kuberesources_old.tar.gz", ".hidden"])
 def test_a_directory_with_more_than_the_pair_is_refused(host: OpenShiftNode, store: ObjectStore, name: str) -> None:
-    host.has_pair()
+    host.stage_backup()
     (host.stage / name).write_text("")
     body = archive()
     result = host.run("fetch_bundle", {"bundle_url": store.put(body)}, **archive_values(body))

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from builders.openshift_api import OUR_OC, OpenShiftApi, openshift_api
+from builders.openshift_api import FAKE_OC, OpenShiftApi, openshift_api
 from builders.openshift_restore_host import OpenShiftNode
 from doubles.oc.client import Api
 from doubles.oc.failures import OcError
@@ -47,7 +47,7 @@ def api(server: OpenShiftApi) -> Api:
 def host(server: OpenShiftApi, tmp_path: Path) -> OpenShiftNode:
     """A host whose `oc` is our own implementation, pointed at the fake API."""
     node = OpenShiftNode(tmp_path / "host", "dash")
-    command = f'exec {shlex.join(OUR_OC)} "$@"'
+    command = f'exec {shlex.join(FAKE_OC)} "$@"'
     # The scripts pass the host's own kubeconfig, so the stub replaces that argument.
     swap_kubeconfig = (
         f'for each in "$@"; do shift; case $each in */localhost.kubeconfig) each={server.kubeconfig} ;; esac; '
@@ -103,17 +103,17 @@ def spec_of(api: Api) -> dict[str, Any]:
 def test_guard_is_turned_off_and_on_without_leaving_an_override(api: Api, host: OpenShiftNode) -> None:
     add_etcd(api)
     before = spec_of(api)
-    assert host.done("guard_off", limit_s="10") == {"guard": "off", "was": "on"}
+    assert host.run_ok("guard_off", limit_s="10") == {"guard": "off", "was": "on"}
     assert spec_of(api)["unsupportedConfigOverrides"] == {OVERRIDE: True}
-    assert host.done("guard_on", limit_s="10") == {"guard": "on", "was": "on"}
+    assert host.run_ok("guard_on", limit_s="10") == {"guard": "on", "was": "on"}
     assert spec_of(api) == before
 
 
 def test_unrelated_overrides_survive_turning_the_guard_off_and_on(api: Api, host: OpenShiftNode) -> None:
     add_etcd(api, unsupportedConfigOverrides={"other": {"deep": [1]}})
-    host.done("guard_off", limit_s="10")
+    host.run_ok("guard_off", limit_s="10")
     assert set(spec_of(api)["unsupportedConfigOverrides"]) == {"other", OVERRIDE}
-    host.done("guard_on", limit_s="10")
+    host.run_ok("guard_on", limit_s="10")
     assert spec_of(api)["unsupportedConfigOverrides"] == {"other": {"deep": [1]}}
 
 
@@ -131,21 +131,21 @@ def test_rollout_in_progress_is_awaited(api: Api, host: OpenShiftNode) -> None:
         set_rollout_status(api, "3 nodes are at revision 7")
 
     with in_background(operator):
-        report = host.done("redeploy", limit_s="30")
+        report = host.run_ok("redeploy", limit_s="30")
     assert report == {"kind": "etcd", "before": 6, "revision": 7}
     assert spec_of(api)["forceRedeploymentReason"] == host.values("openshift/redeploy")["reason"]
 
 
 def test_pods_nodes_and_operators_are_read_from_the_api(api: Api, host: OpenShiftNode) -> None:
     create_object(api, POD, "etcd-m1", {"status": {"phase": "Running"}}, "openshift-etcd")
-    assert host.done("api_back", alone="1", limit_s="10") == {"ready": True}
+    assert host.run_ok("api_back", alone="1", limit_s="10") == {"ready": True}
     create_object(api, POD, "etcd-m2", {"status": {"phase": "Pending"}}, "openshift-etcd")
     assert host.run("api_back", alone="1", limit_s="2").code == "openshift_api_silent"
     for name, ready in (("m1", "True"), ("w1", "False")):
         create_object(api, NODE, name, conditions([("Ready", ready)]))
-    assert host.done("nodes_ready", node_names="m1", limit_s="10") == {"ready": ["m1"], "away": ["w1"]}
+    assert host.run_ok("nodes_ready", node_names="m1", limit_s="10") == {"ready": ["m1"], "away": ["w1"]}
     create_object(api, OPERATOR, "etcd", conditions(HEALTHY))
-    assert host.done("wait_stable", limit_s="30") == {"stable": True, "by": "oc"}
+    assert host.run_ok("wait_stable", limit_s="30") == {"stable": True, "by": "oc"}
 
 
 def test_operators_that_do_not_settle_are_named(api: Api, host: OpenShiftNode) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.restore_node import PODS, SHOWS_ETCD, RestoreNode
+from builders.restore_node import CRICTL_WITH_ETCD, PODS, RestoreNode
 from builders.waiting import wait_for
 
 
@@ -24,10 +24,10 @@ FILES = [f"{name}.yaml" for name in PODS]
 
 def test_manifests_are_moved_to_a_sibling_directory_and_back(node: RestoreNode) -> None:
     texts = [(node.manifests / name).read_text() for name in FILES]
-    assert node.done("stop_pods") == {"stopped": list(PODS)}
+    assert node.run_ok("stop_pods") == {"stopped": list(PODS)}
     assert (file_names(node.manifests), file_names(node.aside)) == ([], FILES)
     assert node.aside.stat().st_mode & 0o777 == 0o700
-    assert node.done("start_pods") == {"started": list(PODS)}
+    assert node.run_ok("start_pods") == {"started": list(PODS)}
     assert file_names(node.manifests) == FILES
     assert not node.aside.exists()
     assert [(node.manifests / name).read_text() for name in FILES] == texts
@@ -35,18 +35,18 @@ def test_manifests_are_moved_to_a_sibling_directory_and_back(node: RestoreNode) 
 
 @pytest.mark.parametrize("script", ["stop_pods", "start_pods"])
 def test_stopping_and_starting_are_idempotent(node: RestoreNode, script: str) -> None:
-    first = node.done(script)
-    assert node.done(script) == first
+    first = node.run_ok(script)
+    assert node.run_ok(script) == first
 
 
 def test_stop_killed_between_two_manifests_can_be_finished_or_rolled_back(node: RestoreNode) -> None:
     node.aside.mkdir()
     (node.manifests / FILES[0]).rename(node.aside / FILES[0])
-    node.done("start_pods")
+    node.run_ok("start_pods")
     assert file_names(node.manifests) == FILES
     node.aside.mkdir()
     (node.manifests / FILES[0]).rename(node.aside / FILES[0])
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     assert (file_names(node.manifests), file_names(node.aside)) == ([], FILES)
 
 
@@ -58,7 +58,7 @@ def test_start_rolls_back_a_stop_that_was_killed_while_waiting(node: RestoreNode
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate(timeout=20)
     (node.folder / "stuck" / "etcd").unlink()
-    node.done("start_pods")
+    node.run_ok("start_pods")
     assert file_names(node.manifests) == FILES
 
 
@@ -77,7 +77,7 @@ def test_pod_between_container_restarts_does_not_count_as_stopped(node: RestoreN
 def test_container_counts_as_running_if_any_client_lists_it(node: RestoreNode, client: str) -> None:
     """A crictl that lacks regular expressions, or points at another runtime, lists nothing and exits with 0."""
     stubs = {
-        "crictl": SHOWS_ETCD,
+        "crictl": CRICTL_WITH_ETCD,
         "ctr": 'case "$3 $4" in "tasks list") echo "TASK PID STATUS"; echo "0123 1 RUNNING" ;; '
         '"containers list") echo 0123 ;; esac',
     }
@@ -109,7 +109,7 @@ _OTHER_NAMESPACE_STUBS = {
 def test_container_of_the_same_name_in_another_namespace_is_ignored(node: RestoreNode, client: str) -> None:
     node.without = tuple({"crictl", "ctr"} - {client})
     node.stubs = {client: _OTHER_NAMESPACE_STUBS[client]}
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     assert node.run("start_pods").code == "restore_pod_not_started"
 
 
@@ -132,7 +132,7 @@ def test_failed_runtime_query_does_not_prove_that_pods_stopped(node: RestoreNode
     node.stubs = {client: _FAILING_STUBS[failing].format(fails=f"[ ! -d {node.aside} ] || exit 1")}
     assert node.run("stop_pods").code == "restore_pod_still_runs"
     node.stubs = {client: _FAILING_STUBS[failing].format(fails="")}
-    assert node.done("stop_pods") == {"stopped": list(PODS)}
+    assert node.run_ok("stop_pods") == {"stopped": list(PODS)}
 
 
 def test_crictl_without_label_support_is_not_used(node: RestoreNode) -> None:
@@ -146,35 +146,35 @@ def test_pod_is_found_by_the_kubernetes_node_name(node: RestoreNode) -> None:
     sandbox = '[ "$2" != --help ] || echo --label; case "$*" in pods*"^etcd-(cp-1)\\$"*) echo 1 ;; esac'
     node.stubs = {"crictl": sandbox, "ctr": "exit 1"}
     assert node.run("stop_pods", node_name="cp-1").code == "restore_pod_still_runs"
-    node.done("stop_pods", node_name="cp-2")
+    node.run_ok("stop_pods", node_name="cp-2")
     hostname = os.uname().nodename
     node.stubs = {"crictl": sandbox.replace("(cp-1)", f"({hostname}|{hostname.partition('.')[0]})"), "ctr": "exit 1"}
     assert node.run("stop_pods", node_name="").code == "restore_pod_still_runs"
 
 
 def test_pod_that_does_not_start_is_reported(node: RestoreNode) -> None:
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     node.stubs = {"crictl": "exit 0", "ctr": "exit 0"}
     assert node.run("start_pods").code == "restore_pod_not_started"
     assert file_names(node.manifests) == FILES
 
 
 def test_pods_that_were_stopped_are_put_back(node: RestoreNode) -> None:
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     for _ in range(2):
-        assert node.done("put_pods_back") == {"back": list(PODS), "down": []}
+        assert node.run_ok("put_pods_back") == {"back": list(PODS), "down": []}
         assert file_names(node.manifests) == FILES
     assert not node.aside.exists()
 
 
 def test_manifests_are_put_back_even_if_the_pods_do_not_run(node: RestoreNode) -> None:
     """In a disaster, etcd was already down before the stop, and the API server exits without etcd."""
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     node.stubs = {"crictl": "exit 0", "ctr": "exit 0"}
-    assert node.done("put_pods_back") == {"back": list(PODS), "down": list(PODS)}
+    assert node.run_ok("put_pods_back") == {"back": list(PODS), "down": list(PODS)}
     assert file_names(node.manifests) == FILES
-    node.stubs = {"crictl": SHOWS_ETCD, "ctr": "exit 0"}
-    assert node.done("put_pods_back") == {"back": list(PODS), "down": ["kube-apiserver"]}
+    node.stubs = {"crictl": CRICTL_WITH_ETCD, "ctr": "exit 0"}
+    assert node.run_ok("put_pods_back") == {"back": list(PODS), "down": ["kube-apiserver"]}
 
 
 @pytest.mark.parametrize("script", ["stop_pods", "start_pods", "put_pods_back"])
@@ -198,7 +198,7 @@ def test_two_conflicting_manifests_are_both_kept(node: RestoreNode, script: str)
 def test_two_identical_manifests_are_reduced_to_one(node: RestoreNode) -> None:
     node.aside.mkdir()
     (node.aside / FILES[0]).write_text((node.manifests / FILES[0]).read_text())
-    node.done("stop_pods")
+    node.run_ok("stop_pods")
     assert (file_names(node.manifests), file_names(node.aside)) == ([], FILES)
 
 
@@ -221,15 +221,15 @@ def test_a_unit_is_stopped_and_started(node: RestoreNode) -> None:
     node.stubs = {"systemctl": UNIT.format(folder=node.folder, start=f": >{node.folder}/active")}
     (node.folder / "active").touch()
     for script in ("stop_unit", "stop_unit", "start_unit", "start_unit"):
-        assert node.done(script) == {"unit": "etcd.service"}
+        assert node.run_ok(script) == {"unit": "etcd.service"}
     assert (node.folder / "active").exists()
 
 
 def test_unit_is_put_back_even_if_it_does_not_become_active(node: RestoreNode) -> None:
     node.stubs = {"systemctl": UNIT.format(folder=node.folder, start=f": >{node.folder}/active")}
-    assert node.done("put_unit_back") == {"back": ["etcd.service"], "down": []}
+    assert node.run_ok("put_unit_back") == {"back": ["etcd.service"], "down": []}
     node.stubs = {"systemctl": UNIT.format(folder=node.folder / "none", start=":")}
-    assert node.done("put_unit_back") == {"back": ["etcd.service"], "down": ["etcd.service"]}
+    assert node.run_ok("put_unit_back") == {"back": ["etcd.service"], "down": ["etcd.service"]}
     node.stubs = {"systemctl": "echo 'Unit etcd.service not found.' >&2; exit 5"}
     assert node.run("put_unit_back").code == "restore_unit_failed"
 
@@ -246,7 +246,7 @@ def test_unit_that_does_not_start_is_reported(node: RestoreNode) -> None:
 
 def test_a_kubelet_is_restarted(node: RestoreNode) -> None:
     node.stubs = {"systemctl": "exit 0"}
-    assert node.done("restart_kubelet") == {"active": True}
+    assert node.run_ok("restart_kubelet") == {"active": True}
     node.stubs = {"systemctl": '[ "$1" = restart ]'}
     assert node.run("restart_kubelet").code == "kubelet_not_active"
 

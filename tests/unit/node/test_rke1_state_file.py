@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from builders.api_answers import Answer, api_server
 from builders.node_snapshot import presigned
+from builders.scripted_api import Responder, api_server
 from builders.shell import NodeProgram, ScriptResult, Shell, toolbox
 from holdfast.local.pki import issue_ca
 
@@ -38,7 +38,7 @@ def go_json(value: Any, indent: int | None = None) -> str:
     return text
 
 
-def serving_state(kind: str, cluster_state: dict[str, Any], indent: int | None) -> Answer:
+def serving_state(kind: str, cluster_state: dict[str, Any], indent: int | None) -> Responder:
     """Return a handler that serves the state in a Secret or ConfigMap, as compact or multi-line JSON."""
     text = go_json(cluster_state)
     value = base64.b64encode(text.encode()).decode() if kind == "secrets" else text
@@ -76,7 +76,7 @@ class Host:
             "bundle", self.folder / "step", self.shell, self.path, values, secrets, functions=("rke1/state_file",)
         )
         result = program.run()
-        assert program.left() == set()
+        assert program.remaining_files() == set()
         assert result.exit_code == 0, result
         compressed = self.client.get_object(Bucket=self.bucket, Key="b")["Body"].read()
         plain = subprocess.run(

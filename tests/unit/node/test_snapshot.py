@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from builders.fault_proxy import fault_proxy
-from builders.node_snapshot import REAL_PART_BYTES, SnapshotNode, WaitingUpload
+from builders.node_snapshot import REAL_PART_BYTES, PendingUpload, SnapshotNode
 from builders.real_etcd import RealEtcd
 from builders.shell import Shell
 from builders.waiting import wait_for
@@ -31,8 +31,8 @@ def large(request: pytest.FixtureRequest, tmp_path: Path, large_etcd: RealEtcd) 
 
 
 @pytest.fixture
-def upload(client: Any, bucket: str) -> WaitingUpload:
-    return WaitingUpload(client, bucket)
+def upload(client: Any, bucket: str) -> PendingUpload:
+    return PendingUpload(client, bucket)
 
 
 def decompress(tool: str, stored: bytes) -> bytes:
@@ -40,7 +40,7 @@ def decompress(tool: str, stored: bytes) -> bytes:
 
 
 def test_object_decompresses_to_the_snapshot_and_has_a_valid_seek_table(
-    large: SnapshotNode, upload: WaitingUpload
+    large: SnapshotNode, upload: PendingUpload
 ) -> None:
     member = large.etcd.etcdctl("endpoint", "status")[0]["Status"]["header"]["member_id"]
     program = large.program(upload, member_id=str(member))
@@ -60,11 +60,11 @@ def test_object_decompresses_to_the_snapshot_and_has_a_valid_seek_table(
     assert (table.raw_size, len(table.frames)) == (len(raw), -(-len(raw) // (4 << 20)))
     assert report.member_id == f"{member:x}"
     assert report.warnings == ()
-    assert program.left() == set()
+    assert program.remaining_files() == set()
     assert list(large.data.iterdir()) == []
 
 
-def test_gzip_fallback_stores_the_seek_table_in_an_empty_member(large: SnapshotNode, upload: WaitingUpload) -> None:
+def test_gzip_fallback_stores_the_seek_table_in_an_empty_member(large: SnapshotNode, upload: PendingUpload) -> None:
     result = large.program(upload, without=("zstd",)).run()
     assert result.exit_code == 0, result
     report = SnapshotReport.model_validate(result.report)
@@ -86,7 +86,7 @@ def test_gzip_fallback_stores_the_seek_table_in_an_empty_member(large: SnapshotN
 
 
 def test_parts_are_sent_without_checksums_and_with_a_warning_if_md5_fails(
-    node: SnapshotNode, upload: WaitingUpload
+    node: SnapshotNode, upload: PendingUpload
 ) -> None:
     """In FIPS mode, md5sum exists but refuses to run."""
     result = node.program(upload, stubs={"md5sum": "echo 'md5sum: Operation not permitted' >&2; exit 1"}).run()
@@ -95,7 +95,7 @@ def test_parts_are_sent_without_checksums_and_with_a_warning_if_md5_fails(
     assert hashlib.sha256(upload.complete()).hexdigest() == result.report["object_sha256"]
 
 
-def test_upload_works_without_openssl_and_with_an_older_zstd(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_upload_works_without_openssl_and_with_an_older_zstd(node: SnapshotNode, upload: PendingUpload) -> None:
     old_zstd = 'case "$*" in *single*) echo "Incorrect parameter" >&2; exit 1 ;; esac; exec /usr/bin/zstd "$@"'
     result = node.program(upload, stubs={"zstd": old_zstd, "openssl": "exit 127"}).run()
     assert result.exit_code == 0, result
@@ -113,27 +113,29 @@ def test_upload_works_without_openssl_and_with_an_older_zstd(node: SnapshotNode,
     ],
 )
 def test_proxy_from_the_environment_or_the_environment_file_is_used(
-    node: SnapshotNode, upload: WaitingUpload, s3_url: str, environment: dict[str, str], line: str
+    node: SnapshotNode, upload: PendingUpload, s3_url: str, environment: dict[str, str], line: str
 ) -> None:
     """curl sends the absolute URL to a proxy, so the proxy's log shows that it was used."""
     with fault_proxy(s3_url, []) as proxy:
         file = node.folder / "environment"
         file.write_text(f"PATH=/nowhere\n{line.replace('URL', proxy.url)}\nLANG=C\n")
         variables = {name: value.replace("URL", proxy.url) for name, value in environment.items()}
-        result = node.program(upload, environment=variables, environment_file=str(file), **node.saved()).run()
+        result = node.program(
+            upload, environment=variables, environment_file=str(file), **node.saved_file_values()
+        ).run()
         assert result.exit_code == 0, result
         # A part that took too long on a loaded machine is sent again, to the same URL.
         assert len(set(proxy.requests)) == 1 + result.report["parts"]
         assert all(f" {s3_url}/" in request for request in proxy.requests)
 
 
-def test_host_listed_in_no_proxy_is_reached_directly(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_host_listed_in_no_proxy_is_reached_directly(node: SnapshotNode, upload: PendingUpload) -> None:
     file = node.folder / "environment"
     file.write_text("http_proxy=http://user:pass@127.0.0.1:1\nNO_PROXY=localhost,127.0.0.1\n")
-    assert node.program(upload, environment_file=str(file), **node.saved()).run().exit_code == 0
+    assert node.program(upload, environment_file=str(file), **node.saved_file_values()).run().exit_code == 0
 
 
-def test_unreachable_proxy_is_named_without_its_password(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_unreachable_proxy_is_named_without_its_password(node: SnapshotNode, upload: PendingUpload) -> None:
     proxy = {"http_proxy": "http://user:s3cr3t@127.0.0.1:1/"}
     result = node.program(upload, environment=proxy).run()
     assert result.code == "upload_unreachable"
@@ -142,9 +144,9 @@ def test_unreachable_proxy_is_named_without_its_password(node: SnapshotNode, upl
 
 
 def test_old_leftovers_in_the_data_directory_are_removed_and_recent_ones_kept(
-    node: SnapshotNode, upload: WaitingUpload
+    node: SnapshotNode, upload: PendingUpload
 ) -> None:
-    program = node.program(upload, **node.saved())
+    program = node.program(upload, **node.saved_file_values())
     old, recent, foreign = (node.data / name for name in ("holdfast-a.db.part", "holdfast-b.db", "member.db"))
     for path in (old, recent, foreign):
         path.touch()
@@ -154,7 +156,7 @@ def test_old_leftovers_in_the_data_directory_are_removed_and_recent_ones_kept(
     assert (old.exists(), recent.exists(), foreign.exists()) == (False, True, True)
 
 
-def test_progress_is_reported_in_database_bytes(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_progress_is_reported_in_database_bytes(node: SnapshotNode, upload: PendingUpload) -> None:
     slow_curl = 'case "$*" in *plan*) ;; *) sleep 1 ;; esac; exec /usr/bin/curl "$@"'
     program = node.program(upload, stubs={"curl": slow_curl})
     with program.start() as process:

@@ -14,7 +14,7 @@ import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.messages import mentions
-from builders.node_snapshot import CRICTL, REAL_PART_BYTES, SnapshotNode, WaitingUpload
+from builders.node_snapshot import CRICTL, REAL_PART_BYTES, PendingUpload, SnapshotNode
 from builders.real_etcd import RealEtcd, two_free_ports
 from builders.s3_server import client_of
 from builders.shell import ScriptResult, Shell
@@ -44,8 +44,8 @@ def large(tmp_path: Path, large_etcd: RealEtcd) -> SnapshotNode:
 
 
 @pytest.fixture
-def upload(client: Any, bucket: str) -> WaitingUpload:
-    return WaitingUpload(client, bucket)
+def upload(client: Any, bucket: str) -> PendingUpload:
+    return PendingUpload(client, bucket)
 
 
 def hooked_crictl(before: str = "", after: str = "") -> dict[str, str]:
@@ -66,9 +66,9 @@ def is_clean(node: SnapshotNode, ended: ScriptResult) -> bool:
     return True
 
 
-def via_proxy(url: str, upload: WaitingUpload) -> WaitingUpload:
+def via_proxy(url: str, upload: PendingUpload) -> PendingUpload:
     """Return an upload to the same bucket whose URLs point at a proxy."""
-    return WaitingUpload(client_of(url), upload.bucket)
+    return PendingUpload(client_of(url), upload.bucket)
 
 
 SAVE_FAULTS = [
@@ -100,7 +100,7 @@ SAVE_FAULTS = [
 
 @pytest.mark.parametrize(("how", "script", "code"), SAVE_FAULTS, ids=[case[0] for case in SAVE_FAULTS])
 def test_incomplete_snapshot_is_rejected_and_removed(
-    dash: SnapshotNode, upload: WaitingUpload, how: str, script: dict[str, str], code: str
+    dash: SnapshotNode, upload: PendingUpload, how: str, script: dict[str, str], code: str
 ) -> None:
     result = dash.program(upload, stubs=hooked_crictl(**script)).run()
     assert result.code == code, result
@@ -108,7 +108,7 @@ def test_incomplete_snapshot_is_rejected_and_removed(
 
 
 def test_tool_error_with_special_characters_is_reported_as_valid_json(
-    node: SnapshotNode, upload: WaitingUpload
+    node: SnapshotNode, upload: PendingUpload
 ) -> None:
     script = (
         r"""printf 'more of it\nError: "quoted" back\\slash \001 caf\303\251\nFATA[0001] exit code 1\n' >&2; exit 3"""
@@ -119,7 +119,7 @@ def test_tool_error_with_special_characters_is_reported_as_valid_json(
     assert "more of it" in result.stderr
 
 
-def test_missing_etcd_container_is_reported(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_missing_etcd_container_is_reported(dash: SnapshotNode, upload: PendingUpload) -> None:
     result = dash.program(upload, etcd_name="etcd-other", stubs={"crictl": "exit 0"}).run()
     assert result.code == "node_etcd_not_running"
 
@@ -149,33 +149,33 @@ esac"""
     ],
     ids=["docker", "ctr", "a crictl that cannot exec"],
 )
-def test_other_runtime_clients_work_too(node: SnapshotNode, upload: WaitingUpload, stubs: dict[str, str]) -> None:
+def test_other_runtime_clients_work_too(node: SnapshotNode, upload: PendingUpload, stubs: dict[str, str]) -> None:
     member = node.etcd.etcdctl("endpoint", "status")[0]["Status"]["header"]["member_id"]
     result = node.program(upload, stubs=stubs, member_id=str(member)).run()
     assert result.exit_code == 0, result
 
 
-def test_container_that_cannot_run_etcdctl_is_reported(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_container_that_cannot_run_etcdctl_is_reported(dash: SnapshotNode, upload: PendingUpload) -> None:
     crictl = """[ "$1" = ps ] && echo 77 || { echo 'exec: "etcdctl": not found in $PATH' >&2; exit 1; }"""
     result = dash.program(upload, stubs={"crictl": crictl}).run()
     assert result.code == "node_tool_failed"
     assert 'crictl: exec: "etcdctl": not found in $PATH' in result.report["message"]
 
 
-def test_a_member_that_moved_is_not_backed_up(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_a_member_that_moved_is_not_backed_up(node: SnapshotNode, upload: PendingUpload) -> None:
     member = node.etcd.etcdctl("endpoint", "status")[0]["Status"]["header"]["member_id"]
     result = node.program(upload, member_id="18446744073709551615").run()
     assert result.code == "etcd_member_moved"
     assert mentions(result.report["message"], f"{member:x}", "plan", "ffffffffffffffff")
 
 
-def test_low_disk_space_is_reported_before_etcd_is_contacted(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_low_disk_space_is_reported_before_etcd_is_contacted(node: SnapshotNode, upload: PendingUpload) -> None:
     result = node.program(upload, expected_bytes=str(1 << 60), stubs={"crictl": "exit 9"}).run()
     assert result.code == "node_disk_short"
     assert is_clean(node, result)
 
 
-def test_separate_etcd_disk_is_also_checked_for_space(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_separate_etcd_disk_is_also_checked_for_space(dash: SnapshotNode, upload: PendingUpload) -> None:
     df = f"""case "$2" in
 {dash.data}) printf 'Filesystem 1024-blocks Used Available Capacity Mounted\\n/dev/b 1 1 100 1%% /b\\n' ;;
 *) printf 'Filesystem 1024-blocks Used Available Capacity Mounted\\n/dev/a 1 1 99999999 1%% /a\\n' ;;
@@ -186,7 +186,7 @@ esac"""
 
 
 @pytest.mark.parametrize("tool", ["zstd", "tail", "mv"])
-def test_disk_filling_up_during_the_snapshot_is_reported(large: SnapshotNode, upload: WaitingUpload, tool: str) -> None:
+def test_disk_filling_up_during_the_snapshot_is_reported(large: SnapshotNode, upload: PendingUpload, tool: str) -> None:
     """Tools that are called repeatedly fail from the third call on."""
     real = f'exec $(PATH=/usr/bin:/bin command -v {tool}) "$@"'
     stub = f"""case {tool}:"$*" in mv:*snapshot.db) ;; *)
@@ -199,7 +199,7 @@ exit 1"""
     assert is_clean(large, result)
 
 
-def test_file_size_limit_is_reported_as_a_full_disk(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_file_size_limit_is_reported_as_a_full_disk(node: SnapshotNode, upload: PendingUpload) -> None:
     result = node.program(upload).run("/bin/sh", "-c", 'ulimit -f 400; exec "$@"', "limited")
     assert result.code == "node_disk_full", result
     assert is_clean(node, result)
@@ -220,7 +220,7 @@ def test_file_size_limit_is_reported_as_a_full_disk(node: SnapshotNode, upload: 
     ids=lambda value: value if isinstance(value, str) else value.act,
 )
 def test_each_store_error_has_its_own_code(
-    dash: SnapshotNode, upload: WaitingUpload, s3_url: str, fault: HttpFault, code: str
+    dash: SnapshotNode, upload: PendingUpload, s3_url: str, fault: HttpFault, code: str
 ) -> None:
     with fault_proxy(s3_url, [fault]) as proxy:
         result = dash.program(via_proxy(proxy.url, upload)).run()
@@ -230,7 +230,7 @@ def test_each_store_error_has_its_own_code(
     assert is_clean(dash, result)
 
 
-def test_transient_failures_are_retried(node: SnapshotNode, upload: WaitingUpload, s3_url: str) -> None:
+def test_transient_failures_are_retried(node: SnapshotNode, upload: PendingUpload, s3_url: str) -> None:
     faults = [
         HttpFault("PUT", "partNumber=1", "answer", 2, 503, "SlowDown"),
         HttpFault("PUT", "partNumber=2", "reset", 1),
@@ -242,11 +242,11 @@ def test_transient_failures_are_retried(node: SnapshotNode, upload: WaitingUploa
         proxied = via_proxy(proxy.url, upload)
         result = node.program(proxied).run()
         assert result.exit_code == 0, result
-        assert [fault.met for fault in faults] == [2, 1, 1, 1, 1]
+        assert [fault.hits for fault in faults] == [2, 1, 1, 1, 1]
         assert len(proxied.complete()) == result.report["size"]
 
 
-def test_unreachable_store_is_named_without_its_signed_urls(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_unreachable_store_is_named_without_its_signed_urls(node: SnapshotNode, upload: PendingUpload) -> None:
     port, _ = two_free_ports()
     upload.lines = [f"http://127.0.0.1:{port}/b/k?X-Amz-Signature=0123abcd"] * 6
     result = node.program(upload).run()
@@ -256,7 +256,7 @@ def test_unreachable_store_is_named_without_its_signed_urls(node: SnapshotNode, 
     assert is_clean(node, result)
 
 
-def test_expired_url_is_reported(dash: SnapshotNode, upload: WaitingUpload, s3_url: str) -> None:
+def test_expired_url_is_reported(dash: SnapshotNode, upload: PendingUpload, s3_url: str) -> None:
     class Expired(HttpFault):
         """S3 uses the generic code AccessDenied here. Only the message says that the URL expired."""
 
@@ -272,14 +272,14 @@ def test_expired_url_is_reported(dash: SnapshotNode, upload: WaitingUpload, s3_u
         assert dash.program(via_proxy(proxy.url, upload)).run().code == "upload_url_expired"
 
 
-def test_server_without_tls_is_not_trusted(dash: SnapshotNode, upload: WaitingUpload, s3_url: str) -> None:
+def test_server_without_tls_is_not_trusted(dash: SnapshotNode, upload: PendingUpload, s3_url: str) -> None:
     """curl exits with 35 if the server does not speak TLS at all."""
     upload.lines = [line.replace("http://", "https://") for line in upload.lines]
     result = dash.program(upload).run()
     assert result.code == "upload_untrusted"
 
 
-def test_certificate_from_an_unknown_authority_is_not_trusted(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_certificate_from_an_unknown_authority_is_not_trusted(dash: SnapshotNode, upload: PendingUpload) -> None:
     """The request is not retried, because the certificate will not change."""
     identity = issue_ca().issue_client()
     chain = dash.folder / "chain.pem"
@@ -301,13 +301,13 @@ def test_certificate_from_an_unknown_authority_is_not_trusted(dash: SnapshotNode
 
 
 def test_upload_fails_if_there_are_more_parts_than_urls(dash: SnapshotNode, client: Any, bucket: str) -> None:
-    result = dash.program(WaitingUpload(client, bucket, count=1)).run()
+    result = dash.program(PendingUpload(client, bucket, count=1)).run()
     assert result.code == "upload_too_large"
     assert is_clean(dash, result)
 
 
 @pytest.mark.parametrize("lines", [[], ["ftp://host/x"], ['http://host/x" -o "/etc/passwd']])
-def test_url_list_without_valid_urls_is_rejected(dash: SnapshotNode, upload: WaitingUpload, lines: list[str]) -> None:
+def test_url_list_without_valid_urls_is_rejected(dash: SnapshotNode, upload: PendingUpload, lines: list[str]) -> None:
     upload.lines = lines * 6
     assert dash.program(upload).run().code == "upload_plan_invalid"
 
@@ -326,7 +326,7 @@ def test_tampered_url_list_is_rejected_before_any_upload(
     dash: SnapshotNode, bucket: str, s3_url: str, name: str
 ) -> None:
     with fault_proxy(s3_url) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), bucket)
+        upload = PendingUpload(client_of(proxy.url), bucket)
         upload.lines = [FOREIGN_URLS[name].format(store=proxy.url, bucket=bucket)] * 6
         result = dash.program(upload, only_below=f"{proxy.url}/{bucket}/c/").run()
         sent = [request for request in proxy.requests if request.startswith("PUT") and "upload.txt" not in request]
@@ -335,13 +335,13 @@ def test_tampered_url_list_is_rejected_before_any_upload(
     assert sent == []
 
 
-def test_urls_below_the_cluster_prefix_are_accepted(dash: SnapshotNode, upload: WaitingUpload, bucket: str) -> None:
+def test_urls_below_the_cluster_prefix_are_accepted(dash: SnapshotNode, upload: PendingUpload, bucket: str) -> None:
     prefix = upload.lines[0].partition("/c/b/")[0] + "/c/"
     assert dash.program(upload, only_below=prefix).run().exit_code == 0
     assert upload.complete()
 
 
-def test_a_curl_that_refuses_an_option_is_too_old(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_a_curl_that_refuses_an_option_is_too_old(dash: SnapshotNode, upload: PendingUpload) -> None:
     stub = 'echo "curl: option --globoff: is unknown" >&2; exit 2'
     assert dash.program(upload, stubs={"curl": stub}).run().code == "node_curl_too_old"
 
@@ -365,14 +365,14 @@ exec {curl} "$@" <"${{0%/*}}/configuration"
 """
 
 
-def test_curl_from_2013_works(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_curl_from_2013_works(dash: SnapshotNode, upload: PendingUpload) -> None:
     real = subprocess.run(["which", "curl"], capture_output=True, text=True, check=True).stdout.strip()
     stub = OLD_CURL.replace('configuration"', 'configuration.$PPID"').format(curl=real)
     result = dash.program(upload, stubs={"curl": stub}).run()
     assert result.exit_code == 0, result
 
 
-def test_signal_during_the_upload_leaves_no_files(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_signal_during_the_upload_leaves_no_files(node: SnapshotNode, upload: PendingUpload) -> None:
     program = node.program(
         upload, stubs={"curl": 'case "$*" in *plan*) exec /usr/bin/curl "$@" ;; esac; exec sleep 60'}
     )
@@ -385,7 +385,7 @@ def test_signal_during_the_upload_leaves_no_files(node: SnapshotNode, upload: Wa
     assert is_clean(node, result)
 
 
-def test_signal_stops_the_container_process_and_removes_its_file(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_signal_stops_the_container_process_and_removes_its_file(node: SnapshotNode, upload: PendingUpload) -> None:
     """A process in a container is not our child, so signals to the session do not reach it."""
     script = """
 : >"$last.part"
@@ -404,7 +404,7 @@ wait"""
     wait_for(lambda: not proc_dir.exists(), "the process in the container to exit")
 
 
-def test_files_left_after_sigkill_are_registered_for_cleanup(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_files_left_after_sigkill_are_registered_for_cleanup(dash: SnapshotNode, upload: PendingUpload) -> None:
     program = dash.program(upload, stubs=hooked_crictl(before=': >"$last.part"; sleep 60'))
     with program.start() as process:
         (part,) = wait_for(lambda: list(dash.data.iterdir()), "the file in the container")
@@ -414,7 +414,7 @@ def test_files_left_after_sigkill_are_registered_for_cleanup(dash: SnapshotNode,
     assert registered == [str(part).removesuffix(".part"), str(part)]
 
 
-def test_snapshot_saved_by_another_program_is_uploaded_and_removed(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_snapshot_saved_by_another_program_is_uploaded_and_removed(node: SnapshotNode, upload: PendingUpload) -> None:
     saved = node.etcd.snapshot(node.folder / "saved.db")
     raw = saved.read_bytes()
     result = node.program(upload, how="file", file=str(saved), stubs={"crictl": "exit 9"}).run()
@@ -423,7 +423,7 @@ def test_snapshot_saved_by_another_program_is_uploaded_and_removed(node: Snapsho
     assert (result.report["sha256"], result.report["member_id"]) == (raw[-32:].hex(), "")
 
 
-def test_a_file_that_cannot_be_sent_is_removed_too(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_a_file_that_cannot_be_sent_is_removed_too(dash: SnapshotNode, upload: PendingUpload) -> None:
     saved = dash.etcd.snapshot(dash.folder / "saved.db")
     assert (
         dash.program(upload, how="file", file=str(saved), expected_bytes=str(1 << 60)).run().code == "node_disk_short"
@@ -431,7 +431,7 @@ def test_a_file_that_cannot_be_sent_is_removed_too(dash: SnapshotNode, upload: W
     assert not saved.exists()
 
 
-def test_host_etcdctl_runs_without_conflicting_environment_variables(node: SnapshotNode, upload: WaitingUpload) -> None:
+def test_host_etcdctl_runs_without_conflicting_environment_variables(node: SnapshotNode, upload: PendingUpload) -> None:
     stub = f'exec {ETCDCTL} "$@"'
     program = node.program(
         upload,
@@ -441,10 +441,10 @@ def test_host_etcdctl_runs_without_conflicting_environment_variables(node: Snaps
     )
     result = program.run()
     assert result.exit_code == 0, result
-    assert program.left() == set()
+    assert program.remaining_files() == set()
 
 
-def test_signed_urls_are_not_visible_in_any_process(dash: SnapshotNode, upload: WaitingUpload) -> None:
+def test_signed_urls_are_not_visible_in_any_process(dash: SnapshotNode, upload: PendingUpload) -> None:
     """The curl stub searches the arguments of every process, and its own environment, for a signature."""
     stub = """grep -la X-Amz-Signature /proc/[0-9]*/cmdline /proc/self/environ 2>/dev/null >>"${0%/*}/seen"
 echo called >>"${0%/*}/calls"

@@ -6,8 +6,14 @@ from typing import Any
 import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
-from builders.node_snapshot import SnapshotNode, WaitingUpload, list_requests, saving_until, wait_for_list_refresh
-from builders.proc import seen_in_processes
+from builders.node_snapshot import (
+    PendingUpload,
+    SnapshotNode,
+    blocking_crictl,
+    count_list_requests,
+    wait_for_list_refresh,
+)
+from builders.proc import scan_processes
 from builders.real_etcd import RealEtcd, two_free_ports
 from builders.s3_server import client_of
 from builders.waiting import wait_for
@@ -33,10 +39,10 @@ def test_urls_that_expire_during_the_snapshot_are_replaced_from_the_renewed_list
 ) -> None:
     release = tmp_path / "go"
     with fault_proxy(s3_url) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), bucket)
+        upload = PendingUpload(client_of(proxy.url), bucket)
         valid, upload.lines = upload.lines, [*expired_urls(upload.count), upload.renewal()]
-        with node.program(upload, stubs=saving_until(release)).start() as process:
-            wait_for(lambda: list_requests(proxy) >= 1, "the first poll of the list")
+        with node.program(upload, stubs=blocking_crictl(release)).start() as process:
+            wait_for(lambda: count_list_requests(proxy) >= 1, "the first poll of the list")
             upload.lines = [*valid, upload.renewal()]
             upload.plan_url()
             wait_for_list_refresh(proxy)
@@ -60,10 +66,10 @@ def test_invalid_renewed_list_is_ignored(
 ) -> None:
     release = tmp_path / "go"
     with fault_proxy(s3_url) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), bucket)
+        upload = PendingUpload(client_of(proxy.url), bucket)
         upload.lines = [*upload.lines, upload.renewal()]
-        with dash.program(upload, stubs=saving_until(release)).start() as process:
-            wait_for(lambda: list_requests(proxy) >= 1, "the first poll of the list")
+        with dash.program(upload, stubs=blocking_crictl(release)).start() as process:
+            wait_for(lambda: count_list_requests(proxy) >= 1, "the first poll of the list")
             upload.lines = INVALID_LISTS[name]
             upload.plan_url()
             wait_for_list_refresh(proxy)
@@ -83,10 +89,10 @@ def test_failure_to_renew_the_list_does_not_stop_the_upload(
 ) -> None:
     release = tmp_path / "go"
     with fault_proxy(s3_url, [fault]) as proxy:
-        upload = WaitingUpload(client_of(proxy.url), bucket)
+        upload = PendingUpload(client_of(proxy.url), bucket)
         upload.lines = [*upload.lines, f"{upload.renewal()}&again=1"]
-        with dash.program(upload, stubs=saving_until(release)).start() as process:
-            wait_for(lambda: fault.met >= 2, "two failed polls of the list")
+        with dash.program(upload, stubs=blocking_crictl(release)).start() as process:
+            wait_for(lambda: fault.hits >= 2, "two failed polls of the list")
             release.touch()
             stdout, stderr = process.communicate(timeout=60)
         assert process.returncode == 0, stdout + stderr
@@ -97,13 +103,13 @@ def processes_in(folder: Path) -> list[Path]:
         cwd = (process / "cwd").readlink()
         return cwd if cwd.is_relative_to(folder) else None
 
-    return seen_in_processes(cwd_in_folder)
+    return scan_processes(cwd_in_folder)
 
 
 def test_polling_stops_after_the_upload(node: SnapshotNode, client: Any, bucket: str) -> None:
-    upload = WaitingUpload(client, bucket)
+    upload = PendingUpload(client, bucket)
     upload.lines = [*upload.lines, upload.renewal()]
     program = node.program(upload, renew_pause_s="50")
     assert program.run().exit_code == 0
     wait_for(lambda: not processes_in(program.folder), "no process left in the step's folder")
-    assert program.left() == set()
+    assert program.remaining_files() == set()

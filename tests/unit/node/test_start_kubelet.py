@@ -31,7 +31,7 @@ def start_kubelet(node: RestoreNode, flags: str = "", **files: str) -> dict[str,
     (folder / "kubeadm-flags.env").write_text(f'KUBELET_KUBEADM_ARGS="{flags}"\n')
     for name, text in files.items():
         (folder / f"{name.replace('_', '-')}.yaml").write_text(text)
-    return node.done("start_kubelet", boot_units="kubelet\ncontainerd", kubelet_dir=str(folder))
+    return node.run_ok("start_kubelet", boot_units="kubelet\ncontainerd", kubelet_dir=str(folder))
 
 
 def test_kubelet_and_the_original_runtime_are_enabled_at_boot(node: RestoreNode) -> None:

@@ -24,7 +24,7 @@ KMS = {"kind": "kms", "key": "a-key", "secrets_key": "the-key-for-secrets"}
 # Simulates a bucket policy that requires the KMS key for secrets.
 REQUIRE_KMS_KEY = HttpFault(
     "PUT", "", "answer", times=99, status=403, code="AccessDenied",
-    unless=("x-amz-server-side-encryption-aws-kms-key-id", "the-key-for-secrets"),
+    exempt_header=("x-amz-server-side-encryption-aws-kms-key-id", "the-key-for-secrets"),
 )  # fmt: skip
 
 
@@ -63,7 +63,7 @@ def send_bundle(
     tools = toolbox(folder / "bin", shell)
     program = NodeProgram("bundle", folder / "step", shell, tools, values, secrets, environment)
     result = program.run()
-    assert program.left() == set()
+    assert program.remaining_files() == set()
     return result
 
 
@@ -113,7 +113,7 @@ def test_store_proxy_overrides_the_node_proxy(store: PrivateStore, proxy: Connec
     grants = store.grants(proxy=proxy.url)
     result = send_bundle(tmp_path, grants, grants.url_use("bundle"), https_proxy="http://127.0.0.1:1")
     assert result.exit_code == 0, result
-    assert set(proxy.asked) == {store.proxy.url.removeprefix("https://")}
+    assert set(proxy.targets) == {store.proxy.url.removeprefix("https://")}
 
 
 @pytest.mark.parametrize("shell", ["dash", "busybox"])
@@ -130,6 +130,6 @@ def test_restore_download_uses_the_same_ca_and_proxy(
     url = {"snapshot_url": grants.read_url("snapshot", expires_s=60).get_secret_value()}
     values = {"sha256": raw[-32:].hex(), "raw_size": str(len(raw)), "compression": "zstd"}
     assert node.run("fetch", url, **values).code == "download_untrusted"
-    assert node.done("fetch", url, **values, **script_variables(grants.url_use("snapshot"))) == {"bytes": len(raw)}
+    assert node.run_ok("fetch", url, **values, **script_variables(grants.url_use("snapshot"))) == {"bytes": len(raw)}
     assert (node.keep / "snapshot.db").read_bytes() == raw
-    assert proxy.asked
+    assert proxy.targets

@@ -26,13 +26,13 @@ def post(site: Receiver, **webhook: str) -> None:
 
 def test_message_arrives_unchanged(site: Receiver) -> None:
     post(site)
-    ((path, headers, body),) = site.heard
+    ((path, headers, body),) = site.requests
     assert (path, body, headers["X-Own"]) == (PATH, b'{"a": 1}', "yes")
 
 
 @pytest.mark.parametrize("status", [200, 201, 202, 204])
 def test_any_2xx_status_is_a_success(site: Receiver, status: int) -> None:
-    site.answers = [status]
+    site.statuses = [status]
     post(site)
 
 
@@ -50,7 +50,7 @@ def test_any_2xx_status_is_a_success(site: Receiver, status: int) -> None:
 def test_status_determines_the_error_family(
     site: Receiver, status: int, family: type[HoldfastError], code: str
 ) -> None:
-    site.answers = [status]
+    site.statuses = [status]
     with pytest.raises(family, match=f"127.0.0.1 .*{status}") as caught:
         post(site)
     assert caught.value.code == code
@@ -67,25 +67,25 @@ def test_non_http_response_does_not_leak_the_url(site: Receiver) -> None:
 @pytest.mark.parametrize("status", [301, 302, 307, 308])
 def test_a_redirect_is_never_followed(site: Receiver, status: int) -> None:
     with receiver() as elsewhere:
-        site.answers, site.location = [status], f"https://127.0.0.1:{elsewhere.port}/"
+        site.statuses, site.location = [status], f"https://127.0.0.1:{elsewhere.port}/"
         with pytest.raises(PermanentError, match="webhook_refused"):
             post(site)
-        assert elsewhere.heard == []
-    assert len(site.heard) == 1
+        assert elsewhere.requests == []
+    assert len(site.requests) == 1
 
 
 def test_certificate_from_another_ca_is_not_trusted(site: Receiver) -> None:
     with pytest.raises(PermanentError, match="webhook_tls") as caught:
         post(site, ca=issue_ca().certificate)
     assert "ca field" in caught.value.hint
-    assert site.heard == []
+    assert site.requests == []
 
 
 def test_certificate_for_another_name_is_not_trusted() -> None:
     with receiver("127.0.0.2") as other:
         with pytest.raises(PermanentError, match="webhook_tls"):
             post(other, host="127.0.0.2")
-        assert other.heard == []
+        assert other.requests == []
 
 
 def test_silent_receiver_times_out(site: Receiver) -> None:
@@ -105,7 +105,7 @@ def test_refused_connection_is_transient(site: Receiver) -> None:
 @pytest.mark.parametrize("failure", ["refuses", "redirects", "untrusted", "away", "breaks off"])
 def test_the_url_is_in_no_error(site: Receiver, failure: str) -> None:
     webhook = site.webhook(ca=issue_ca().certificate) if failure == "untrusted" else site.webhook()
-    site.answers = {"refuses": [403], "redirects": [302], "breaks off": [999]}.get(failure, [])
+    site.statuses = {"refuses": [403], "redirects": [302], "breaks off": [999]}.get(failure, [])
     if failure == "away":
         site.port = 1
         webhook = site.webhook()

@@ -53,27 +53,27 @@ AUTHORITY = issue("an older authority")
 
 
 def test_certificate_is_accepted_if_the_secret_names_the_ca() -> None:
-    with receiver(own=issue("receiver", AUTHORITY)) as site:
+    with receiver(key_pair=issue("receiver", AUTHORITY)) as site:
         HttpsWebhookSender(timeout_s=5).post(site.webhook(ca=AUTHORITY.certificate), b"{}", {})
-    assert len(site.heard) == 1
+    assert len(site.requests) == 1
 
 
 @pytest.mark.parametrize("wrong", ["another authority", "another address"])
 def test_wrong_ca_or_address_is_still_rejected(wrong: str) -> None:
     address = "127.0.0.2" if wrong == "another address" else "127.0.0.1"
     ca = issue_ca().certificate if wrong == "another authority" else AUTHORITY.certificate
-    with receiver(own=issue("receiver", AUTHORITY, address=address)) as site:
+    with receiver(key_pair=issue("receiver", AUTHORITY, address=address)) as site:
         webhook = site.webhook(ca=ca)
         with pytest.raises(PermanentError, match="webhook_tls"):
             HttpsWebhookSender(timeout_s=5).post(webhook, b"{}", {})
-    assert site.heard == []
+    assert site.requests == []
 
 
 def test_kubernetes_transport_accepts_such_a_ca_too() -> None:
     """Verify the same certificate with the Kubernetes transport's TLS context."""
     access = KubernetesAccess(server="https://127.0.0.1", ca=SecretStr(AUTHORITY.certificate), token=SecretStr("t"))
     with (
-        receiver(own=issue("receiver", AUTHORITY)) as site,
+        receiver(key_pair=issue("receiver", AUTHORITY)) as site,
         socket.create_connection(("127.0.0.1", site.port), timeout=5) as plain,
         tls_context(access).wrap_socket(plain, server_hostname="127.0.0.1") as secured,
     ):

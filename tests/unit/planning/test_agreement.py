@@ -12,10 +12,10 @@ from builders.restore_shapes import (
     Shape,
     backup,
     facts,
+    observed_cluster,
     one_down,
     replacement,
     request,
-    seen,
     spec,
     survey,
 )
@@ -190,4 +190,4 @@ def test_plan_uses_only_existing_checks() -> None:
     restore_plan = plan(bumps=True)
     names = {name for step in restore_plan.steps for name in step.agree}
     assert names == {"same-members", "same-hash", "same-counts", "one-leader"}
-    assert seen(SHAPE).etcd is None
+    assert observed_cluster(SHAPE).etcd is None

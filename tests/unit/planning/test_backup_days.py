@@ -86,5 +86,5 @@ def test_day_without_a_due_backup_is_not_a_gap(schedule: dict[str, Any], shown: 
 
 def test_daily_rate_that_drifts_past_midnight_leaves_no_gap() -> None:
     begin = datetime(2026, 2, 6, 23, 40, tzinfo=UTC)
-    drifting = every(timedelta(days=1, minutes=10), 9, begin=begin)
+    drifting = every(timedelta(days=1, minutes=10), 9, start=begin)
     assert "-" not in days(drifting, rate="1 day")

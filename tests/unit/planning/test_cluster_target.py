@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from builders.doubled_nodes import nodes_spec
+from builders.fake_nodes import nodes_spec
 from builders.specs import cluster_spec
 from holdfast.models.cluster import ClusterSpec
 from holdfast.planning.installation.cluster_target import same_target

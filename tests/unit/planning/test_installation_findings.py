@@ -161,14 +161,14 @@ def test_buckets_are_compared_with_the_template() -> None:
 
 
 def test_unreachable_service_is_reported_with_a_fix() -> None:
-    (closed,) = findings_for(network=network(way_out="", endpoints=endpoints("kms", "ssm", "sts")))[:1]
+    (closed,) = findings_for(network=network(default_route="", endpoints=endpoints("kms", "ssm", "sts")))[:1]
     assert (closed.level, closed.code) == ("refuse", "service_unreachable")
     assert closed.text.endswith("cannot reach KMS")
     assert mentions(closed.hint, "NAT gateway", "endpoints", "private DNS", "for kms.")
 
 
 def test_systems_manager_and_sts_are_required_only_if_a_cluster_uses_them() -> None:
-    closed = network(way_out="", endpoints=endpoints("ssm", "sts"))
+    closed = network(default_route="", endpoints=endpoints("ssm", "sts"))
     assert codes(network=closed) == [("info", "service_unreachable")]
     by_ssm = {"kind": "ssm", "nodes": [{"name": "a", "instance": "i-0123456789abcdef0"}]}
     role = {"arn": "arn:aws:iam::123456789012:role/a"}
@@ -186,7 +186,7 @@ def test_systems_manager_and_sts_are_required_only_if_a_cluster_uses_them() -> N
 
 
 def test_step_functions_is_required_only_with_store_in_vpc() -> None:
-    closed = network(way_out="", endpoints=endpoints("states"))
+    closed = network(default_route="", endpoints=endpoints("states"))
     assert codes(network=closed) == []
     with_store = stack_state(parameters={"StoreInVpc": "yes"})
     (reported,) = findings_for(network=closed, stack=with_store)
@@ -194,7 +194,7 @@ def test_step_functions_is_required_only_with_store_in_vpc() -> None:
 
 
 def test_lambda_is_required_only_with_store_in_vpc_and_the_http_api() -> None:
-    closed = network(way_out="", endpoints=endpoints("lambda"))
+    closed = network(default_route="", endpoints=endpoints("lambda"))
     assert codes(network=closed, stack=stack_state(parameters={"StoreInVpc": "yes"})) == []
     (reported,) = findings_for(network=closed, stack=stack_state(parameters={"StoreInVpc": "yes", "HttpApi": "yes"}))
     assert (reported.level, reported.text.endswith("cannot reach Lambda")) == ("refuse", True)

@@ -13,16 +13,16 @@ def unreachable(vpc: Network) -> dict[str, str]:
 
 @pytest.mark.parametrize("default_route", ["nat-1", "tgw-1", "eni-1", "vgw-1"])
 def test_a_default_route_leads_to_all_services(default_route: str) -> None:
-    assert unreachable(network(way_out=default_route)) == {}
+    assert unreachable(network(default_route=default_route)) == {}
 
 
 @pytest.mark.parametrize("default_route", ["", "igw-1"])
 def test_internet_gateway_does_not_help_a_function(default_route: str) -> None:
-    assert unreachable(network(way_out=default_route)) == dict.fromkeys(SERVICES, "missing")
+    assert unreachable(network(default_route=default_route)) == dict.fromkeys(SERVICES, "missing")
 
 
 def test_endpoints_replace_a_default_route() -> None:
-    assert unreachable(network(way_out="", endpoints=endpoints())) == {}
+    assert unreachable(network(default_route="", endpoints=endpoints())) == {}
 
 
 def test_endpoint_must_be_available_and_have_private_dns_or_a_route() -> None:
@@ -31,7 +31,7 @@ def test_endpoint_must_be_available_and_have_private_dns_or_a_route() -> None:
         VpcEndpoint(service="s3", gateway=True, route_tables=("rtb-other",)),
         VpcEndpoint(service="sns", gateway=False, available=False),
     )
-    assert unreachable(network(way_out="", endpoints=(*endpoints("kms", "s3", "sns"), *broken))) == {
+    assert unreachable(network(default_route="", endpoints=(*endpoints("kms", "s3", "sns"), *broken))) == {
         "kms": "no private DNS",
         "s3": "not routed",
         "sns": "missing",

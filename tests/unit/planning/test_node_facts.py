@@ -3,7 +3,7 @@
 import pytest
 
 from builders.etcd_facts import failure, member, status
-from builders.node_facts import GIB, node_etcd, survey, without
+from builders.node_facts import GIB, node_etcd, survey, tools_without
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm
 from holdfast.planning.backups.node_requirements import why_unusable
@@ -51,10 +51,10 @@ def test_unusable_nodes_are_returned_with_the_reason() -> None:
     surveys = (
         survey(1),
         survey(2, work_free=GIB),
-        survey(3, tools=without("curl")),
+        survey(3, tools=tools_without("curl")),
         survey(4, data_on_work_disk=False, data_free=GIB // 2),
         survey(5, root=False),
-        survey(6, tools=without("crictl")),
+        survey(6, tools=tools_without("crictl")),
         survey(7, etcd=None),
     )
     reasons = unusable_nodes(surveys, GIB, why_unusable)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from builders.object_restores import stored
+from builders.object_restores import stored_object
 from builders.stored_objects import api_objects, live_objects
 from holdfast.local.machines.apiserver.objects import merge_patch
 from holdfast.models.object_restore import ObjectRequest
@@ -49,16 +49,16 @@ _APPLIED = json.dumps({"spec": {"ports": [{"port": 80, "nodePort": 30080}]}})
 )
 def test_a_service_keeps_only_the_ports_that_a_user_chose(metadata: dict[str, Any]) -> None:
     spec = {"clusterIP": "192.0.2.1", "ports": [{"port": 80, "nodePort": 30080}, {"port": 81, "nodePort": 31234}]}
-    cleaned = manifest_of(stored("v1", "Service", "web", spec=spec, metadata=metadata))
+    cleaned = manifest_of(stored_object("v1", "Service", "web", spec=spec, metadata=metadata))
     assert cleaned["spec"] == {"ports": [{"port": 80, "nodePort": 30080}, {"port": 81}]}
-    assert manifest_of(stored("shop.example/v1", "Service", "web", spec=spec))["spec"] == spec
+    assert manifest_of(stored_object("shop.example/v1", "Service", "web", spec=spec))["spec"] == spec
 
 
 def test_conversions_keep_the_meaning() -> None:
     spec = {"backend": {"serviceName": "web", "servicePort": "http"}}
-    ingress = convert(stored("networking.k8s.io/v1beta1", "Ingress", "web", spec=spec), "networking.k8s.io/v1")
+    ingress = convert(stored_object("networking.k8s.io/v1beta1", "Ingress", "web", spec=spec), "networking.k8s.io/v1")
     assert ingress["spec"] == {"defaultBackend": {"service": {"name": "web", "port": {"name": "http"}}}}
-    budget = stored("policy/v1beta1", "PodDisruptionBudget", "none", spec={"selector": {}})
+    budget = stored_object("policy/v1beta1", "PodDisruptionBudget", "none", spec={"selector": {}})
     assert convert(budget, "policy/v1")["spec"] == {}
 
 
@@ -73,7 +73,7 @@ def test_a_patch_turns_any_object_into_any_other_of_its_kind() -> None:
 
 def test_an_edit_after_the_plan_is_noticed_and_a_status_update_is_not() -> None:
     def version(**metadata: Any) -> str:
-        return version_of(stored("apps/v1", "Deployment", "web", metadata={"generation": 1} | metadata))
+        return version_of(stored_object("apps/v1", "Deployment", "web", metadata={"generation": 1} | metadata))
 
     assert version(resourceVersion="2") == version()
     assert version() not in (version(generation=2), version(labels={"a": "b"}), version(uid="another"))

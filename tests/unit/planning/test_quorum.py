@@ -5,7 +5,18 @@ from dataclasses import replace
 import pytest
 
 from builders.etcd_facts import etcd_facts, member, status
-from builders.restore_shapes import KUBEADM, NOW, VERSION, Shape, facts, one_down, replacement, seen, spec, survey
+from builders.restore_shapes import (
+    KUBEADM,
+    NOW,
+    VERSION,
+    Shape,
+    facts,
+    observed_cluster,
+    one_down,
+    replacement,
+    spec,
+    survey,
+)
 from holdfast.errors import RefusedError
 from holdfast.models.etcd import Alarm, EtcdFacts
 from holdfast.planning.restores.observed_cluster import ObservedCluster
@@ -49,7 +60,7 @@ def test_health_is_judged_by_all_member_nodes_if_the_member_list_is_unavailable(
 ) -> None:
     """Right after a loss of quorum, the last member still reports a leader."""
     etcd = etcd_facts(*map(status, responding), members=())
-    observed = replace(seen(Shape(members=3)), etcd=etcd, members=())
+    observed = replace(observed_cluster(Shape(members=3)), etcd=etcd, members=())
     assert [finding.code for finding in check_cluster_health(observed)] == (["cluster_healthy"] if refused else [])
 
 
@@ -65,7 +76,7 @@ def cluster(members: int, *down: int) -> tuple[Shape, ObservedCluster]:
         *(status(number, leader=alive[0], version=VERSION) for number in alive),
         members=tuple(member(number) for number in range(1, members + 1)),
     )
-    return shape, seen(shape, etcd=etcd, nodes={f"a{number}": f"n{number}" for number in alive})
+    return shape, observed_cluster(shape, etcd=etcd, nodes={f"a{number}": f"n{number}" for number in alive})
 
 
 @pytest.mark.parametrize(
@@ -85,7 +96,7 @@ def cluster(members: int, *down: int) -> tuple[Shape, ObservedCluster]:
 def test_a_replacement_needs_a_quorum_before_and_after(members: int, down: tuple[int, ...], *, allowed: bool) -> None:
     if len(down) == members:
         shape = Shape(members=members)
-        before = seen(shape)
+        before = observed_cluster(shape)
     else:
         shape, before = cluster(members, *down)
     node = f"n{down[0]}"
@@ -177,7 +188,7 @@ def test_other_guardrails_refuse_the_replacement() -> None:
 
 def test_first_refusal_is_raised_if_no_plan_is_possible() -> None:
     _, before = cluster(3, 2, 3)
-    no_members = seen(Shape())
+    no_members = observed_cluster(Shape())
     result = replacement_findings(KUBEADM, spec(Shape()), no_members, "n3", replacement(), NOW)
     with pytest.raises(RefusedError) as caught:
         plan_replacement(

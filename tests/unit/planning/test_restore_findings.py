@@ -17,8 +17,8 @@ from builders.restore_shapes import (
     backup,
     bundle,
     facts,
+    observed_cluster,
     request,
-    seen,
     spec,
     survey,
 )
@@ -44,18 +44,23 @@ def codes(
     return [
         (finding.level, finding.code)
         for finding in restore_findings(
-            KUBEADM, spec(shape), before or seen(shape), chosen or backup(shape), request(mode, allow=allow), NOW
+            KUBEADM,
+            spec(shape),
+            before or observed_cluster(shape),
+            chosen or backup(shape),
+            request(mode, allow=allow),
+            NOW,
         )
     ]
 
 
 def with_facts(node: str = "n2", shape: Shape = SHAPE, **changes: Any) -> ObservedCluster:
-    before = seen(shape)
+    before = observed_cluster(shape)
     return replace(before, facts={**before.facts, node: facts(survey(shape, node), **changes)})
 
 
 def with_survey(node: str = "n2", shape: Shape = SHAPE, **changes: Any) -> ObservedCluster:
-    before = seen(shape)
+    before = observed_cluster(shape)
     surveys = tuple(each.model_copy(update=changes) if each.node == node else each for each in before.surveys)
     return replace(before, surveys=surveys)
 
@@ -81,9 +86,12 @@ REFUSALS = [
     pytest.param(None, backup(SHAPE, state="damaged"), "backup_damaged", id="damaged"),
     pytest.param(None, backup(SHAPE, state="sealed"), "backup_not_verified", id="not verified"),
     pytest.param(None, replace(backup(SHAPE), signature="missing"), "manifest_unsigned", id="not signed"),
-    pytest.param(seen(SHAPE, without=("n3",)), None, "node_unreachable", id="unreachable node"),
+    pytest.param(observed_cluster(SHAPE, without=("n3",)), None, "node_unreachable", id="unreachable node"),
     pytest.param(
-        replace(seen(SHAPE), facts={"n1": facts(survey(SHAPE, "n1"))}), None, "node_unreachable", id="facts missing"
+        replace(observed_cluster(SHAPE), facts={"n1": facts(survey(SHAPE, "n1"))}),
+        None,
+        "node_unreachable",
+        id="facts missing",
     ),
     pytest.param(with_survey(root=False), None, "node_not_root", id="not root"),
     pytest.param(with_facts(unfinished=("run-7",)), None, "unfinished_restore", id="manifests of another run"),
@@ -111,7 +119,7 @@ REFUSALS = [
         id="a certificate that expires tomorrow",
     ),
     pytest.param(with_facts(data_free=3 * RAW_SIZE + WAL_BYTES - 1), None, "restore_disk_short", id="disk"),
-    pytest.param(seen(SHAPE, etcd=HEALTHY), None, "cluster_healthy", id="healthy"),
+    pytest.param(observed_cluster(SHAPE, etcd=HEALTHY), None, "cluster_healthy", id="healthy"),
 ]
 
 
@@ -133,7 +141,7 @@ def test_only_listed_guardrails_can_be_overridden(
 def test_every_refusal_says_what_to_do() -> None:
     for case in REFUSALS:
         before, chosen, _ = case.values
-        known = (before or seen(SHAPE), chosen or backup(SHAPE))
+        known = (before or observed_cluster(SHAPE), chosen or backup(SHAPE))
         for finding in restore_findings(KUBEADM, spec(SHAPE), *known, request(), NOW):  # type: ignore[arg-type]
             assert finding.hint
             assert finding.text
@@ -145,7 +153,7 @@ def backup_from(version: str) -> ChosenBackup:
 
 def on_etcd(version: str, image: str = "registry.k8s.io/etcd:{}-0") -> ObservedCluster:
     """Return nodes whose restore tool and etcd image have this version."""
-    before = seen(SHAPE)
+    before = observed_cluster(SHAPE)
     surveys = tuple(
         each.model_copy(update={"etcd": each.etcd and each.etcd.model_copy(update={"image": image.format(version)})})
         for each in before.surveys
@@ -200,13 +208,13 @@ def test_restoring_files_needs_a_bundle_for_every_node() -> None:
 def test_worker_needs_no_bundle_and_may_be_unreachable() -> None:
     shape = Shape(workers=1)
     assert codes(shape=shape, mode="full") == []
-    assert codes(seen(shape, without=("w1",)), shape=shape) == []
+    assert codes(observed_cluster(shape, without=("w1",)), shape=shape) == []
 
 
 def test_encryption_keys_can_come_from_the_nodes_or_the_bundles() -> None:
     encrypted = verified_with(encryption_keys=("aescbc:v1:key1", "kms:v2:vault:a"))
     keys = ("aescbc:key1", "kms:vault:a")
-    before = seen(SHAPE)
+    before = observed_cluster(SHAPE)
     known = {node: each.model_copy(update={"encryption_keys": keys}) for node, each in before.facts.items()}
     assert codes(replace(before, facts=known), encrypted) == []
     with_files = replace(encrypted, manifest=backup(SHAPE, **bundles(encryption_keys=keys)).manifest)
@@ -263,7 +271,7 @@ def test_api_server_that_cannot_be_stopped_refuses_the_restore(shape: Shape) -> 
 
 def test_tool_version_on_a_node_without_a_member_is_ignored() -> None:
     shape = Shape(external=True, workers=1)
-    before = seen(shape)
+    before = observed_cluster(shape)
     other = {node: before.facts[node].model_copy(update={"etcd_tool": "3.3.25"}) for node in ("n1", "w1")}
     assert codes(replace(before, facts={**before.facts, **other}), shape=shape) == []
 
@@ -281,21 +289,21 @@ def test_kubelet_files_must_be_in_the_bundle_or_on_the_node() -> None:
     lacking = made(kubelet_files=(client,), missing=(client,))
     assert codes(chosen=lacking, mode="full") == [("refuse", "bundle_missing")]
     assert codes(chosen=lacking) == []
-    on_nodes = seen(SHAPE)
+    on_nodes = observed_cluster(SHAPE)
     on_nodes = replace(on_nodes, surveys=tuple(survey(SHAPE, node, kubelet_files=(client,)) for node in SHAPE.nodes))
     assert codes(on_nodes, lacking, mode="full") == []
 
 
 def test_etcd_hosts_without_an_api_server_are_refused() -> None:
     shape = Shape(external=True)
-    only = seen(shape)
+    only = observed_cluster(shape)
     alone = replace(only, surveys=tuple(each for each in only.surveys if each.etcd))
     assert ("refuse", "layout_unknown") in codes(alone, backup(shape), shape=shape)
 
 
 def test_lost_quorum_does_not_block_a_restore() -> None:
     alone = etcd_facts(status(1, leader=0, version=VERSION), members=(member(1), member(2), member(3)))
-    assert codes(seen(SHAPE, etcd=alone)) == []
+    assert codes(observed_cluster(SHAPE, etcd=alone)) == []
 
 
 def test_minor_problems_are_warnings() -> None:
@@ -303,16 +311,16 @@ def test_minor_problems_are_warnings() -> None:
     assert codes(chosen=other) == [("warn", "members_renamed")]
     assert codes(with_survey(kubernetes_version="v1.29.1")) == [("warn", "kubernetes_version_differs")]
     assert codes(with_facts(tool_bumps=False)) == [("warn", "revisions_repeat")]
-    assert codes(seen(SHAPE, members=(member(9),))) == [("warn", "nodes_missing")]
+    assert codes(observed_cluster(SHAPE, members=(member(9),))) == [("warn", "nodes_missing")]
 
 
 def test_emergency_backup_is_required_only_if_a_member_responds() -> None:
-    alive = seen(SHAPE, etcd=HEALTHY)
+    alive = observed_cluster(SHAPE, etcd=HEALTHY)
     failed = EndpointFailure(endpoint="n1", code="node_disk_short", message="full")
     assert emergency_findings(alive, "20261121T150000Z-m-000000", None, ()) == ()
     (finding,) = emergency_findings(alive, None, failed, ())
     assert (finding.level, finding.code) == ("refuse", "no_emergency_snapshot")
     (allowed,) = emergency_findings(alive, None, failed, ("no_emergency_snapshot",))
     assert allowed.level == "warn"
-    (no_member,) = emergency_findings(seen(SHAPE), None, None, ())
+    (no_member,) = emergency_findings(observed_cluster(SHAPE), None, None, ())
     assert no_member.level == "info"

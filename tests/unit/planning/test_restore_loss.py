@@ -6,7 +6,7 @@ import pytest
 
 from builders.etcd_facts import etcd_facts, status
 from builders.messages import mentions
-from builders.restore_shapes import Shape, backup, seen
+from builders.restore_shapes import Shape, backup, observed_cluster
 from holdfast.planning.restores.restore_loss import written_since
 from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
 
@@ -25,10 +25,10 @@ BACKUP_REVISION = backup(SHAPE).manifest.database.revision
 )
 def test_writes_since_the_backup_are_counted_if_possible(revision: int, facts: tuple[str, ...]) -> None:
     etcd = etcd_facts(*(status(1).model_copy(update={"revision": each}) for each in (BACKUP_REVISION, revision)))
-    (finding,) = written_since(replace(seen(SHAPE), etcd=etcd), backup(SHAPE))
+    (finding,) = written_since(replace(observed_cluster(SHAPE), etcd=etcd), backup(SHAPE))
     assert finding.level == "info"
     assert mentions(finding.text, *facts)
 
 
 def test_nothing_is_counted_without_a_responding_member() -> None:
-    assert list(written_since(seen(SHAPE), backup(SHAPE))) == []
+    assert list(written_since(observed_cluster(SHAPE), backup(SHAPE))) == []

@@ -16,10 +16,10 @@ from builders.restore_shapes import (
     backup,
     bundle,
     facts,
+    observed_cluster,
     one_down,
     replacement,
     request,
-    seen,
     spec,
     survey,
 )
@@ -54,7 +54,7 @@ def planned(
     return plan_restore(
         KUBEADM,
         spec(shape),
-        before or seen(shape),
+        before or observed_cluster(shape),
         chosen if isinstance(chosen, ChosenBackup) else backup(shape),
         request(mode),
         run_id=RUN,
@@ -78,7 +78,7 @@ def every_plan() -> dict[str, RestorePlan]:
         for mode in MODES:
             if shape.external and mode in ("one-first", "new-hosts"):
                 continue  # refused: mode_unsupported; a bare host has no unit for etcd
-            before = fresh(shape) if mode == "new-hosts" else seen(shape)
+            before = fresh(shape) if mode == "new-hosts" else observed_cluster(shape)
             plans[f"{shape} {mode}"] = planned(shape, mode, before)
         from_backup = cluster_from_backup(KUBEADM.assumed_facts, backup(shape))
         plans[f"{shape} beside a backup"] = planned(shape, "etcd", from_backup)
@@ -311,7 +311,7 @@ def test_revision_is_bumped_on_all_nodes_or_none() -> None:
     ahead = int(NOW.timestamp()) * REVISIONS_PER_S
     assert plan.step("rebuild").commands[0].values["bump"] == str(ahead - 9_000)
     assert plan.step("etcd-ready").commands[0].values["at"] == str(ahead)
-    before = seen(Shape())
+    before = observed_cluster(Shape())
     old = {**before.facts, "n2": facts(survey(Shape(), "n2"), tool_bumps=False)}
     plan = planned(Shape(), "etcd", replace(before, facts=old))
     assert {command.values["bump"] for command in plan.step("rebuild").commands} == {""}
@@ -322,7 +322,7 @@ def restored_to(newest: int = 0, **changes: object) -> int:
     """Return the revision at which the restored cluster starts."""
     reported = status(1, leader=0).model_copy(update={"revision": newest})
     etcd = etcd_facts(reported, members=(member(1), member(2), member(3))) if newest else None
-    plan = planned(Shape(), "etcd", seen(Shape(), etcd=etcd), **changes)
+    plan = planned(Shape(), "etcd", observed_cluster(Shape(), etcd=etcd), **changes)
     return plan.revision + int(plan.step("rebuild").commands[0].values["bump"])
 
 
@@ -358,7 +358,7 @@ def test_steps_get_the_node_name_if_it_differs_from_the_hostname() -> None:
     shape = Shape(external=True)
     names = {"n1": "n1.example", "n2": "N2", "n3": ""}
     named = tuple(survey(shape, node, node_name=names.get(node, "")) for node in shape.nodes)
-    plan = planned(shape, "etcd", replace(seen(shape), surveys=named))
+    plan = planned(shape, "etcd", replace(observed_cluster(shape), surveys=named))
     ready = {command.node: command.values["node_name"] for command in plan.step("node-ready").commands}
     assert ready == {"n1": "n1.example", "n2": "N2", "n3": "n3"}
     stopped = {command.node: command.values.get("node_name") for command in plan.step("stop-api").commands}

@@ -3,7 +3,7 @@
 import pytest
 import zstandard
 
-from builders.bolt_writer import Items, delete, etcd_database, put, raised
+from builders.bolt_writer import Items, delete, etcd_database, put, revision_bump
 from builders.real_etcd import DATA
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import BytesSource
@@ -23,7 +23,7 @@ def test_predicted_hash_matches_a_real_restored_etcd() -> None:
     assert hash_after_restore(backup, 0) == backup.hash_kv
 
 
-@pytest.mark.parametrize("history", [[put(2, b"a", b"old")], [put(2, b"b"), delete(3, b"b")], [raised(3)]])
+@pytest.mark.parametrize("history", [[put(2, b"a", b"old")], [put(2, b"b"), delete(3, b"b")], [revision_bump(3)]])
 def test_history_deletions_and_earlier_restores_do_not_count(history: Items) -> None:
     newest = put(9, b"a", b"new")
     found = summary(etcd_database([*history, newest], scheduled=3))

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given
 from hypothesis import strategies as st
 
-from builders.history import BEGIN, KINDS, entry, every, histories, ids, specs
+from builders.history import HISTORY_START, KINDS, entry, every, histories, ids, specs
 from builders.messages import mentions
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionRule, RetentionSpec, Verdict
@@ -101,7 +101,7 @@ def test_backup_dated_years_ahead_takes_one_floor_slot_and_expires_nothing(
     history: list[BackupEntry], days: int, floor: int
 ) -> None:
     verified = [each for each in history if each.state == "verified"]
-    from_the_future = entry(BEGIN + 3000 * DAY)
+    from_the_future = entry(HISTORY_START + 3000 * DAY)
     gone = removed(verdicts_for([*verified, from_the_future], RetentionSpec(keep_days=days, keep_at_least=floor)))
     assert gone <= removed(verdicts_for(verified, RetentionSpec(keep_days=days, keep_at_least=floor - 1)))
 
@@ -157,7 +157,7 @@ def test_combined_rules_each_keep_their_backups_and_appear_in_the_reason() -> No
 
 
 def test_weeks_follow_iso_8601_across_the_new_year() -> None:
-    days = every(DAY, 14, begin=datetime(2026, 12, 24, tzinfo=UTC))
+    days = every(DAY, 14, start=datetime(2026, 12, 24, tzinfo=UTC))
     kept = verdicts_for(days, RetentionSpec(keep_weekly=10, keep_at_least=1))
     assert [each.backup_id[:8] for each in kept if each.keep] == ["20270106", "20270103", "20261227"]
 
@@ -176,14 +176,14 @@ def test_hours_without_a_backup_do_not_count() -> None:
 
 def test_resumed_schedule_expires_old_backups_only_after_enough_new_ones() -> None:
     old = every(DAY, 10)
-    new = every(DAY, 3, begin=BEGIN + 400 * DAY)
+    new = every(DAY, 3, start=HISTORY_START + 400 * DAY)
     spec = RetentionSpec(keep_days=14, keep_at_least=3)
     assert removed(verdicts_for([*old, *new[:2]], spec)) == set()
     assert removed(verdicts_for([*old, *new], spec)) == set(ids(old))
 
 
 def test_manual_backups_are_counted_separately() -> None:
-    scheduled, manual = every(DAY, 10), every(DAY, 10, begin=BEGIN + timedelta(hours=1), kind="manual")
+    scheduled, manual = every(DAY, 10), every(DAY, 10, start=HISTORY_START + timedelta(hours=1), kind="manual")
     both = [*scheduled, *manual]
     separate = RetentionSpec(keep_last=6, manual=RetentionRule(keep_last=4))
     assert removed(verdicts_for(both, separate)) == set(ids(scheduled[:4])) | set(ids(manual[:6]))
@@ -191,25 +191,31 @@ def test_manual_backups_are_counted_separately() -> None:
 
 
 def test_incomplete_backup_is_removed_once_a_verified_one_is_newer() -> None:
-    dead, running = entry(BEGIN, "unsealed"), entry(BEGIN + 3 * DAY, "unsealed")
-    verified = entry(BEGIN + 2 * DAY)
+    dead, running = entry(HISTORY_START, "unsealed"), entry(HISTORY_START + 3 * DAY, "unsealed")
+    verified = entry(HISTORY_START + 2 * DAY)
     assert removed(verdicts_for([dead, verified, running], RetentionSpec())) == {dead.backup_id}
 
 
 def test_unverified_and_damaged_backups_are_kept_for_a_while() -> None:
     spec = RetentionSpec(unverified_days=7)
-    sealed, damaged = entry(BEGIN, "sealed"), entry(BEGIN + DAY, "damaged")
-    week = [sealed, damaged, entry(BEGIN + 7 * DAY), entry(BEGIN + 2 * DAY), entry(BEGIN + 3 * DAY)]
+    sealed, damaged = entry(HISTORY_START, "sealed"), entry(HISTORY_START + DAY, "damaged")
+    week = [
+        sealed,
+        damaged,
+        entry(HISTORY_START + 7 * DAY),
+        entry(HISTORY_START + 2 * DAY),
+        entry(HISTORY_START + 3 * DAY),
+    ]
     assert removed(verdicts_for(week, spec)) == set()
-    assert removed(verdicts_for([*week, entry(BEGIN + 8 * DAY)], spec)) == {sealed.backup_id}
-    newer = entry(BEGIN + 30 * DAY, "damaged")
+    assert removed(verdicts_for([*week, entry(HISTORY_START + 8 * DAY)], spec)) == {sealed.backup_id}
+    newer = entry(HISTORY_START + 30 * DAY, "damaged")
     assert newer.backup_id not in removed(verdicts_for([*week, newer], spec))
 
 
 def test_a_suspicious_backup_pauses_retention_until_accepted() -> None:
     normal = every(DAY, 40)
-    emptied = entry(BEGIN + 41 * DAY, live_keys=3)
-    leftover = entry(BEGIN + timedelta(hours=1), "unsealed")
+    emptied = entry(HISTORY_START + 41 * DAY, live_keys=3)
+    leftover = entry(HISTORY_START + timedelta(hours=1), "unsealed")
     history = [*normal, emptied, leftover]
     paused = decide(history, RetentionSpec(), now=NOW, findings=suspicions(history))
     assert removed(list(paused)) == {leftover.backup_id}
@@ -222,9 +228,9 @@ def test_a_suspicious_backup_pauses_retention_until_accepted() -> None:
 def test_newest_accepted_backup_is_kept() -> None:
     """Yearly backups of the larger cluster are kept, so without it the smaller ones would be suspicious again."""
     before = every(DAY, 400)
-    first = entry(BEGIN + 400 * DAY, live_keys=90).model_copy(update={"accepted": True})
-    second = entry(BEGIN + 401 * DAY, live_keys=90).model_copy(update={"accepted": True})
-    after = [entry(BEGIN + days * DAY, live_keys=90) for days in range(402, 440)]
+    first = entry(HISTORY_START + 400 * DAY, live_keys=90).model_copy(update={"accepted": True})
+    second = entry(HISTORY_START + 401 * DAY, live_keys=90).model_copy(update={"accepted": True})
+    after = [entry(HISTORY_START + days * DAY, live_keys=90) for days in range(402, 440)]
     spec = RetentionSpec(keep_last=5, keep_yearly=5)
     history = [*before, first, second, *after]
     verdicts = decide(history, spec, now=NOW, findings=suspicions(history))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from builders.messages import mentions
-from builders.restore_shapes import KUBEADM, NOW, Shape, backup, one_down, replacement, request, seen, spec
+from builders.restore_shapes import KUBEADM, NOW, Shape, backup, observed_cluster, one_down, replacement, request, spec
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.local.etcd_binaries import etcd_binary, etcd_version
@@ -26,7 +26,7 @@ def planned(shape: Shape, mode: RestoreMode) -> RestorePlan:
     return plan_restore(
         KUBEADM,
         spec(shape),
-        seen(shape),
+        observed_cluster(shape),
         backup(shape),
         request(mode),
         run_id="run-1",
@@ -130,9 +130,10 @@ def test_untrusted_text_is_escaped() -> None:
 def test_success_criteria_have_literal_values() -> None:
     shape = Shape()
     plain = replace(
-        seen(shape),
+        observed_cluster(shape),
         facts={
-            node: node_facts.model_copy(update={"tool_bumps": False}) for node, node_facts in seen(shape).facts.items()
+            node: node_facts.model_copy(update={"tool_bumps": False})
+            for node, node_facts in observed_cluster(shape).facts.items()
         },
     )
     page = runbook(
@@ -200,7 +201,7 @@ def test_runbook_works_up_to_the_swap_and_can_be_rolled_back(snapshot: Path, tmp
     sent = chosen.manifest.snapshot.model_copy(update={"sha256": raw[-TRAILER_BYTES:].hex(), "raw_size": len(raw)})
     chosen = replace(chosen, manifest=chosen.manifest.model_copy(update={"snapshot": sent}))
     shape = Shape(members=1, external=True)
-    before = seen(shape)
+    before = observed_cluster(shape)
     node_facts = {node: each.model_copy(update={"tool_bumps": False}) for node, each in before.facts.items()}
     plan = plan_restore(
         KUBEADM,

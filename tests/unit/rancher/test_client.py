@@ -43,7 +43,7 @@ def test_all_pages_are_read(rancher: RancherServer) -> None:
 
 def test_endless_pagination_is_stopped(rancher: RancherServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("holdfast.rancher.client.MAX_PAGES", 3)
-    rancher.largest_page = 0  # so that each page names the next one
+    rancher.max_page_size = 0  # so that each page names the next one
 
     assert code_of(rancher) == ("permanent", "rancher_refused")
 
@@ -53,7 +53,7 @@ def test_invalid_or_expired_token_is_reported(rancher: RancherServer) -> None:
 
 
 def test_sign_in_page_is_recognized(rancher: RancherServer) -> None:
-    rancher.page = "<!doctype html><title>Sign in</title>"
+    rancher.html_page = "<!doctype html><title>Sign in</title>"
 
     assert code_of(rancher) == ("permanent", "rancher_unreadable")
 
@@ -122,7 +122,7 @@ def test_v3_pagination_uses_only_the_marker_of_the_next_url(rancher: RancherServ
     Provisioner(rancher)
     for number in range(5):
         add_backup(rancher, "c-m-1", f"c-m-1-rl-{number}")
-    rancher.largest_page = 2
+    rancher.max_page_size = 2
     found = RancherClient(rancher.access).v3_objects("etcdbackups", clusterId="c-m-1")
     assert [each["id"] for each in found] == [f"c-m-1:c-m-1-rl-{number}" for number in range(5)]
     assert len([each for each in rancher.requests if "marker=" in each]) == 2
@@ -132,7 +132,7 @@ def test_action_accepts_an_empty_response_but_not_a_sign_in_page(rancher: Ranche
     client = RancherClient(rancher.access)
     rancher.v3 = lambda *_: (201, None)
     assert client.v3_act("clusters", "c-m-1", "restoreFromEtcdBackup", {}) == {}
-    rancher.page = "<!doctype html><title>Sign in</title>"
+    rancher.html_page = "<!doctype html><title>Sign in</title>"
     with pytest.raises(HoldfastError) as caught:
         client.v3_act("clusters", "c-m-1", "restoreFromEtcdBackup", {})
     assert caught.value.code == "rancher_unreadable"

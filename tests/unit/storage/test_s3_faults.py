@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from builders.fault_proxy import HttpFault, fault_proxy
-from builders.s3_server import client_of, new_bucket, put_beside, unfinished_uploads
+from builders.s3_server import client_of, new_bucket, put_directly, unfinished_uploads
 from holdfast.errors import DamagedError, PermanentError, RefusedError, TransientError
 from holdfast.storage.s3 import S3Bucket
 
@@ -17,7 +17,7 @@ def test_briefly_busy_store_is_retried(s3_url: str, bucket: str) -> None:
     busy = HttpFault("PUT", "a", "answer", times=2)
     with fault_proxy(s3_url, [busy]) as proxy:
         S3Bucket(client_of(proxy.url), bucket).put("a", b"x")
-    assert busy.met == 2
+    assert busy.hits == 2
     assert len(proxy.requests) == 3
 
 
@@ -82,7 +82,7 @@ def test_part_is_resent_after_a_connection_reset(s3_url: str, direct: Any, bucke
         for number, data in enumerate(parts, start=1):
             upload.part(number, data)
         upload.complete()
-    assert reset.met == 1
+    assert reset.hits == 1
     assert S3Bucket(direct, bucket).read("snapshot") == b"".join(parts)
 
 
@@ -134,7 +134,7 @@ def test_complete_finds_its_object_after_a_lost_response(s3_url: str, bucket: st
         upload = store.start_upload("snapshot")
         upload.part(1, b"some bytes")
         completed = upload.complete()
-    assert faults[1].met == 1
+    assert faults[1].hits == 1
     assert completed.checksum == store_checksum(s3_url, bucket, "snapshot")
 
 
@@ -171,7 +171,7 @@ def test_truncated_body_is_read_again(s3_url: str, direct: Any, bucket: str) -> 
     cut = HttpFault("GET", "/a", "cut")
     with fault_proxy(s3_url, [cut]) as proxy:
         assert S3Bucket(client_of(proxy.url), bucket).read("a") == body
-    assert cut.met == 1
+    assert cut.hits == 1
 
 
 def test_body_that_is_always_truncated_is_unavailable(s3_url: str, direct: Any, bucket: str) -> None:
@@ -191,7 +191,7 @@ def test_write_conflict_is_retried(s3_url: str, bucket: str) -> None:
         store = S3Bucket(client_of(proxy.url), bucket)
         store.put_if_absent("manifest.json", b"{}")
         assert store.read("manifest.json") == b"{}"
-    assert conflict.met == 2
+    assert conflict.hits == 2
 
 
 def test_put_accepts_its_own_object_after_a_lost_response(s3_url: str, bucket: str) -> None:
@@ -201,7 +201,7 @@ def test_put_accepts_its_own_object_after_a_lost_response(s3_url: str, bucket: s
         store.put_if_absent("manifest.json", b"{}")
         with pytest.raises(RefusedError):
             store.put_if_absent("manifest.json", b"other")
-    assert lost.met == 1
+    assert lost.hits == 1
 
 
 def test_removing_from_a_versioned_bucket_leaves_no_version_and_no_marker(direct: Any) -> None:
@@ -222,7 +222,7 @@ def test_remove_lists_each_folder_once_and_deletes_only_the_given_keys(s3_url: s
     bucket = new_bucket(direct, versioned=True)
     to_remove = ["c/1/manifest", "c/1/a", "c/1/never-there", "c/1/b", "c/2/a"]
     kept = ["c/1/ab", "c/1/deeper/a", "c/10/a"]
-    put_beside(bucket, [*to_remove, *kept, "c/1/b"])
+    put_directly(bucket, [*to_remove, *kept, "c/1/b"])
     with fault_proxy(s3_url, []) as proxy:
         assert S3Bucket(client_of(proxy.url), bucket).remove(to_remove) == 5
         listings = [request for request in proxy.requests if "versionId" not in str(request)]
@@ -232,13 +232,13 @@ def test_remove_lists_each_folder_once_and_deletes_only_the_given_keys(s3_url: s
 
 
 def test_folders_are_listed_beyond_the_first_page(direct: Any, bucket: str) -> None:
-    put_beside(bucket, [f"many/{number:04}/a" for number in range(1002)])
+    put_directly(bucket, [f"many/{number:04}/a" for number in range(1002)])
     assert list(S3Bucket(direct, bucket).folders("many/")) == [f"many/{number:04}/" for number in range(1002)]
 
 
 def test_objects_are_listed_beyond_the_first_page(direct: Any, bucket: str) -> None:
     keys = [f"many/{number:04}" for number in range(1002)]
-    put_beside(bucket, keys)
+    put_directly(bucket, keys)
     assert [info.key for info in S3Bucket(direct, bucket).list("many/")] == keys
 
 

@@ -74,7 +74,7 @@ def test_completion_finds_its_object_after_a_lost_response(s3_url: str, bucket: 
     with fault_proxy(s3_url, [lost, again]) as proxy:
         parts = grants.sent_parts("a", upload_id)
         completed = S3Grants(client_of(proxy.url), bucket).complete_upload("a", upload_id, parts)
-    assert (lost.met, again.met) == (1, 1)
+    assert (lost.hits, again.hits) == (1, 1)
     assert completed.checksum == S3Bucket(direct, bucket).head("a").checksum
 
 

@@ -84,7 +84,7 @@ def test_failure_is_reported_and_the_probe_is_removed_if_possible(
 ) -> None:
     with fault_proxy(s3_url, [fault]) as proxy:
         facts = check(proxy.url, bucket, attempts=1)
-    assert fault.met
+    assert fault.hits
     assert expected in codes(facts)
     left = contents(direct, bucket)
     assert sorted(each["Key"] for each in left) == sorted(facts.left)
@@ -118,7 +118,9 @@ def test_store_that_ignores_conditions_is_detected(s3_url: str, bucket: str, dir
 
 
 def test_store_that_rejects_conditions_is_detected(s3_url: str, bucket: str, direct: Any) -> None:
-    refused = HttpFault("PUT", "check-1", "answer", times=9, status=501, code="NotImplemented", having="if-none-match")
+    refused = HttpFault(
+        "PUT", "check-1", "answer", times=9, status=501, code="NotImplemented", required_header="if-none-match"
+    )
     with fault_proxy(s3_url, [refused]) as proxy:
         facts = check(proxy.url, bucket)
     assert facts.conditions == "refused"

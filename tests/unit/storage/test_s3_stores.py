@@ -13,7 +13,7 @@ import pytest
 
 from builders.connect_proxy import connect_proxy
 from builders.fault_proxy import FaultProxy, HttpFault, fault_proxy
-from builders.granted import over_http
+from builders.presigned_urls import over_http
 from builders.stores import KEYS, server_tls, storage, stores
 from holdfast.errors import PermanentError, TransientError
 from holdfast.local.pki import CertificateAuthority, issue_ca
@@ -27,7 +27,7 @@ KMS = {
 }
 REQUIRE_ENCRYPTION = [
     HttpFault(method, "", "answer", times=99, status=403, code="AccessDenied",
-              unless=("x-amz-server-side-encryption", "aws:kms"))
+              exempt_header=("x-amz-server-side-encryption", "aws:kms"))
     for method in ("PUT", "POST")
 ]  # fmt: skip
 
@@ -125,7 +125,7 @@ def test_requests_are_tunnelled_through_the_stores_proxy(
         store = opened(spec)
         store.bucket.put("a", b"through")
         assert store.bucket.read("a") == b"through"
-        assert set(proxy.asked) == {tls_store.url.removeprefix("https://")}
+        assert set(proxy.targets) == {tls_store.url.removeprefix("https://")}
         assert store.grants.url_use("a").proxy == proxy.url
 
 
@@ -143,7 +143,7 @@ def test_proxy_from_the_environment_applies_if_the_spec_has_none(
     with connect_proxy() as proxy:
         monkeypatch.setenv("HTTPS_PROXY", proxy.url)
         opened(storage(endpoint=tls_store.url, bucket=bucket, ca=authority.certificate)).bucket.put("a", b"x")
-        assert proxy.asked
+        assert proxy.targets
 
 
 def sent(proxy: FaultProxy, method: str, target: str) -> list[dict[str, str]]:

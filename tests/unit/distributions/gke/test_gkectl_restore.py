@@ -32,7 +32,7 @@ def spec(**gkectl: str) -> ClusterSpec:
 
 
 def seen(**own: str) -> ObservedCluster:
-    return shapes.seen(ONE, surveys=(_workstation(WORKSTATION_FACTS | own),), facts={}, etcd=None)
+    return shapes.observed_cluster(ONE, surveys=(_workstation(WORKSTATION_FACTS | own),), facts={}, etcd=None)
 
 
 def _workstation(own: dict[str, str]) -> NodeSurvey:

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from builders import restore_shapes as shapes
-from builders.broken_steps import WAYS, FaultInjector, Way, planned, run_all_phases
+from builders.broken_steps import FAILURE_MODES, FailureMode, FaultInjector, plan_restore, run_all_phases
 from builders.etcd_facts import etcd_facts, status
-from builders.frames import captured, printed
+from builders.frames import captured_output, framed_output
 from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
@@ -44,7 +44,7 @@ def spec(**gkectl: str) -> ClusterSpec:
 
 def survey(*changes: tuple[str, str], **replaced: str) -> NodeSurvey:
     """Return the captured survey, after applying the (old, new) substitutions and replacing whole sections."""
-    output = dict(sections("ws", FORMAT, captured("gke-pods"))) | replaced
+    output = dict(sections("ws", FORMAT, captured_output("gke-pods"))) | replaced
     for old, new in changes:
         assert any(old in text for text in output.values()), old
         output = {name: text.replace(old, new) for name, text in output.items()}
@@ -53,12 +53,12 @@ def survey(*changes: tuple[str, str], **replaced: str) -> NodeSurvey:
         [*(line for line in about if not line.startswith("now=")), f"now={int(NOW.timestamp())}"]
     )
     driver = GkeKubeception(GkectlSpec.model_validate(GKECTL))
-    return driver.read_survey("n1", printed(FORMAT, output), asked_at=NOW, read_at=NOW)
+    return driver.read_survey("n1", framed_output(FORMAT, output), asked_at=NOW, read_at=NOW)
 
 
 def seen(workstation: NodeSurvey | None = None, facts: RestoreFacts = FACTS, **changes: Any) -> ObservedCluster:
     workstation = workstation or survey()
-    return shapes.seen(ONE, **{"surveys": (workstation,), "facts": {"n1": facts}, "etcd": None} | changes)
+    return shapes.observed_cluster(ONE, **{"surveys": (workstation,), "facts": {"n1": facts}, "etcd": None} | changes)
 
 
 def backup(**changes: Any) -> ChosenBackup:
@@ -77,7 +77,7 @@ def findings_at(
     return {each.code: f"{each.text} {each.hint}" for each in findings if each.level == level}
 
 
-PLAN = planned(spec(), seen(), backup(), shapes.request())
+PLAN = plan_restore(spec(), seen(), backup(), shapes.request())
 READY = {"member_id": "a1", "cluster_id": "c1", "leader": "a1", "version": "3.5.16", "voters": 3, "learners": 0}
 REBUILT = {"members": ["a1", "a2", "a3"], "tool": "etcdutl 3.5.16", "owner": "2001:2001", "mode": "700"}
 RESTORE = FaultInjector(
@@ -182,7 +182,7 @@ def test_missing_user_cluster_is_refused(code: str, replaced: dict[str, str], ex
     lost = seen(survey(**replaced))
     assert mentions(findings_at("refuse", lost)[code], *expected)
     with pytest.raises(RefusedError, match=code):
-        planned(spec(), lost, backup(), shapes.request())
+        plan_restore(spec(), lost, backup(), shapes.request())
 
 
 @pytest.mark.parametrize(
@@ -235,7 +235,7 @@ def test_different_member_count_is_a_warning() -> None:
 
 def image_of(observed: ObservedCluster, **gkectl: str) -> tuple[str, bool]:
     """Return the utility pods' image, and whether the revision is bumped."""
-    values = planned(spec(**gkectl), observed, backup(), shapes.request()).step("rebuild").commands[0].values
+    values = plan_restore(spec(**gkectl), observed, backup(), shapes.request()).step("rebuild").commands[0].values
     return json.loads(values["pod"])["spec"]["containers"][0]["image"], bool(values["bump"])
 
 
@@ -277,13 +277,13 @@ def test_plan_matches_golden_file(capsys: pytest.CaptureFixture[str]) -> None:
 def test_plan_completes_when_no_step_fails() -> None:
     scene = RESTORE.scene()
     run_all_phases(scene)
-    assert RESTORE.done(scene) == set(RESTORE.cases)
+    assert RESTORE.finished_cases(scene) == set(RESTORE.cases)
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", FAILURE_MODES)
 @pytest.mark.parametrize(("at", "node"), RESTORE.cases)
-def test_failed_step_is_rolled_back_or_resumed(at: str, node: str, way: Way) -> None:
-    RESTORE.breaks(at, node, way)
+def test_failed_step_is_rolled_back_or_resumed(at: str, node: str, way: FailureMode) -> None:
+    RESTORE.assert_recovers(at, node, way)
 
 
 def test_runbook_restores_with_kubectl() -> None:

@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from builders import restore_shapes as shapes
-from builders.questions import NodeShell
+from builders.node_queries import NodeShell
 from builders.restore_shapes import NOW, Shape
 from builders.shell import Shell
 from builders.specs import cluster_spec
@@ -51,7 +51,7 @@ def test_survey_reports_the_state_of_its_own_cluster(
     kubectl.write_text(KUBECTL.format(root=tmp_path, kind=kind, state="UPGRADING"))
     kubectl.chmod(0o755)
     distribution, now = distribution_of(driver), datetime.now(UTC)
-    result = asker.ask(distribution.survey(), root=str(tmp_path))
+    result = asker.run(distribution.survey(), root=str(tmp_path))
     assert distribution.read_survey("n1", result, asked_at=now, read_at=now).own == own
 
 
@@ -91,7 +91,7 @@ def test_restore_during_or_from_an_upgrade_is_refused_unless_overridden(
     current_state: str, backup_state: str, expected: str | None
 ) -> None:
     spec = cluster_spec(driver="gke-onprem-admin", transport=shapes.spec(ONE).transport)
-    seen = shapes.seen(ONE, surveys=(in_state(current_state),))
+    seen = shapes.observed_cluster(ONE, surveys=(in_state(current_state),))
     backup = shapes.backup(ONE)
     assert backup.plan
     backup = replace(backup, plan=backup.plan.model_copy(update={"surveys": (in_state(backup_state),)}))

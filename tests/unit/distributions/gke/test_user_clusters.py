@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from builders.command_line import CliResult, holdfast
-from builders.frames import printed
+from builders.frames import framed_output
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from holdfast.cli.files.spec_file import load_cluster_spec
@@ -33,7 +33,7 @@ def admin(**changes: Any) -> ClusterSpec:
 
 
 def kubectl_result(clusters: str, *, code: int = 0, stderr: str = "") -> CommandResult:
-    return printed(FORMAT, {"code": f"{code}\n", "clusters": clusters, "said": stderr})
+    return framed_output(FORMAT, {"code": f"{code}\n", "clusters": clusters, "said": stderr})
 
 
 def services_with(results: dict[str, CommandResult], spec: ClusterSpec) -> MemoryServices:

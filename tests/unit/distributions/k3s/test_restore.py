@@ -57,7 +57,7 @@ def server(number: int, **changes: Any) -> NodeSurvey:
 
 def seen(*surveys: NodeSurvey) -> ObservedCluster:
     found = surveys or tuple(server(number) for number in (1, 2, 3))
-    return shapes.seen(THREE, surveys=found, facts={each.node: shapes.facts(each) for each in found})
+    return shapes.observed_cluster(THREE, surveys=found, facts={each.node: shapes.facts(each) for each in found})
 
 
 def backup(**changes: Any) -> ChosenBackup:
@@ -237,13 +237,13 @@ def scene_of(name: str) -> PhaseScene:
     scene = phase_scene(PLANS[name], services_with(spec()))
     scene.transport = MemoryTransport(THREE.nodes, scene.nodes.program)
     scene.services.transport = scene.transport
-    scene.nodes.said = {script: (lambda _node, report=report: report) for script, report in SCRIPT_REPORTS.items()}  # type: ignore[misc]
+    scene.nodes.reports = {script: (lambda _node, report=report: report) for script, report in SCRIPT_REPORTS.items()}  # type: ignore[misc]
     return scene
 
 
 def run_all_phases(scene: PhaseScene) -> None:
     for phase in CHANGE_PHASES:
-        scene.go_through(phase)
+        scene.run_phase(phase)
 
 
 def done(scene: PhaseScene) -> set[tuple[str, str]]:
@@ -266,15 +266,15 @@ def earlier_uses(plan: RestorePlan, at: str, node: str) -> Iterator[str]:
 def test_failed_step_is_rolled_back_or_resumed(name: str, at: str, node: str) -> None:
     scene = scene_of(name)
     script, calls, before = scene.plan.step(at).script, count(), len(list(earlier_uses(scene.plan, at, node)))
-    normal = scene.nodes.said[script]
-    scene.nodes.said[script] = lambda host: failing() if host == node and next(calls) == before else normal(host)
+    normal = scene.nodes.reports[script]
+    scene.nodes.reports[script] = lambda host: failing() if host == node and next(calls) == before else normal(host)
     with pytest.raises(HoldfastError, match="the test says so"):
         run_all_phases(scene)
     if past_no_return(scene.plan, scene.journal):
         run_all_phases(scene)
         assert {each for each in done(scene) if each[1].startswith("n")} == all_commands(scene.plan)
     else:
-        scene.go_through("Rollback")
+        scene.run_phase("Rollback")
         ran = {script for script, _ in scene.nodes.ran}
         assert not ran & {"k3s/put_aside", "k3s/reset"}
         stopped = {host for script, host in scene.nodes.ran if script == "stop_unit"}

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.restore_node import RestoreProgram
 from builders.shell import ScriptResult, Shell, toolbox
 
 SNAPSHOT_TOKEN = "the token that the snapshot needs"
 BOOTSTRAP = f"/bootstrap/{hashlib.sha256(SNAPSHOT_TOKEN.encode()).hexdigest()[:12]}".encode()
-SNAPSHOT = signed(etcd_database([put(2, b"/registry/pods/a/b", b"x" * 900), put(3, BOOTSTRAP)]))
+SNAPSHOT = with_checksum(etcd_database([put(2, b"/registry/pods/a/b", b"x" * 900), put(3, BOOTSTRAP)]))
 DONE = 'level=fatal msg="Managed etcd cluster membership has been reset, restart without --cluster-reset flag now."'
 PANIC = """time="2026-12-24T11:00:00Z" level=info msg="Starting k3s"
 panic: bootstrap data already found and encrypted with different token

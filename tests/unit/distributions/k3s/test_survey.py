@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from builders.frames import outcome, printed
+from builders.frames import framed_output, parse_outcome
 from holdfast import node
 from holdfast.distributions import distribution_of
 from holdfast.distributions.k3s.survey import FORMAT
@@ -31,7 +31,7 @@ DISKS = "work /dev/sda1 9000000 1000000 8000000 12% /\n"
 def survey(configuration: str = CONFIGURATION, **about: str) -> NodeSurvey:
     about_text = "".join(f"{name}={value}\n" for name, value in (ABOUT | about).items())
     sections = {"about": about_text, "etcd-config": configuration, "disks": DISKS, "paths": f"f {DATA}/server/token\n"}
-    return read(printed(FORMAT, sections))
+    return read(framed_output(FORMAT, sections))
 
 
 def read(result: CommandResult) -> NodeSurvey:
@@ -78,7 +78,7 @@ def test_agent_has_nothing_to_back_up() -> None:
 
 @pytest.mark.parametrize("text", ["", "[", "name: [a]", "advertise-client-urls: https://x"])
 def test_invalid_etcd_configuration_is_reported_without_crashing(text: str) -> None:
-    result = outcome(lambda given: survey(given, datastore="etcd"), text)
+    result = parse_outcome(lambda given: survey(given, datastore="etcd"), text)
     assert result == "node_output_unreadable" or survey(text, datastore="etcd").etcd_problem
 
 

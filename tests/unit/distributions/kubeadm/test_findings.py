@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from builders.etcd_facts import member
-from builders.node_facts import GIB, layout, node_etcd, survey, without
+from builders.node_facts import GIB, layout, node_etcd, survey, tools_without
 from holdfast.distributions.kubeadm.survey import node_findings
 from holdfast.models.node import ApiServerLayout, NodeSurvey
 from holdfast.planning.node_facts import merge_etcd_reports
@@ -28,9 +28,9 @@ def test_healthy_nodes_have_no_findings() -> None:
     [
         ({"work_free": 1}, "node_disk_short"),
         ({"data_on_work_disk": False, "data_free": 1}, "node_disk_short"),
-        ({"tools": without("curl")}, "node_tool_missing"),
-        ({"tools": without("zstd", "gzip")}, "node_tool_missing"),
-        ({"tools": without("crictl")}, "etcd_tool_missing"),
+        ({"tools": tools_without("curl")}, "node_tool_missing"),
+        ({"tools": tools_without("zstd", "gzip")}, "node_tool_missing"),
+        ({"tools": tools_without("crictl")}, "etcd_tool_missing"),
         ({"etcd": layout(1, container=False)}, "etcd_tool_missing"),
     ],
 )
@@ -44,7 +44,7 @@ def test_node_without_a_member_needs_no_space_or_tools() -> None:
 
 
 def test_gzip_is_enough_without_zstd() -> None:
-    assert levels_of(survey(1, tools=without("zstd")), survey(2)) == {"node_no_zstd": "info"}
+    assert levels_of(survey(1, tools=tools_without("zstd")), survey(2)) == {"node_no_zstd": "info"}
 
 
 @pytest.mark.parametrize(("offset", "expected"), [(29.0, {}), (-29.0, {}), (600.0, {"node_clock_off": "warn"})])

@@ -4,8 +4,8 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from builders.questions import NodeShell, node_root
-from builders.restore_shapes import KUBEADM, NOW, RUN, Shape, backup, request, seen, spec, survey
+from builders.node_queries import NodeShell, node_root
+from builders.restore_shapes import KUBEADM, NOW, RUN, Shape, backup, observed_cluster, request, spec, survey
 from builders.shell import Shell
 from holdfast.models.node import NodeSurvey
 from holdfast.planning.restores.restore_plan import plan_restore
@@ -17,7 +17,7 @@ UNITS = "containerd.service enabled enabled\ndocker.service disabled enabled\nku
 
 def run_survey(folder: Path, shell: Shell, *arguments: str) -> NodeSurvey:
     """Survey a node that has FILES and DROP_INS, and whose kubelet runs with `arguments`."""
-    root = node_root(folder / "root", shown=folder)
+    root = node_root(folder / "root", exposed=folder)
     kubelet = root / "proc/7"
     kubelet.mkdir()
     (kubelet / "comm").write_text("kubelet\n")
@@ -31,7 +31,7 @@ def run_survey(folder: Path, shell: Shell, *arguments: str) -> NodeSurvey:
     systemctl.write_text(f"#!/bin/sh\n[ \"$1\" != list-unit-files ] || printf '%s' '{UNITS}'\n")
     systemctl.chmod(0o755)
     now = datetime.now(UTC)
-    return KUBEADM.read_survey("n1", asker.ask(KUBEADM.survey(), root=str(root)), asked_at=now, read_at=now)
+    return KUBEADM.read_survey("n1", asker.run(KUBEADM.survey(), root=str(root)), asked_at=now, read_at=now)
 
 
 def test_bundle_has_kubelet_drop_ins_and_boot_units(tmp_path: Path) -> None:
@@ -51,7 +51,7 @@ def test_restore_enables_the_units_that_were_enabled_at_backup_time() -> None:
     before = survey(shape, "n1", boot_units=("containerd", "kubelet"))
     chosen = replace(chosen, plan=chosen.plan.model_copy(update={"surveys": (before,)}))
     plan = plan_restore(
-        *(KUBEADM, spec(shape), seen(shape), chosen, request("full")),
+        *(KUBEADM, spec(shape), observed_cluster(shape), chosen, request("full")),
         run_id=RUN,
         token="holdfast-t",
         emergency=None,

@@ -9,7 +9,7 @@ from typing import get_args
 
 import pytest
 
-from builders.questions import NodeShell, etcd_of_the_environment, node_root
+from builders.node_queries import NodeShell, etcd_configured_by_env, node_root
 from builders.shell import Shell
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.errors import HoldfastError, PermanentError
@@ -24,8 +24,8 @@ DRIVER = Kubeadm()
 @pytest.fixture(scope="module")
 def outside(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, dict[str, str]]]:
     folder = tmp_path_factory.mktemp("outside")
-    with etcd_of_the_environment(folder) as (process, environment):
-        yield node_root(folder / "root", shown=folder, process=process.pid), environment
+    with etcd_configured_by_env(folder) as (process, environment):
+        yield node_root(folder / "root", exposed=folder, process=process.pid), environment
 
 
 def read(result: CommandResult) -> NodeSurvey:
@@ -65,7 +65,7 @@ def test_node_name_comes_from_kubelet_certificate_without_leaking_its_key(
         f'    client-key: "{folder}/kubelet-client-current.pem"\n'
     )
     (root / "etc/kubernetes/kubelet.conf").write_text(f"users:\n- name: default-auth\n  user:\n{user}")
-    result = NodeShell(tmp_path / "node", shell).ask(DRIVER.survey(), root=str(root))
+    result = NodeShell(tmp_path / "node", shell).run(DRIVER.survey(), root=str(root))
     survey = read(result)
     files = tuple(f"{folder}/kubelet-client-{name}.pem" for name in ("current", "dated"))
     assert (survey.node_name, survey.kubelet_files) == ("n1.example", () if embedded else files)
@@ -81,7 +81,7 @@ def test_host_etcd_is_found_by_its_environment_and_queried(
 ) -> None:
     root, environment = outside
     asker = NodeShell(tmp_path / "node", shell)
-    survey = read(asker.ask(DRIVER.survey(), root=str(root)))
+    survey = read(asker.run(DRIVER.survey(), root=str(root)))
     assert (survey.topology, survey.etcd_problem) == ("external-etcd", "")
     layout = survey.etcd
     assert layout is not None
@@ -89,7 +89,7 @@ def test_host_etcd_is_found_by_its_environment_and_queried(
     assert layout.data_dir == layout.host_data_dir == environment["ETCD_DATA_DIR"]
     assert (layout.ca, layout.cert) == (environment["ETCD_TRUSTED_CA_FILE"], environment["ETCD_CERT_FILE"])
     assert {layout.ca, layout.cert, layout.key} <= set(survey.bundle_paths)
-    facts = DRIVER.read_etcd_facts("n1", asker.ask(DRIVER.etcd_facts(layout)), layout)
+    facts = DRIVER.read_etcd_facts("n1", asker.run(DRIVER.etcd_facts(layout)), layout)
     assert (facts.status.version, facts.status.endpoint) == (etcd_version(), environment["ETCD_ADVERTISE_CLIENT_URLS"])
     assert facts.status.is_leader
     assert [(member.member_id, member.name) for member in facts.members] == [(facts.status.member_id, "outside-1")]
@@ -103,7 +103,7 @@ def test_healthcheck_client_certificate_is_preferred(outside: tuple[Path, dict[s
     for path in pair:
         path.write_text("")
     try:
-        layout = read(NodeShell(tmp_path / "node", "dash").ask(DRIVER.survey(), root=str(root))).etcd
+        layout = read(NodeShell(tmp_path / "node", "dash").run(DRIVER.survey(), root=str(root))).etcd
     finally:
         for path in pair:
             path.unlink()
@@ -114,7 +114,7 @@ def test_healthcheck_client_certificate_is_preferred(outside: tuple[Path, dict[s
 def test_unneeded_environment_variables_do_not_leave_the_node(
     outside: tuple[Path, dict[str, str]], tmp_path: Path
 ) -> None:
-    text = unpacked(NodeShell(tmp_path / "node", "dash").ask(DRIVER.survey(), root=str(outside[0])))
+    text = unpacked(NodeShell(tmp_path / "node", "dash").run(DRIVER.survey(), root=str(outside[0])))
     assert "ETCD_NAME=outside-1" in text
     assert "a-token-that-stays-here" not in text
 
@@ -131,21 +131,21 @@ def test_unneeded_environment_variables_do_not_leave_the_node(
 def test_environment_values_in_a_manifest_do_not_leave_the_node(
     tmp_path: Path, shell: Shell, value: str, kept: str
 ) -> None:
-    root = node_root(tmp_path / "root", shown=tmp_path)
+    root = node_root(tmp_path / "root", exposed=tmp_path)
     manifests = root / "etc/kubernetes/manifests"
     manifests.mkdir(parents=True)
     env = f"    env:\n    - name: BEFORE\n      {value}\n    - name: AFTER\n      value: s3cret\n"
     (manifests / "etcd.yaml").write_text(
         f"spec:\n  containers:\n  - name: etcd\n    command: [etcd]\n{env}    image: i\n"
     )
-    text = unpacked(NodeShell(tmp_path / "node", shell).ask(DRIVER.survey(), root=str(root)))
+    text = unpacked(NodeShell(tmp_path / "node", shell).run(DRIVER.survey(), root=str(root)))
     assert kept in text
     assert "image: i" in text
     assert "s3cret" not in text
 
 
 def test_survey_is_sent_uncompressed_without_gzip(outside: tuple[Path, dict[str, str]], tmp_path: Path) -> None:
-    result = NodeShell(tmp_path / "node", "dash", without=("gzip",)).ask(DRIVER.survey(), root=str(outside[0]))
+    result = NodeShell(tmp_path / "node", "dash", without=("gzip",)).run(DRIVER.survey(), root=str(outside[0]))
     assert " plain " in result.stdout.splitlines()[0]
     survey = read(result)
     assert survey.etcd is not None
@@ -153,17 +153,20 @@ def test_survey_is_sent_uncompressed_without_gzip(outside: tuple[Path, dict[str,
 
 
 def test_empty_node_has_no_topology(tmp_path: Path, shell: Shell) -> None:
-    root = node_root(tmp_path / "root", shown=tmp_path)
-    survey = read(NodeShell(tmp_path / "node", shell).ask(DRIVER.survey(), root=str(root)))
+    root = node_root(tmp_path / "root", exposed=tmp_path)
+    survey = read(NodeShell(tmp_path / "node", shell).run(DRIVER.survey(), root=str(root)))
     assert (survey.topology, survey.etcd, survey.bundle_paths) == ("none", None, ())
 
 
 def test_etcd_in_a_non_pod_container_cannot_be_queried(outside: tuple[Path, dict[str, str]], tmp_path: Path) -> None:
     (seen,) = (path for path in (outside[0] / "proc").iterdir() if path.name != "sys")
     root = node_root(
-        tmp_path / "root", shown=outside[0], process=int(seen.name), cgroup=f"0::/system.slice/docker-{'a' * 64}.scope"
+        tmp_path / "root",
+        exposed=outside[0],
+        process=int(seen.name),
+        cgroup=f"0::/system.slice/docker-{'a' * 64}.scope",
     )
-    survey = read(NodeShell(tmp_path / "node", "dash").ask(DRIVER.survey(), root=str(root)))
+    survey = read(NodeShell(tmp_path / "node", "dash").run(DRIVER.survey(), root=str(root)))
     assert survey.etcd is None
     assert "not a static pod" in survey.etcd_problem
 
@@ -172,13 +175,13 @@ def failure(asker: NodeShell, survey: NodeSurvey, **changes: object) -> Holdfast
     assert survey.etcd is not None
     layout = survey.etcd.model_copy(update=changes)
     with pytest.raises(HoldfastError) as caught:
-        DRIVER.read_etcd_facts("n1", asker.ask(DRIVER.etcd_facts(layout)), layout)
+        DRIVER.read_etcd_facts("n1", asker.run(DRIVER.etcd_facts(layout)), layout)
     return caught.value
 
 
 def test_failed_member_query_reports_the_cause(outside: tuple[Path, dict[str, str]], tmp_path: Path) -> None:
     asker = NodeShell(tmp_path / "node", "dash")
-    survey = read(asker.ask(DRIVER.survey(), root=str(outside[0])))
+    survey = read(asker.run(DRIVER.survey(), root=str(outside[0])))
     assert failure(asker, survey, cert="/nowhere.crt").code == "node_file_missing"
     bare = NodeShell(tmp_path / "bare", "dash", without=("etcdctl",))
     missing = failure(bare, survey)
@@ -196,7 +199,7 @@ def test_wrong_data_owner_is_reported_as_the_cause(tmp_path: Path, shell: Shell)
     for runs_as, code in ((str(uid), "node_etcd_not_running"), (f"{uid + 1}:{uid + 1}", "etcd_data_owner")):
         queried = layout.model_copy(update={"runs_as": runs_as})
         with pytest.raises(HoldfastError) as caught:
-            DRIVER.read_etcd_facts("n1", asker.ask(DRIVER.etcd_facts(queried)), queried)
+            DRIVER.read_etcd_facts("n1", asker.run(DRIVER.etcd_facts(queried)), queried)
         assert caught.value.code == code
     assert f"chown -R {uid + 1}:{uid + 1} {tmp_path}/etcd/" in caught.value.hint
 

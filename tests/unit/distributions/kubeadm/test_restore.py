@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from builders.frames import captured, printed
+from builders.frames import captured_output, framed_output
 from builders.restore_shapes import PKI, Shape, survey
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.facts.sections import pairs, sections
@@ -14,7 +14,7 @@ from holdfast.planning.etcd_versions import can_bump_revision
 
 DRIVER = Kubeadm()
 SURVEY = "holdfast-survey-1"
-CAPTURED = sections("n1", SURVEY, captured("kubeadm-1.20-stacked"))
+CAPTURED = sections("n1", SURVEY, captured_output("kubeadm-1.20-stacked"))
 THEN = datetime.fromtimestamp(int(pairs(CAPTURED["about"])["now"]), UTC)
 
 
@@ -23,7 +23,7 @@ def read(*replacements: tuple[str, str]) -> NodeSurvey:
     for old, new in replacements:
         assert any(old in text for text in output.values()), old
         output = {name: text.replace(old, new) for name, text in output.items()}
-    return DRIVER.read_survey("n1", printed(SURVEY, output), asked_at=THEN, read_at=THEN + timedelta(seconds=3))
+    return DRIVER.read_survey("n1", framed_output(SURVEY, output), asked_at=THEN, read_at=THEN + timedelta(seconds=3))
 
 
 def test_survey_reports_the_peer_urls() -> None:
@@ -95,7 +95,7 @@ def test_only_certificates_in_use_are_checked() -> None:
 
 def read_with(sections: dict[str, str]) -> NodeSurvey:
     return DRIVER.read_survey(
-        "n1", printed(SURVEY, CAPTURED | sections), asked_at=THEN, read_at=THEN + timedelta(seconds=3)
+        "n1", framed_output(SURVEY, CAPTURED | sections), asked_at=THEN, read_at=THEN + timedelta(seconds=3)
     )
 
 

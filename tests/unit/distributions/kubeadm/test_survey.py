@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from builders.frames import captured, outcome, printed
+from builders.frames import captured_output, framed_output, parse_outcome
 from holdfast.distributions import distribution_of
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
@@ -19,13 +19,13 @@ DRIVER = Kubeadm()
 SURVEY, ETCD = "holdfast-survey-1", "holdfast-etcd-1"
 MANIFEST = "manifest /etc/kubernetes/manifests/etcd.yaml"
 APISERVER = "manifest /etc/kubernetes/manifests/kube-apiserver.yaml"
-CAPTURED = sections("n1", SURVEY, captured("kubeadm-1.20-stacked"))
+CAPTURED = sections("n1", SURVEY, captured_output("kubeadm-1.20-stacked"))
 CAPTURED_AT = datetime.fromtimestamp(int(pairs(CAPTURED["about"])["now"]), UTC)
 
 
 def read(output: Mapping[str, str], *, asked_at: datetime = CAPTURED_AT) -> NodeSurvey:
     read_at = asked_at + timedelta(seconds=3)
-    return DRIVER.read_survey("n1", printed(SURVEY, output), asked_at=asked_at, read_at=read_at)
+    return DRIVER.read_survey("n1", framed_output(SURVEY, output), asked_at=asked_at, read_at=read_at)
 
 
 def changed(*replacements: tuple[str, str], without: tuple[str, ...] = ()) -> dict[str, str]:
@@ -235,14 +235,14 @@ def test_snapshot_fails_on_a_node_without_a_member() -> None:
 def test_etcd_facts_are_parsed() -> None:
     layout = read(CAPTURED).etcd
     assert layout is not None
-    facts = DRIVER.read_etcd_facts("n1", captured("kubeadm-1.20-etcd"), layout)
+    facts = DRIVER.read_etcd_facts("n1", captured_output("kubeadm-1.20-etcd"), layout)
     assert facts.status.endpoint == "https://10.78.0.11:2379"
     assert [member.name for member in facts.members] == ["n1", "n2", "n3"]
     assert facts.status.member_id == facts.members[0].member_id
 
 
 def etcd_sections(**changes: str) -> dict[str, str]:
-    return sections("n1", ETCD, captured("kubeadm-1.20-etcd")) | {
+    return sections("n1", ETCD, captured_output("kubeadm-1.20-etcd")) | {
         name.replace("_", " "): text for name, text in changes.items()
     }
 
@@ -251,7 +251,7 @@ def test_status_alone_is_enough_without_quorum() -> None:
     layout = read(CAPTURED).etcd
     assert layout is not None
     lost = etcd_sections(members_code="1\n", alarms_code="1\n", alarms_err="{}\nError: context deadline exceeded\n")
-    facts = DRIVER.read_etcd_facts("n1", printed(ETCD, lost), layout)
+    facts = DRIVER.read_etcd_facts("n1", framed_output(ETCD, lost), layout)
     assert (facts.members, facts.alarms) == ((), ())
     assert "etcdctl alarm list -w json: Error: context deadline exceeded" in facts.notes
 
@@ -268,7 +268,7 @@ def test_query_problem_maps_to_an_error_code(problem: str, family: type[Holdfast
     layout = read(CAPTURED).etcd
     assert layout is not None
     with pytest.raises(family) as caught:
-        DRIVER.read_etcd_facts("n1", printed(ETCD, {"problem": problem}), layout)
+        DRIVER.read_etcd_facts("n1", framed_output(ETCD, {"problem": problem}), layout)
     assert caught.value.code == code
 
 
@@ -300,7 +300,7 @@ def test_queries_without_a_shell_give_the_same_facts() -> None:
     queries = DRIVER.etcd_exec(layout)
     output = etcd_sections()
     results = {name: CommandResult(0, output[f"{name} out"]) for name in queries}
-    shell = DRIVER.read_etcd_facts("n1", captured("kubeadm-1.20-etcd"), layout)
+    shell = DRIVER.read_etcd_facts("n1", captured_output("kubeadm-1.20-etcd"), layout)
     assert DRIVER.read_etcd_exec("n1", results, layout) == shell
     assert queries["status"][:3] == ("etcdctl", "--endpoints", "https://10.78.0.11:2379")
     assert DRIVER.save_argv(layout, "/var/lib/etcd/x.db")[-3:] == ("snapshot", "save", "/var/lib/etcd/x.db")
@@ -323,9 +323,9 @@ def test_corrupted_survey_is_parsed_or_reported_unreadable(data: st.DataObject) 
     text = CAPTURED[section]
     at, length = data.draw(st.integers(0, len(text))), data.draw(st.integers(0, 40))
     replacement = data.draw(st.text(st.characters(min_codepoint=9, max_codepoint=126), max_size=40))
-    result = printed(SURVEY, {**CAPTURED, section: text[:at] + replacement + text[at + length :]})
+    result = framed_output(SURVEY, {**CAPTURED, section: text[:at] + replacement + text[at + length :]})
     read_at = CAPTURED_AT + timedelta(seconds=1)
-    found = outcome(
+    found = parse_outcome(
         lambda stdout: DRIVER.read_survey("n1", CommandResult(0, stdout), asked_at=CAPTURED_AT, read_at=read_at),
         result.stdout,
     )
@@ -340,9 +340,10 @@ def test_corrupted_etcd_facts_are_parsed_or_reported_unreadable(data: st.DataObj
     facts = etcd_sections()
     section = data.draw(st.sampled_from([name for name in sorted(facts) if name.endswith(" out")]))
     at, replacement = data.draw(st.integers(0, len(facts[section]))), data.draw(st.text(max_size=5))
-    result = printed(
+    result = framed_output(
         ETCD, {**facts, section: facts[section][:at] + replacement + facts[section][at + len(replacement) :]}
     )
     assert (
-        outcome(lambda stdout: DRIVER.read_etcd_facts("n1", CommandResult(0, stdout), layout), result.stdout) in ALLOWED
+        parse_outcome(lambda stdout: DRIVER.read_etcd_facts("n1", CommandResult(0, stdout), layout), result.stdout)
+        in ALLOWED
     )

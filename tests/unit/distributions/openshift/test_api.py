@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from builders.openshift_facts import QUIET, openshift_survey
-from builders.openshift_shapes import NEWEST, backup, request, seen, spec
+from builders.openshift_facts import STABLE_OPERATORS, openshift_survey
+from builders.openshift_shapes import NEWEST, backup, observed_cluster, request, spec
 from builders.restore_shapes import NOW
 from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.api import reported_cluster
@@ -31,7 +31,7 @@ def test_backups_restores_and_replacements_see_the_same_cluster() -> None:
 
 
 def test_backup_of_another_cluster_is_detected_from_partial_reports() -> None:
-    observed = seen(NEWEST, api=True)
+    observed = observed_cluster(NEWEST, api=True)
     parts: tuple[dict[str, Any], ...] = (
         {"infrastructure": "prod-9zz9z", "version": "", "progressing": "", "unanswered": ("version: timeout",)},
         {"infrastructure": "", "topology": "", "unanswered": ("infrastructure: timeout", "proxy: timeout")},
@@ -56,7 +56,7 @@ def test_reports_of_several_servers_are_merged(first: int) -> None:
     ]
     found = merged(halves[first], halves[1 - first])
     assert found
-    assert (found.topology, found.operators) == ("HighlyAvailable", QUIET)
+    assert (found.topology, found.operators) == ("HighlyAvailable", STABLE_OPERATORS)
     assert {each.server for each in found.encryption} == {"kubeapiserver", "authentication"}
 
 

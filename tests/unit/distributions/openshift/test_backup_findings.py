@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from builders.etcd_facts import member
-from builders.node_facts import node_etcd, without
-from builders.openshift_facts import NOW, QUIET, openshift_survey
+from builders.node_facts import node_etcd, tools_without
+from builders.openshift_facts import NOW, STABLE_OPERATORS, openshift_survey
 from holdfast.distributions import distribution_of
 from holdfast.distributions.openshift.backup_findings import node_findings
 from holdfast.errors import HoldfastError, RefusedError, TransientError
@@ -33,7 +33,9 @@ def levels_for_cluster(**changes: Any) -> dict[str, str]:
 
 
 def with_progressing(name: str) -> tuple[Any, ...]:
-    return tuple(each.model_copy(update={"progressing": "True"}) if each.name == name else each for each in QUIET)
+    return tuple(
+        each.model_copy(update={"progressing": "True"}) if each.name == name else each for each in STABLE_OPERATORS
+    )
 
 
 def raised(*surveys: NodeSurvey) -> HoldfastError:
@@ -54,7 +56,7 @@ def test_healthy_cluster_has_no_findings() -> None:
         ({"created_at": NOW + timedelta(hours=1)}, {"openshift_cluster_too_young": "refuse"}),
         ({"created_at": None}, {}),
         ({"operators": with_progressing("kube-scheduler")}, {"openshift_progressing": "refuse"}),
-        ({"operators": QUIET[:3]}, {"openshift_operators_unknown": "refuse"}),
+        ({"operators": STABLE_OPERATORS[:3]}, {"openshift_operators_unknown": "refuse"}),
         ({"topology": "External"}, {"openshift_topology_unsupported": "refuse"}),
         ({"topology": "Quantum"}, {"openshift_topology_unsupported": "refuse"}),
         ({"topology": "SingleReplica"}, {}),
@@ -96,7 +98,7 @@ def test_cluster_state_maps_to_findings(changes: dict[str, Any], expected: dict[
     [{"available": "False"}, {"degraded": "True"}],
 )
 def test_unhealthy_operator_is_a_warning(changes: dict[str, str]) -> None:
-    operators = (QUIET[0].model_copy(update=changes), *QUIET[1:])
+    operators = (STABLE_OPERATORS[0].model_copy(update=changes), *STABLE_OPERATORS[1:])
     assert levels_for_cluster(operators=operators) == {"openshift_operator_degraded": "warn"}
 
 
@@ -159,7 +161,9 @@ def test_database_may_be_on_a_small_separate_disk() -> None:
 
 
 def test_common_checks_also_apply_to_openshift() -> None:
-    broken = openshift_survey(1, root=False, clock_offset_s=99.0, tools=without("curl"), etcd_problem="no etcd.env")
+    broken = openshift_survey(
+        1, root=False, clock_offset_s=99.0, tools=tools_without("curl"), etcd_problem="no etcd.env"
+    )
     assert levels_of(broken, openshift_survey(2)) == {
         "node_not_root": "refuse",
         "node_tool_missing": "warn",

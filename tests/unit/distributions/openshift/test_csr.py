@@ -11,7 +11,19 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from builders.csrs import NODE_GROUPS, W1, W2, client, cluster_state, csr, packed, pem, renewal, serving, subject_of
+from builders.csrs import (
+    NODE_GROUPS,
+    W1,
+    W2,
+    client,
+    cluster_state,
+    csr,
+    encode_page,
+    pem,
+    renewal,
+    serving,
+    subject_of,
+)
 from builders.runs import NOON
 from holdfast.distributions.openshift import csr as csr_policy
 from holdfast.distributions.openshift.csr import BOOTSTRAPPER, judge, refuse_oversized
@@ -23,7 +35,7 @@ _RESERVED_ADDRESSES = ["127.0.0.1", "0.0.0.0", "169.254.169.254", "::1", "localh
 
 
 def verdict(request: dict[str, Any], **state: Any) -> Verdict:
-    return judge(read_requests(packed(request)), cluster_state(**state))[0]
+    return judge(read_requests(encode_page(request)), cluster_state(**state))[0]
 
 
 def decision(request: dict[str, Any], **state: Any) -> tuple[str, str]:
@@ -260,7 +272,7 @@ def test_request_without_signer_is_classified_by_usages() -> None:
 
 def test_only_the_newest_request_of_a_kubelet_is_approved() -> None:
     old, new = client(name="csr-z", at=NOON - timedelta(minutes=9)), client(name="csr-a")
-    found = judge(read_requests(packed(old, new, serving())), cluster_state())
+    found = judge(read_requests(encode_page(old, new, serving())), cluster_state())
     assert [(each.name, each.action, each.code) for each in found] == [
         ("csr-z", "refuse", "superseded"),
         ("csr-a", "approve", "returns"),
@@ -270,7 +282,7 @@ def test_only_the_newest_request_of_a_kubelet_is_approved() -> None:
 
 def test_refused_newer_request_supersedes_nothing() -> None:
     bad = client(name="csr-b", at=NOON + timedelta(seconds=30), usages=("client auth",))
-    found = judge(read_requests(packed(client(), bad)), cluster_state())
+    found = judge(read_requests(encode_page(client(), bad)), cluster_state())
     assert [each.action for each in found] == ["approve", "refuse"]
 
 

@@ -10,7 +10,7 @@ from cryptography import x509
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from builders.csrs import NODE_GROUPS, W1, W2, client, cluster_state, packed, pem, renewal, serving, subject_of
+from builders.csrs import NODE_GROUPS, W1, W2, client, cluster_state, encode_page, pem, renewal, serving, subject_of
 from holdfast.distributions.openshift.csr import BOOTSTRAPPER, BOOTSTRAPPER_GROUPS, judge
 from holdfast.distributions.openshift.csr_request import read_contents, read_requests
 from holdfast.errors import PermanentError
@@ -41,7 +41,7 @@ SERVERS = {("system:node:worker-1", "worker-1", "of worker-1"), ("system:node:wo
 
 
 def test_only_combinations_that_real_kubelets_send_are_approved() -> None:
-    (one,) = read_requests(packed(client()))
+    (one,) = read_requests(encode_page(client()))
     approved, checked = set(), 0
     for user, groups, usages, signer, (about, request) in product(USERS, GROUPS, USAGES, SIGNERS, REQUESTS.items()):
         fields = {"username": user, "groups": groups, "usages": usages, "signer": signer, "asked": request}
@@ -86,7 +86,7 @@ _UNUSED_BITS_OFFSET = len(_DER) - len(x509.load_der_x509_csr(_DER).signature) - 
 def test_changing_one_byte_of_a_signed_request_gets_it_refused(at: int, mask: int) -> None:
     changed = bytearray(_DER)
     changed[at] ^= mask
-    found = judge(read_requests(packed(client(request=_block(bytes(changed))))), cluster_state())
+    found = judge(read_requests(encode_page(client(request=_block(bytes(changed))))), cluster_state())
     assert [each.action for each in found] == ["refuse"]
 
 
@@ -147,7 +147,7 @@ def _assert_approved_only_if_valid(request: dict[str, Any]) -> None:
 def _verdict(request: dict[str, Any]) -> str:
     """Return the verdict's action, or the error code if the API could not have produced the request."""
     try:
-        (found,) = judge(read_requests(packed(request)), cluster_state())
+        (found,) = judge(read_requests(encode_page(request)), cluster_state())
     except PermanentError as error:
         return error.code
     return found.action

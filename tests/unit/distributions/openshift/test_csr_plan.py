@@ -8,7 +8,7 @@ import pytest
 from pydantic import ValidationError
 from rich.console import Console
 
-from builders import openshift_seen
+from builders import openshift_observations
 from builders.messages import mentions
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
@@ -23,15 +23,15 @@ REQUEST = ChangeRequest(cluster="prod-1", csrs=True, nodes=("worker-3",))
 
 
 def seen(**changes: Any) -> ObservedCluster:
-    return openshift_seen.seen(openshift_seen.cluster(**changes))
+    return openshift_observations.observed_cluster(openshift_observations.cluster(**changes))
 
 
 def test_both_waves_run_on_one_host_with_a_working_api() -> None:
     observed = seen()
-    spec = openshift_seen.spec()
-    found = findings_of(spec, observed, None, REQUEST, None, openshift_seen.NOW)
+    spec = openshift_observations.spec()
+    found = findings_of(spec, observed, None, REQUEST, None, openshift_observations.NOW)
     plan = planner_of("openshift").plan(
-        spec, observed, None, REQUEST, run_id="prod-1-x", emergency=None, findings=found, now=openshift_seen.NOW
+        spec, observed, None, REQUEST, run_id="prod-1-x", emergency=None, findings=found, now=openshift_observations.NOW
     )
     assert plan.job == REQUEST.job == "approve-csrs"
     assert [(step.name, step.commands[0].node, step.rounds) for step in plan.steps] == [
@@ -45,25 +45,32 @@ def test_both_waves_run_on_one_host_with_a_working_api() -> None:
 
 def test_no_emergency_backup_is_planned_or_mentioned() -> None:
     """This holds even if a member is reachable, which a restore would back up first."""
-    found = findings_of(openshift_seen.spec(), seen(), None, REQUEST, None, openshift_seen.NOW)
+    found = findings_of(openshift_observations.spec(), seen(), None, REQUEST, None, openshift_observations.NOW)
     assert [(each.level, each.code) for each in found] == [("info", "nodes_named")]
     assert "worker-3" in found[0].text
 
 
 def test_approval_is_refused_without_a_working_api() -> None:
-    spec, observed = openshift_seen.spec(), openshift_seen.seen(None)
-    found = findings_of(spec, observed, None, REQUEST, None, openshift_seen.NOW)
+    spec, observed = openshift_observations.spec(), openshift_observations.observed_cluster(None)
+    found = findings_of(spec, observed, None, REQUEST, None, openshift_observations.NOW)
     assert [(each.level, each.code) for each in found] == [("refuse", "openshift_api_silent")]
     with pytest.raises(RefusedError) as caught:
         planner_of("openshift").plan(
-            spec, observed, None, REQUEST, run_id="prod-1-x", emergency=None, findings=found, now=openshift_seen.NOW
+            spec,
+            observed,
+            None,
+            REQUEST,
+            run_id="prod-1-x",
+            emergency=None,
+            findings=found,
+            now=openshift_observations.NOW,
         )
     assert caught.value.code == "openshift_api_silent"
 
 
 def test_host_with_the_fewest_failed_queries_is_chosen() -> None:
-    observed = openshift_seen.seen(openshift_seen.cluster(unanswered=("machines",)))
-    better = openshift_seen.survey(2, openshift_seen.cluster())
+    observed = openshift_observations.observed_cluster(openshift_observations.cluster(unanswered=("machines",)))
+    better = openshift_observations.survey(2, openshift_observations.cluster())
     surveys = tuple(better if each.node == "m2" else each for each in observed.surveys)
     host = api_host(replace(observed, surveys=surveys))
     assert host
@@ -72,7 +79,7 @@ def test_host_with_the_fewest_failed_queries_is_chosen() -> None:
 
 def test_request_is_refused_on_other_distributions() -> None:
     with pytest.raises(RefusedError) as caught:
-        planner_of("kubeadm").findings(openshift_seen.spec(), seen(), None, REQUEST, openshift_seen.NOW)
+        planner_of("kubeadm").findings(openshift_observations.spec(), seen(), None, REQUEST, openshift_observations.NOW)
     assert caught.value.code == "mode_unsupported"
 
 
@@ -85,10 +92,10 @@ def test_ambiguous_or_empty_request_is_invalid(fields: dict[str, object]) -> Non
 
 
 def test_plan_and_runbook_give_manual_steps_and_promise_no_backup() -> None:
-    spec, observed = openshift_seen.spec(), seen()
-    found = planner_of("openshift").findings(spec, observed, None, REQUEST, openshift_seen.NOW)
+    spec, observed = openshift_observations.spec(), seen()
+    found = planner_of("openshift").findings(spec, observed, None, REQUEST, openshift_observations.NOW)
     plan = planner_of("openshift").plan(
-        spec, observed, None, REQUEST, run_id="prod-1-x", emergency=None, findings=found, now=openshift_seen.NOW
+        spec, observed, None, REQUEST, run_id="prod-1-x", emergency=None, findings=found, now=openshift_observations.NOW
     )
     page = runbook(plan, distribution_of("openshift").runbook)
     assert "# Approve kubelet certificate requests of prod-1 manually" in page

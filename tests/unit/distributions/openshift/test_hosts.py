@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from builders.etcd_facts import status
-from builders.openshift_seen import (
+from builders.openshift_observations import (
     HOUR,
     NOW,
     cluster,
@@ -17,8 +17,8 @@ from builders.openshift_seen import (
     machine_off,
     name,
     node,
+    observed_cluster,
     pod,
-    seen,
     spec,
     without_member,
 )
@@ -32,7 +32,7 @@ UNREACHABLE = (3,)
 
 
 def diagnose_m3(state: OpenShiftCluster, **changes: Any) -> Diagnosis:
-    diagnosis = diagnose(spec(), seen(state, **changes), "m3", NOW)
+    diagnosis = diagnose(spec(), observed_cluster(state, **changes), "m3", NOW)
     assert diagnosis is not None
     return diagnosis
 
@@ -47,7 +47,7 @@ def nodes(**changes: Any) -> dict[str, Any]:
 
 @pytest.mark.parametrize("state", ["stopped", "terminated", "TERMINATED", "poweredOff", "shutting-down"])
 def test_machine_with_a_stopped_instance_is_not_running(state: str) -> None:
-    diagnosis = diagnose_m3(machine_off(machines=machines(state=state)), away=UNREACHABLE)
+    diagnosis = diagnose_m3(machine_off(machines=machines(state=state)), unreachable=UNREACHABLE)
     assert (diagnosis.cause, diagnosis.may_return) == ("machine-not-running", "")
     assert state in diagnosis.reason
     assert diagnosis.machine is not None
@@ -55,13 +55,13 @@ def test_machine_with_a_stopped_instance_is_not_running(state: str) -> None:
 
 @pytest.mark.parametrize("phase", ["Failed", "Deleting"])
 def test_failed_or_deleting_machine_is_not_running(phase: str) -> None:
-    diagnosis = diagnose_m3(machine_off(machines=machines(phase=phase, state="")), away=UNREACHABLE)
+    diagnosis = diagnose_m3(machine_off(machines=machines(phase=phase, state="")), unreachable=UNREACHABLE)
     assert (diagnosis.cause, diagnosis.may_return) == ("machine-not-running", "")
     assert phase in diagnosis.reason
 
 
 def test_node_without_a_machine_counts_as_machine_not_running() -> None:
-    diagnosis = diagnose_m3(machine_off(machines=(machine(1), machine(2))), away=UNREACHABLE)
+    diagnosis = diagnose_m3(machine_off(machines=(machine(1), machine(2))), unreachable=UNREACHABLE)
     assert (diagnosis.cause, diagnosis.machine) == ("machine-not-running", None)
 
 
@@ -69,27 +69,27 @@ def test_node_without_a_machine_counts_as_machine_not_running() -> None:
     "changes", [{"phase": "Provisioning", "state": ""}, {"phase": "Provisioned"}, {"state": "pending"}]
 )
 def test_starting_machine_returns_soon(changes: dict[str, Any]) -> None:
-    diagnosis = diagnose_m3(machine_off(machines=machines(**changes)), away=UNREACHABLE)
+    diagnosis = diagnose_m3(machine_off(machines=machines(**changes)), unreachable=UNREACHABLE)
     assert (diagnosis.status, diagnosis.cause) == ("returns-soon", "machine-not-running")
 
 
 @pytest.mark.parametrize("state", ["running", "RUNNING", "poweredOn", "ACTIVE", ""])
 def test_node_is_checked_if_its_machine_is_running(state: str) -> None:
-    diagnosis = diagnose_m3(machine_off(machines=machines(state=state)), away=UNREACHABLE)
+    diagnosis = diagnose_m3(machine_off(machines=machines(state=state)), unreachable=UNREACHABLE)
     assert (diagnosis.cause, diagnosis.may_return) == ("node-not-ready", "")
     assert "2026-11-21 14:00" in diagnosis.reason
 
 
 def test_node_decides_in_a_cluster_without_machines() -> None:
-    assert diagnose_m3(machine_off(machines=()), away=UNREACHABLE).cause == "node-not-ready"
-    diagnosis = diagnose_m3(machine_off(machines=(), nodes=(node(1), node(2))), away=UNREACHABLE)
+    assert diagnose_m3(machine_off(machines=()), unreachable=UNREACHABLE).cause == "node-not-ready"
+    diagnosis = diagnose_m3(machine_off(machines=(), nodes=(node(1), node(2))), unreachable=UNREACHABLE)
     assert (diagnosis.cause, diagnosis.reason) == ("node-not-ready", f"the API has no node {name(3)}")
 
 
 @pytest.mark.parametrize(("minutes", "soon"), [(1, True), (14, True), (15, False), (600, False)])
 def test_recently_lost_node_returns_soon(minutes: int, *, soon: bool) -> None:
     diagnosis = diagnose_m3(
-        machine_off(machines=(), **nodes(ready_since=NOW - timedelta(minutes=minutes))), away=UNREACHABLE
+        machine_off(machines=(), **nodes(ready_since=NOW - timedelta(minutes=minutes))), unreachable=UNREACHABLE
     )
     assert (diagnosis.status == "returns-soon") is soon
     assert diagnosis.cause == "node-not-ready"
@@ -97,7 +97,7 @@ def test_recently_lost_node_returns_soon(minutes: int, *, soon: bool) -> None:
 
 def test_unreachable_taint_counts_before_the_ready_condition_changes() -> None:
     diagnosis = diagnose_m3(
-        machine_off(machines=(), **nodes(ready="True", ready_since=NOW - 9 * HOUR)), away=UNREACHABLE
+        machine_off(machines=(), **nodes(ready="True", ready_since=NOW - 9 * HOUR)), unreachable=UNREACHABLE
     )
     assert (diagnosis.cause, diagnosis.may_return) == ("node-not-ready", "")
 
@@ -124,7 +124,7 @@ def test_ready_node_without_an_etcd_pod_counts_as_crash_looping() -> None:
 
 
 def test_corrupt_member_is_lost_although_it_responds() -> None:
-    observed = seen(cluster(), alive=(1, 2, 3))
+    observed = observed_cluster(cluster(), alive=(1, 2, 3))
     assert observed.etcd is not None
     corrupt = observed.etcd.model_copy(update={"alarms": (Alarm(member_id="a3", kind="CORRUPT"),)})
     diagnosis = diagnose(spec(), replace(observed, etcd=corrupt), "m3", NOW)
@@ -134,7 +134,7 @@ def test_corrupt_member_is_lost_although_it_responds() -> None:
 
 
 def test_member_without_a_leader_returns_soon() -> None:
-    observed = seen(cluster())
+    observed = observed_cluster(cluster())
     assert observed.etcd is not None
     statuses = (*observed.etcd.statuses, status(3, leader=0))
     leaderless = replace(observed, etcd=observed.etcd.model_copy(update={"statuses": statuses}))
@@ -144,7 +144,7 @@ def test_member_without_a_leader_returns_soon() -> None:
 
 
 def test_responding_learner_returns_soon() -> None:
-    observed = seen(cluster(etcd_pods=(pod(1), pod(2), pod(3, restarts=9))))
+    observed = observed_cluster(cluster(etcd_pods=(pod(1), pod(2), pod(3, restarts=9))))
     assert observed.etcd is not None
     statuses = (*observed.etcd.statuses, status(3, is_learner=True))
     joining = replace(observed, etcd=observed.etcd.model_copy(update={"statuses": statuses}))
@@ -158,7 +158,7 @@ def test_responding_member_is_healthy_regardless_of_its_machine() -> None:
 
 
 def test_unreachable_host_is_healthy_if_the_api_shows_it_ready() -> None:
-    assert diagnose_m3(cluster(), away=UNREACHABLE).cause == "healthy"
+    assert diagnose_m3(cluster(), unreachable=UNREACHABLE).cause == "healthy"
 
 
 def test_pod_that_is_briefly_ready_between_crashes_is_not_healthy() -> None:
@@ -168,26 +168,26 @@ def test_pod_that_is_briefly_ready_between_crashes_is_not_healthy() -> None:
 
 
 def test_lost_quorum_takes_precedence() -> None:
-    diagnosis = diagnose_m3(machine_off(), alive=(1,), away=UNREACHABLE)
+    diagnosis = diagnose_m3(machine_off(), alive=(1,), unreachable=UNREACHABLE)
     assert diagnosis.cause == "quorum-lost"
     assert "1 of 3 voters healthy, 2 needed" in diagnosis.reason
 
 
 def test_no_diagnosis_without_api_or_member_list() -> None:
-    assert diagnose(spec(), seen(None), "m3", NOW) is None
-    assert diagnose(spec(), seen(machine_off(), alive=()), "m3", NOW) is None
+    assert diagnose(spec(), observed_cluster(None), "m3", NOW) is None
+    assert diagnose(spec(), observed_cluster(machine_off(), alive=()), "m3", NOW) is None
 
 
 def test_removed_member_gets_the_same_diagnosis() -> None:
-    diagnosis = diagnose(spec(), without_member(seen(machine_off(), away=UNREACHABLE), 3), "m3", NOW)
+    diagnosis = diagnose(spec(), without_member(observed_cluster(machine_off(), unreachable=UNREACHABLE), 3), "m3", NOW)
     assert diagnosis is not None
     assert diagnosis.cause == "machine-not-running"
 
 
 def test_lost_host_is_matched_by_address_or_name() -> None:
-    observed = seen(machine_off(), away=UNREACHABLE)
+    observed = observed_cluster(machine_off(), unreachable=UNREACHABLE)
     assert kubernetes_name(spec(), observed, "m3") == name(3)
-    gone = seen(machine_off(nodes=(node(1), node(2)), machines=()), away=UNREACHABLE)
+    gone = observed_cluster(machine_off(nodes=(node(1), node(2)), machines=()), unreachable=UNREACHABLE)
     assert kubernetes_name(spec(), gone, "master-3") == name(3)
     assert kubernetes_name(spec(), gone, "m3") == name(3)
     assert kubernetes_name(spec(), without_member(gone, 3), "m3") == "m3"
@@ -209,7 +209,9 @@ def test_new_machine_gets_the_next_free_number(old: str, others: tuple[str, ...]
 
 
 def test_member_status_shows_the_cause_and_the_member_of_the_lost_host() -> None:
-    report = member_report(planner_of("openshift"), spec(), seen(machine_off(), away=UNREACHABLE), NOW)
+    report = member_report(
+        planner_of("openshift"), spec(), observed_cluster(machine_off(), unreachable=UNREACHABLE), NOW
+    )
     (lost,) = report.replacements
     assert (lost.node, lost.member, lost.cause) == ("m3", name(3), "machine-not-running")
     assert "stopped" in lost.reason

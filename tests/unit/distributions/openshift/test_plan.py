@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from builders import openshift_shapes as shapes
-from builders.openshift_shapes import ERAS, FIRST, MIDDLE, NEWEST, SINGLE, Era
+from builders.openshift_shapes import MIDDLE, NEWEST, OLDEST, RELEASES, SINGLE, ClusterRelease
 from builders.restore_shapes import BACKUP, NOW, RUN
 from holdfast import node
 from holdfast.cli.output.render import console, echo
@@ -20,25 +20,28 @@ GOLDEN = Path(__file__).resolve().parents[3] / "data" / "golden"
 
 
 def planned(
-    era: Era,
+    era: ClusterRelease,
     before: ObservedCluster | None = None,
     request: ChangeRequest | None = None,
     backup: ChosenBackup | None = None,
 ) -> RestorePlan:
     """Plan as the engine does. By default, etcd and the API are unreachable."""
     planner, spec = planner_of("openshift"), shapes.spec(era)
-    change, observed = request or shapes.request(allow=["quorum_restore_instead"]), before or shapes.seen(era)
+    change, observed = (
+        request or shapes.request(allow=["quorum_restore_instead"]),
+        before or shapes.observed_cluster(era),
+    )
     chosen = (backup or shapes.backup(era)) if change.backup else None
     findings = planner.findings(spec, observed, chosen, change, NOW)
     return planner.plan(spec, observed, chosen, change, run_id=RUN, emergency=None, findings=findings, now=NOW)
 
 
-def quorum_plan(era: Era = NEWEST, before: ObservedCluster | None = None) -> RestorePlan:
-    return planned(era, before or shapes.seen(era, 2, without=("m1", "m3")), shapes.quorum())
+def quorum_plan(era: ClusterRelease = NEWEST, before: ObservedCluster | None = None) -> RestorePlan:
+    return planned(era, before or shapes.observed_cluster(era, 2, without=("m1", "m3")), shapes.quorum_request())
 
 
 PLANS = {
-    **{f"{era.version}": planned(era) for era in ERAS},
+    **{f"{era.version}": planned(era) for era in RELEASES},
     "single": planned(SINGLE),
     "quorum": quorum_plan(),
 }
@@ -95,15 +98,17 @@ def test_guard_is_turned_off_if_the_release_has_one(version: str, guarded: bool)
 
 def test_two_node_cluster_with_fencing_gets_no_plan() -> None:
     """The steps would make Pacemaker disable etcd on both nodes, even if they were run manually."""
-    era = Era("4.22.1", "4.18", "3.5.21", hosts=2, topology="DualReplica")
+    era = ClusterRelease("4.22.1", "4.18", "3.5.21", hosts=2, topology="DualReplica")
     with pytest.raises(RefusedError) as caught:
-        planned(era, shapes.seen(era, api=True))
+        planned(era, shapes.observed_cluster(era, api=True))
     assert caught.value.code == "topology_unsupported"
 
 
 def test_scripts_decide_about_the_guard_if_the_version_is_unknown() -> None:
-    old = shapes.backup(FIRST, source=shapes.backup(FIRST).manifest.source.model_copy(update={"platform_version": ""}))
-    assert "guard-off" not in names(planned(FIRST, backup=old))
+    old = shapes.backup(
+        OLDEST, source=shapes.backup(OLDEST).manifest.source.model_copy(update={"platform_version": ""})
+    )
+    assert "guard-off" not in names(planned(OLDEST, backup=old))
 
 
 @for_every_plan
@@ -166,7 +171,7 @@ def test_old_data_survives_a_reboot(plan: RestorePlan) -> None:
 
 def test_recovery_host_is_the_backup_host_or_the_next_reachable_one() -> None:
     assert planned(NEWEST).step("cluster-restore").commands[0].node == "m1"
-    without_m1 = shapes.seen(NEWEST, without=("m1",))
+    without_m1 = shapes.observed_cluster(NEWEST, without=("m1",))
     plan = planned(NEWEST, without_m1)
     assert plan.step("cluster-restore").commands[0].node == "m2"
     assert list(plan.bundle_keys) == ["m2"]
@@ -175,23 +180,23 @@ def test_recovery_host_is_the_backup_host_or_the_next_reachable_one() -> None:
 def test_quorum_restore_uses_the_host_with_the_newest_data() -> None:
     behind = shapes.host(NEWEST, raft_index=4_000)
     newest = shapes.host(NEWEST, raft_index=6_000)
-    plan = quorum_plan(before=shapes.seen(NEWEST, m1=behind, m2=behind, m3=newest))
+    plan = quorum_plan(before=shapes.observed_cluster(NEWEST, m1=behind, m2=behind, m3=newest))
     assert plan.step("quorum-restore").commands[0].node == "m3"
     empty = shapes.host(NEWEST, raft_index=9_000, data_entries=())
-    plan = quorum_plan(before=shapes.seen(NEWEST, m1=behind, m2=empty, m3=behind))
+    plan = quorum_plan(before=shapes.observed_cluster(NEWEST, m1=behind, m2=empty, m3=behind))
     assert plan.step("quorum-restore").commands[0].node == "m1"
 
 
 def test_old_cluster_id_is_recorded_if_a_member_reported_it() -> None:
-    plan = planned(NEWEST, shapes.seen(NEWEST, 1))
+    plan = planned(NEWEST, shapes.observed_cluster(NEWEST, 1))
     assert plan.step("etcd-alone").commands[0].values["old_cluster"] == "c1"
     assert planned(NEWEST).step("etcd-alone").commands[0].values["old_cluster"] == ""
-    older = planned(FIRST, shapes.seen(FIRST, 1))
+    older = planned(OLDEST, shapes.observed_cluster(OLDEST, 1))
     assert older.step("etcd-alone").commands[0].values["old_cluster"] == "c1"
 
 
-@pytest.mark.parametrize("era", [FIRST, NEWEST], ids=lambda era: era.version)
-def test_no_plan_without_an_archive_or_a_host(era: Era) -> None:
+@pytest.mark.parametrize("era", [OLDEST, NEWEST], ids=lambda era: era.version)
+def test_no_plan_without_an_archive_or_a_host(era: ClusterRelease) -> None:
     with pytest.raises(RefusedError) as refused:
         planned(era, backup=shapes.backup(era, bundles=()))
     assert refused.value.code == "bundle_missing"
@@ -203,7 +208,7 @@ def test_no_plan_without_an_archive_or_a_host(era: Era) -> None:
 
 def test_quorum_restore_is_refused_on_old_releases() -> None:
     with pytest.raises(RefusedError) as refused:
-        quorum_plan(FIRST, shapes.seen(FIRST, 1))
+        quorum_plan(OLDEST, shapes.observed_cluster(OLDEST, 1))
     assert refused.value.code == "quorum_no_data"
 
 
@@ -216,8 +221,8 @@ def test_plan_with_commands_shows_every_function_that_a_script_calls(capsys: pyt
         assert function in shown
 
 
-@pytest.mark.parametrize(("era", "name"), [(FIRST, "4.4"), (NEWEST, "4.18")], ids=["4.4", "4.18"])
-def test_plan_matches_golden_file(era: Era, name: str, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize(("era", "name"), [(OLDEST, "4.4"), (NEWEST, "4.18")], ids=["4.4", "4.18"])
+def test_plan_matches_golden_file(era: ClusterRelease, name: str, capsys: pytest.CaptureFixture[str]) -> None:
     """The golden files are what `holdfast restore plan` prints for a cluster that is down.
 
     docs/distributions/openshift-internals.md gives the source for each command in them.

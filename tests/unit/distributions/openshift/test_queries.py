@@ -6,7 +6,7 @@ from typing import get_args
 
 import pytest
 
-from builders.questions import NodeShell, etcd_of_the_environment
+from builders.node_queries import NodeShell, etcd_configured_by_env
 from builders.shell import Shell
 from holdfast.distributions.kubeadm.distribution import Kubeadm
 from holdfast.distributions.openshift.distribution import OpenShift
@@ -18,7 +18,7 @@ OPENSHIFT = OpenShift()
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
-    with etcd_of_the_environment(tmp_path_factory.mktemp("member")) as (_, environment):
+    with etcd_configured_by_env(tmp_path_factory.mktemp("member")) as (_, environment):
         yield environment
 
 
@@ -68,7 +68,7 @@ esac
 
 def test_member_is_queried_with_the_variables_of_its_pod(tmp_path: Path, shell: Shell, member: dict[str, str]) -> None:
     etcd_layout = layout(member)
-    result = host(tmp_path / "host", shell, member).ask(OPENSHIFT.etcd_facts(etcd_layout))
+    result = host(tmp_path / "host", shell, member).run(OPENSHIFT.etcd_facts(etcd_layout))
     facts = OPENSHIFT.read_etcd_facts("master-0", result, etcd_layout)
     assert facts.status.is_leader
     assert [(each.member_id, each.name) for each in facts.members] == [(facts.status.member_id, "outside-1")]
@@ -80,7 +80,7 @@ def test_member_is_queried_in_whichever_container_has_etcdctl(
     tmp_path: Path, member: dict[str, str], container: str
 ) -> None:
     etcd_layout = layout(member)
-    result = host(tmp_path / "host", "dash", member, container=container).ask(OPENSHIFT.etcd_facts(etcd_layout))
+    result = host(tmp_path / "host", "dash", member, container=container).run(OPENSHIFT.etcd_facts(etcd_layout))
     assert OPENSHIFT.read_etcd_facts("master-0", result, etcd_layout).status.is_leader
 
 
@@ -89,14 +89,14 @@ def test_etcdctl_in_the_pod_refuses_certificate_arguments(tmp_path: Path, member
     kubeadm_layout = layout(member).model_copy(update={"namespace": "kube-system"})
     asker = host(tmp_path / "host", "dash", member, namespace="kube-system")
     with pytest.raises(PermanentError, match="is shadowed by corresponding command-line flag"):
-        OPENSHIFT.read_etcd_facts("master-0", asker.ask(Kubeadm().etcd_facts(kubeadm_layout)), kubeadm_layout)
+        OPENSHIFT.read_etcd_facts("master-0", asker.run(Kubeadm().etcd_facts(kubeadm_layout)), kubeadm_layout)
 
 
 def test_container_in_another_namespace_is_not_the_member(tmp_path: Path, member: dict[str, str]) -> None:
     etcd_layout = layout(member)
     asker = host(tmp_path / "host", "dash", member, namespace="other-namespace")
     with pytest.raises(TransientError) as caught:
-        OPENSHIFT.read_etcd_facts("master-0", asker.ask(OPENSHIFT.etcd_facts(etcd_layout)), etcd_layout)
+        OPENSHIFT.read_etcd_facts("master-0", asker.run(OPENSHIFT.etcd_facts(etcd_layout)), etcd_layout)
     assert caught.value.code == "node_etcd_not_running"
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from builders.openshift_seen import (
+from builders.openshift_observations import (
     NOW,
     cluster,
     crashing,
@@ -15,7 +15,7 @@ from builders.openshift_seen import (
     member,
     name,
     node,
-    seen,
+    observed_cluster,
     spec,
     without_member,
 )
@@ -48,7 +48,7 @@ def plan(observed: ObservedCluster, target: str = "m3") -> RestorePlan:
 
 
 def lost(state: OpenShiftCluster | None = None, **changes: Any) -> ObservedCluster:
-    return seen(state or machine_off(**changes), away=(3,))
+    return observed_cluster(state or machine_off(**changes), unreachable=(3,))
 
 
 def fenced(observed: ObservedCluster) -> ObservedCluster:
@@ -75,10 +75,10 @@ CASES = {
     "bare-metal": bare_metal(),
     "user-provided": user_provided(),
     "no-machine": lost(machines=(machine(1), machine(2))),
-    "crash-looping": seen(crashing()),
+    "crash-looping": observed_cluster(crashing()),
     "corrupt": replace(
-        seen(cluster(), alive=(1, 2, 3)),
-        etcd=seen(cluster(), alive=(1, 2, 3)).etcd.model_copy(  # type: ignore[union-attr]
+        observed_cluster(cluster(), alive=(1, 2, 3)),
+        etcd=observed_cluster(cluster(), alive=(1, 2, 3)).etcd.model_copy(  # type: ignore[union-attr]
             update={"alarms": (Alarm(member_id="a3", kind="CORRUPT"),)}
         ),
     ),
@@ -205,18 +205,18 @@ def test_replacing_a_member_that_may_return_needs_an_override() -> None:
 @pytest.mark.parametrize(
     ("observed", "code"),
     [
-        (seen(machine_off(), alive=(1,), away=(3,)), "quorum_would_be_lost"),
-        (seen(machine_off(), alive=(), away=(3,)), "quorum_would_be_lost"),
-        (seen(None, away=(3,)), "openshift_api_silent"),
-        (seen(cluster(), alive=(1, 2, 3)), "member_healthy"),
+        (observed_cluster(machine_off(), alive=(1,), unreachable=(3,)), "quorum_would_be_lost"),
+        (observed_cluster(machine_off(), alive=(), unreachable=(3,)), "quorum_would_be_lost"),
+        (observed_cluster(None, unreachable=(3,)), "openshift_api_silent"),
+        (observed_cluster(cluster(), alive=(1, 2, 3)), "member_healthy"),
         (lost(topology="DualReplica"), "openshift_topology_unsupported"),
         (lost(topology="External"), "openshift_topology_unsupported"),
         (lost(topology="SingleReplica"), "openshift_topology_unsupported"),
         (lost(topology="SomethingNew"), "openshift_topology_unsupported"),
         (fenced(lost()), "openshift_topology_unsupported"),
         (fenced(lost(topology="")), "openshift_topology_unsupported"),
-        (fenced(seen(None, away=(3,))), "openshift_topology_unsupported"),
-        (seen(crashing(), away=(3,)), "node_unreachable"),
+        (fenced(observed_cluster(None, unreachable=(3,))), "openshift_topology_unsupported"),
+        (observed_cluster(crashing(), unreachable=(3,)), "node_unreachable"),
     ],
 )
 def test_unsafe_replacement_is_refused(observed: ObservedCluster, code: str) -> None:
@@ -236,7 +236,7 @@ def test_half_joined_member_blocks_the_replacement() -> None:
 
 
 def test_disk_without_space_for_old_and_new_data_is_refused() -> None:
-    observed = seen(crashing())
+    observed = observed_cluster(crashing())
     facts = {**observed.facts, "m3": observed.facts["m3"].model_copy(update={"data_free": 1000})}
     assert codes(replace(observed, facts=facts)) == ["restore_disk_short"]
 
@@ -247,7 +247,7 @@ def test_a_guard_left_off_is_reported() -> None:
 
 
 def test_no_plan_without_a_host_that_reaches_the_api() -> None:
-    observed = seen(None, away=(3,))
+    observed = observed_cluster(None, unreachable=(3,))
     with pytest.raises(RefusedError) as caught:
         plan(observed)
     assert caught.value.code == "openshift_api_silent"

@@ -8,7 +8,7 @@ import pytest
 
 from builders import openshift_shapes as shapes
 from builders.messages import mentions
-from builders.openshift_shapes import FIRST, NEWEST, SINGLE, Era
+from builders.openshift_shapes import NEWEST, OLDEST, SINGLE, ClusterRelease
 from builders.restore_shapes import BACKUP, NOW, RUN
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.engine.backups.backup_runbook import runbook_of_backup
@@ -18,11 +18,11 @@ from holdfast.planning.runbooks.runbook import Buckets, runbook
 BUCKETS = Buckets(snapshots="our-snapshots", secrets="our-secrets")
 
 
-def planned(era: Era, request: ChangeRequest | None = None) -> RestorePlan:
+def planned(era: ClusterRelease, request: ChangeRequest | None = None) -> RestorePlan:
     change = request or shapes.request()
     return planner_of("openshift").plan(
         shapes.spec(era),
-        shapes.seen(era, 1),
+        shapes.observed_cluster(era, 1),
         None if change.quorum else shapes.backup(era),
         change,
         run_id=RUN,
@@ -32,17 +32,17 @@ def planned(era: Era, request: ChangeRequest | None = None) -> RestorePlan:
     )
 
 
-def stored_runbook(era: Era) -> str:
+def stored_runbook(era: ClusterRelease) -> str:
     page = runbook_of_backup(shapes.spec(era), shapes.backup(era), NOW, BUCKETS)
     assert page is not None
     return page
 
 
 RUNBOOKS = {
-    "4.4": runbook(planned(FIRST), distribution_of("openshift").runbook, BUCKETS),
+    "4.4": runbook(planned(OLDEST), distribution_of("openshift").runbook, BUCKETS),
     "4.18": runbook(planned(NEWEST), distribution_of("openshift").runbook, BUCKETS),
     "single": runbook(planned(SINGLE), distribution_of("openshift").runbook, BUCKETS),
-    "quorum": runbook(planned(NEWEST, shapes.quorum()), distribution_of("openshift").runbook, BUCKETS),
+    "quorum": runbook(planned(NEWEST, shapes.quorum_request()), distribution_of("openshift").runbook, BUCKETS),
     "stored with a backup": stored_runbook(NEWEST),
 }
 for_every_runbook = pytest.mark.parametrize("page", RUNBOOKS.values(), ids=RUNBOOKS.keys())

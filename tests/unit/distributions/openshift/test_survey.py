@@ -8,19 +8,19 @@ from typing import get_args
 
 import pytest
 
-from builders.frames import printed
+from builders.frames import framed_output
 from builders.openshift_host import (
-    ANSWERS,
     API_IMAGE,
-    BACKUP,
+    BACKUP_SCRIPTS,
+    CONNECTION_REFUSED,
     DRIVER,
     IMAGE,
-    REFUSED,
+    OC_OUTPUTS,
     RESOURCES,
     SCRIPTS,
     etcd_env,
     openshift_host,
-    survey_of,
+    run_survey,
 )
 from builders.shell import Shell
 from holdfast.distributions.openshift.survey import FORMAT
@@ -52,7 +52,7 @@ def cluster(result: CommandResult) -> OpenShiftCluster:
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_survey_reports_member_api_server_and_host_files(tmp_path: Path, shell: Shell) -> None:
-    survey = read(survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), shell))
+    survey = read(run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), shell))
     assert (survey.node, survey.node_name, survey.topology) == ("m0", "master-0.example", "stacked")
     assert (survey.boot_id, survey.clock_offset_s, survey.etcd_problem) == ("a-boot", 0, "")
     layout = survey.etcd
@@ -84,7 +84,7 @@ def test_survey_reports_member_api_server_and_host_files(tmp_path: Path, shell: 
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_survey_reports_the_cluster_state_from_the_api(tmp_path: Path, shell: Shell) -> None:
-    found = cluster(survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), shell))
+    found = cluster(run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), shell))
     assert (found.version, found.progressing) == ("4.18.12", "False")
     assert found.created_at == datetime(2026, 3, 1, 8, tzinfo=UTC)
     assert (found.topology, found.platform, found.infrastructure) == ("HighlyAvailable", "AWS", "prod-x7k2p")
@@ -112,9 +112,9 @@ def test_survey_reports_the_cluster_state_from_the_api(tmp_path: Path, shell: Sh
     assert found.unanswered == ()
 
 
-@pytest.mark.parametrize("generation", sorted(BACKUP))
+@pytest.mark.parametrize("generation", sorted(BACKUP_SCRIPTS))
 def test_generation_is_detected_from_the_scripts(tmp_path: Path, generation: str) -> None:
-    host = view(survey_of(tmp_path / "host", openshift_host(tmp_path / "root", generation), oc=False)).host
+    host = view(run_survey(tmp_path / "host", openshift_host(tmp_path / "root", generation), oc=False)).host
     assert (host.generation, host.can_force) == (generation, generation != "4.4")
     assert ("disable-etcd.sh" in host.scripts) == (generation == "4.18")
 
@@ -126,7 +126,7 @@ def test_pacemaker_is_detected(tmp_path: Path, shell: Shell) -> None:
         if path:
             (root / path).parent.mkdir(parents=True, exist_ok=True)
             (root / path).write_text(text)
-        return view(survey_of(tmp_path / f"host{number}", root, shell, oc=False)).host.pacemaker
+        return view(run_survey(tmp_path / f"host{number}", root, shell, oc=False)).host.pacemaker
 
     assert not pacemaker(1)
     assert not pacemaker(2, "usr/local/bin/disable-etcd.sh", "mv etcd-pod.yaml /tmp/pcs/\nstop_pcsd")
@@ -140,46 +140,46 @@ def test_survey_lists_data_entries_and_whether_strays_are_moved(tmp_path: Path) 
     for name in ("etcd_perf1", "lost+found"):
         (root / "var/lib/etcd" / name).mkdir()
     (root / "var/lib/etcd/etcd_perf2").touch()
-    found = view(survey_of(tmp_path / "host", root, oc=False)).host
+    found = view(run_survey(tmp_path / "host", root, oc=False)).host
     assert found.data_entries == ("etcd_perf1/", "etcd_perf2", "lost+found", "member", "revision.json")
     assert not found.moves_strays
     (root / SCRIPTS / "etcd-common-tools").write_text("function backup_remaining_etcd_data_dir_contents() {")
-    assert view(survey_of(tmp_path / "again", root, oc=False)).host.moves_strays
+    assert view(run_survey(tmp_path / "again", root, oc=False)).host.moves_strays
 
 
 def test_host_without_the_backup_script_has_no_generation(tmp_path: Path) -> None:
     root = openshift_host(tmp_path / "root")
     (root / "usr/local/bin/cluster-backup.sh").unlink()
-    assert view(survey_of(tmp_path / "host", root)).host.generation is None
+    assert view(run_survey(tmp_path / "host", root)).host.generation is None
 
 
 def test_unreachable_api_is_queried_once_and_its_error_reported(tmp_path: Path) -> None:
-    result = survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), answers=dict.fromkeys(ANSWERS))
+    result = run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), outputs=dict.fromkeys(OC_OUTPUTS))
     assert view(result).cluster is None
-    assert view(result).silence == REFUSED
+    assert view(result).silence == CONNECTION_REFUSED
     assert unpacked(result).count("== api ") == 1
 
 
 def test_failed_query_does_not_affect_the_others(tmp_path: Path) -> None:
     root = openshift_host(tmp_path / "root")
-    found = cluster(survey_of(tmp_path / "host", root, answers={"etcd cluster": None, "nodes ": None}))
+    found = cluster(run_survey(tmp_path / "host", root, outputs={"etcd cluster": None, "nodes ": None}))
     assert (found.version, found.members_available, found.nodes) == ("4.18.12", "", ())
-    assert found.unanswered == (f"etcd: {REFUSED}", f"nodes: {REFUSED}")
+    assert found.unanswered == (f"etcd: {CONNECTION_REFUSED}", f"nodes: {CONNECTION_REFUSED}")
 
 
 def test_resource_missing_from_a_release_is_not_a_failure(tmp_path: Path) -> None:
     root = openshift_host(tmp_path / "root")
-    found = cluster(survey_of(tmp_path / "host", root, absent=("controlplanemachinesets.",)))
+    found = cluster(run_survey(tmp_path / "host", root, absent=("controlplanemachinesets.",)))
     assert (found.machine_set, found.unanswered) == ("", ())
 
 
 def test_no_query_starts_after_the_time_limit(tmp_path: Path) -> None:
-    result = survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), limit_s="-1")
+    result = run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), limit_s="-1")
     assert (view(result).cluster, view(result).silence) == (None, "")
 
 
 def test_host_is_surveyed_without_oc(tmp_path: Path) -> None:
-    found = view(survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), oc=False))
+    found = view(run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), oc=False))
     assert (found.cluster, found.host.has_oc, found.host.generation) == (None, False, "4.18")
 
 
@@ -190,7 +190,7 @@ def unpacked(result: CommandResult) -> str:
 @pytest.mark.parametrize("shell", SHELLS)
 def test_survey_leaks_no_secrets(tmp_path: Path, shell: Shell) -> None:
     proxy = "http://user:s3cret@proxy:3128"
-    result = survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), shell, answers={"proxy cluster": proxy})
+    result = run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), shell, outputs={"proxy cluster": proxy})
     text = unpacked(result)
     assert cluster(result).proxy
     assert "s3cret" not in text
@@ -199,7 +199,7 @@ def test_survey_leaks_no_secrets(tmp_path: Path, shell: Shell) -> None:
 
 
 def test_survey_stays_far_below_the_transport_output_limit(tmp_path: Path) -> None:
-    result = survey_of(tmp_path / "host", openshift_host(tmp_path / "root"))
+    result = run_survey(tmp_path / "host", openshift_host(tmp_path / "root"))
     assert len(result.stdout) < 11_000
     assert not result.truncated
 
@@ -216,7 +216,7 @@ def test_survey_stays_far_below_the_transport_output_limit(tmp_path: Path) -> No
 def test_member_that_cannot_be_queried_is_reported_with_the_cause(tmp_path: Path, text: str, problem: str) -> None:
     root = openshift_host(tmp_path / "root")
     (root / SCRIPTS / "etcd.env").write_text(text)
-    survey = read(survey_of(tmp_path / "host", root))
+    survey = read(run_survey(tmp_path / "host", root))
     assert (survey.etcd, survey.etcd_problem, survey.topology) == (None, problem, "stacked")
 
 
@@ -224,7 +224,7 @@ def test_ipv6_address_is_put_in_brackets(tmp_path: Path) -> None:
     root = openshift_host(tmp_path / "root")
     text = etcd_env(NODE_master_0_example_IP="fd00::10").replace("NODE_master_0_example_ETCD_URL_HOST", "NODE_x")
     (root / SCRIPTS / "etcd.env").write_text(text)
-    layout = read(survey_of(tmp_path / "host", root)).etcd
+    layout = read(run_survey(tmp_path / "host", root)).etcd
     assert layout is not None
     assert layout.client_urls == ("https://[fd00::10]:2379",)
 
@@ -232,7 +232,7 @@ def test_ipv6_address_is_put_in_brackets(tmp_path: Path) -> None:
 def test_host_without_etcd_manifest_has_no_member(tmp_path: Path) -> None:
     root = openshift_host(tmp_path / "root")
     (root / "etc/kubernetes/manifests/etcd-pod.yaml").unlink()
-    survey = read(survey_of(tmp_path / "host", root))
+    survey = read(run_survey(tmp_path / "host", root))
     assert (survey.etcd, survey.etcd_problem, survey.topology) == (None, "", "control-plane")
     assert survey.openshift is not None
     assert survey.openshift.host.etcd_image == IMAGE
@@ -241,7 +241,7 @@ def test_host_without_etcd_manifest_has_no_member(tmp_path: Path) -> None:
 def test_node_name_falls_back_to_the_etcd_certificate_name(tmp_path: Path) -> None:
     root = openshift_host(tmp_path / "root")
     (root / "var/lib/kubelet/kubeconfig").unlink()
-    assert read(survey_of(tmp_path / "host", root)).node_name == "master-0.example"
+    assert read(run_survey(tmp_path / "host", root)).node_name == "master-0.example"
 
 
 def test_stray_files_and_data_of_an_earlier_restore_are_reported(tmp_path: Path) -> None:
@@ -249,7 +249,7 @@ def test_stray_files_and_data_of_an_earlier_restore_are_reported(tmp_path: Path)
     (root / "var/lib/etcd/lost+found").mkdir()
     (root / "var/lib/etcd/.hidden").write_text("")
     (root / "var/lib/etcd-backup/member").mkdir(parents=True)
-    host = view(survey_of(tmp_path / "host", root)).host
+    host = view(run_survey(tmp_path / "host", root)).host
     assert set(host.data_entries) == {"member", "revision.json", "lost+found", ".hidden"}
     assert host.saved_before
 
@@ -261,7 +261,7 @@ def test_crash_looping_pod_and_lost_node_are_reported(tmp_path: Path) -> None:
         "machines.": "gone-2\t\tProvisioned\t\n",
         "etcd cluster": "true\nFalse\n2 of 3 members are available,\nmaster-1 is unhealthy",
     }
-    found = cluster(survey_of(tmp_path / "host", openshift_host(tmp_path / "root"), answers=answers))
+    found = cluster(run_survey(tmp_path / "host", openshift_host(tmp_path / "root"), outputs=answers))
     pod = found.etcd_pods[0]
     assert (pod.ready, pod.restarts, pod.reason) == (False, 17, "CrashLoopBackOff")
     assert (found.nodes[0].ready, found.nodes[0].unreachable, found.nodes[0].addresses) == ("Unknown", True, ())
@@ -280,7 +280,7 @@ def test_crash_looping_pod_and_lost_node_are_reported(tmp_path: Path) -> None:
 )
 def test_survey_without_clock_or_disk_is_unreadable(sections: dict[str, str]) -> None:
     with pytest.raises(PermanentError) as caught:
-        read(printed(FORMAT, sections))
+        read(framed_output(FORMAT, sections))
     assert caught.value.code == "node_output_unreadable"
 
 
@@ -305,7 +305,7 @@ def test_malformed_api_output_does_not_break_the_survey(text: str) -> None:
         "data": text,
         "etcd-env": text,
     }
-    survey = read(printed(FORMAT, minimal | malformed | {"api nodes failed": text, "manifests": text}))
+    survey = read(framed_output(FORMAT, minimal | malformed | {"api nodes failed": text, "manifests": text}))
     assert survey.etcd is None
     assert survey.openshift is not None
     assert survey.openshift.host.raft_index == 0

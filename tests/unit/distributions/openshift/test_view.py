@@ -5,7 +5,7 @@ from typing import Any
 
 from rich.console import Console
 
-from builders.openshift_facts import QUIET, openshift_survey
+from builders.openshift_facts import STABLE_OPERATORS, openshift_survey
 from holdfast.cli.clusters.check_view import check_view
 from holdfast.distributions.openshift.view import openshift_rows
 from holdfast.engine.nodes.check import ClusterCheck
@@ -32,7 +32,7 @@ def test_release_topology_members_and_scripts_are_shown() -> None:
 
 
 def test_rollouts_and_upgrades_are_shown() -> None:
-    progressing = (QUIET[0].model_copy(update={"progressing": "True"}), *QUIET[1:])
+    progressing = (STABLE_OPERATORS[0].model_copy(update={"progressing": "True"}), *STABLE_OPERATORS[1:])
     rows = rows_for(operators=progressing, progressing="True", encryption=(), infrastructure="prod-x7k2p")
     assert rows["operators"] == "progressing: etcd"
     assert rows["release"].endswith("upgrade in progress")

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from builders import restore_shapes as shapes
-from builders.broken_steps import FaultInjector, planned, run_all_phases
+from builders.broken_steps import FaultInjector, plan_restore, run_all_phases
 from builders.messages import mentions
 from builders.restore_shapes import NOW, Shape
 from builders.specs import cluster_spec
@@ -62,7 +62,9 @@ def facts(survey: NodeSurvey) -> RestoreFacts:
 
 def seen(*hosts: NodeSurvey, **changes: Any) -> ObservedCluster:
     surveys = hosts or tuple(host(number) for number in (1, 2, 3))
-    return shapes.seen(THREE, **{"surveys": surveys, "facts": {each.node: facts(each) for each in surveys}} | changes)
+    return shapes.observed_cluster(
+        THREE, **{"surveys": surveys, "facts": {each.node: facts(each) for each in surveys}} | changes
+    )
 
 
 def backup() -> ChosenBackup:
@@ -88,7 +90,7 @@ def test_rancher_managed_cluster_warns_with_the_rancher_command() -> None:
 
 
 RESTORE = FaultInjector(
-    planned(SPEC, seen(), backup(), shapes.request()),
+    plan_restore(SPEC, seen(), backup(), shapes.request()),
     SPEC,
     {
         "rke1/stop_containers": {"stopped": ["etcd"]},
@@ -118,17 +120,17 @@ def test_all_old_members_stop_before_the_rebuild() -> None:
 def test_plan_completes_when_no_step_fails() -> None:
     scene = RESTORE.scene()
     run_all_phases(scene)
-    assert RESTORE.done(scene) == set(RESTORE.cases)
+    assert RESTORE.finished_cases(scene) == set(RESTORE.cases)
 
 
 @pytest.mark.parametrize(("at", "node"), RESTORE.cases)
 def test_failed_step_is_rolled_back_or_resumed(at: str, node: str) -> None:
-    RESTORE.breaks(at, node, "gives up")
+    RESTORE.assert_recovers(at, node, "gives up")
 
 
 @pytest.mark.parametrize("at", [step.name for step in RESTORE.plan.steps if step.commands])
 def test_step_on_a_lost_host_is_rolled_back_or_resumed(at: str) -> None:
-    RESTORE.breaks(at, RESTORE.plan.step(at).commands[-1].node, "is gone")
+    RESTORE.assert_recovers(at, RESTORE.plan.step(at).commands[-1].node, "is gone")
 
 
 def test_restore_of_a_down_cluster_is_not_refused() -> None:
@@ -175,7 +177,7 @@ def test_operation_left_to_rke_is_refused_with_a_link_to_the_docs(change: dict[s
     page = next(word for word in found.hint.split() if word.startswith("docs/")).rstrip(".")
     assert (Path(__file__).parents[4] / page).is_file()
     with pytest.raises(RefusedError, match="mode_unsupported"):
-        planned(SPEC, seen(), backup(), request)
+        plan_restore(SPEC, seen(), backup(), request)
 
 
 def test_runbook_restores_with_docker() -> None:

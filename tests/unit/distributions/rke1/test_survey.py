@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from builders import restore_shapes as shapes
-from builders.frames import printed
+from builders.frames import framed_output
 from holdfast.distributions import distribution_of
 from holdfast.distributions.rke1.survey import FORMAT
 from holdfast.models.node import NodeSurvey
@@ -43,7 +43,7 @@ def survey(**sections: str) -> NodeSurvey:
     disks = "work /dev/sda1 9000000 1000000 8000000 12% /\n"
     found = {"about": about, "disks": disks, "paths": PATHS, "etcd": ETCD, "kube-apiserver": APISERVER}
     now = datetime.fromtimestamp(1766000000, UTC)
-    return DRIVER.read_survey("n1", printed(FORMAT, found | sections), asked_at=now, read_at=now)
+    return DRIVER.read_survey("n1", framed_output(FORMAT, found | sections), asked_at=now, read_at=now)
 
 
 def test_host_paths_follow_the_docker_mounts() -> None:

@@ -4,7 +4,7 @@ import base64
 
 import pytest
 
-from builders.bolt_writer import etcd_database, put, signed
+from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.messages import mentions
 from holdfast.etcd.format.foreign import diagnose_file
 
@@ -19,7 +19,7 @@ KNOWN = {
     ("JSON",): b'{"message": "Forbidden"}',
     ("certificates", "keys"): b"-----BEGIN CERTIFICATE-----\n",
     ("text file",): b"127.0.0.1 localhost\n",
-    ("base64", "snapshot"): base64.encodebytes(signed(etcd_database([put(2, b"a")]))),
+    ("base64", "snapshot"): base64.encodebytes(with_checksum(etcd_database([put(2, b"a")]))),
     ("encrypted", "openssl"): b"Salted__\x01\x02",
     ("7-Zip", "not supported"): b"7z\xbc\xaf\x27\x1c\0\4",
     ("empty",): b"",
@@ -40,7 +40,7 @@ def test_text_is_recognized_in_any_windows_encoding(encoding: str) -> None:
 
 
 def test_snapshot_corrupted_by_powershell_is_not_reported_as_text() -> None:
-    raw = signed(etcd_database([put(2, b"a")]))
+    raw = with_checksum(etcd_database([put(2, b"a")]))
     assert "PowerShell" in diagnose_file(raw.decode("cp437").encode("utf-16")).message
 
 

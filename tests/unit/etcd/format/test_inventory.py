@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from builders.bolt_writer import delete, etcd_database, put, raised, signed
+from builders.bolt_writer import delete, etcd_database, put, revision_bump, with_checksum
 from builders.real_etcd import DATA, RealEtcd, real_snapshot, restore, running_etcd
 from holdfast.engine.backups.inspect import inspect_file
 from holdfast.etcd.format.inventory import read_summary
@@ -114,9 +114,9 @@ def test_hash_of_a_synthetic_database_with_a_revision_bump_matches_etcd(tmp_path
     records = [
         put(number, b"/registry/pods/a/%d" % (number % 40), b"x" * (number * 7 % 900)) for number in range(2, 200)
     ]
-    records[100] = raised(102)
+    records[100] = revision_bump(102)
     snapshot = tmp_path / "synthetic.db"
-    snapshot.write_bytes(signed(etcd_database(records, scheduled=102)))
+    snapshot.write_bytes(with_checksum(etcd_database(records, scheduled=102)))
     found = inspect_file(snapshot)
     assert restore(snapshot, tmp_path / "restored").returncode == 0
     with running_etcd(tmp_path / "restored") as etcd:

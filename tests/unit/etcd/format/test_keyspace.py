@@ -2,7 +2,7 @@
 
 import pytest
 
-from builders.bolt_writer import Items, delete, etcd_database, put, raised, revision
+from builders.bolt_writer import Items, delete, etcd_database, put, revision, revision_bump
 from holdfast.errors import DamagedError
 from holdfast.etcd.format import keyspace
 from holdfast.etcd.format.inventory import read_summary
@@ -82,7 +82,9 @@ def test_last_operation_on_a_key_in_a_transaction_wins() -> None:
 
 
 def test_record_left_by_a_revision_bump_is_neither_damage_nor_a_key() -> None:
-    found = summary(put(2, b"/registry/pods/a/b"), raised(1_000), put(1_001, b"k"), raised(5_000), finished=5_000)
+    found = summary(
+        put(2, b"/registry/pods/a/b"), revision_bump(1_000), put(1_001, b"k"), revision_bump(5_000), finished=5_000
+    )
     assert (found.head.revision, found.records, found.live_keys, found.other_keys) == (5_000, 4, 2, 1)
 
 

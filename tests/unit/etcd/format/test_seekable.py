@@ -13,7 +13,7 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from builders.compressed import gzip_member, gzip_table, gzip_table_of, packed
+from builders.compression import compress_snapshot, gzip_member, gzip_table, gzip_table_of
 from holdfast.errors import DamagedError
 from holdfast.etcd.format.seekable import FrameSource, ReadRange, SeekTable
 from holdfast.models.backup import Compression
@@ -81,7 +81,7 @@ def test_table_with_checksums_is_accepted() -> None:
 @settings(max_examples=50)
 @given(frame_size=st.integers(1, 60_000), offset=st.integers(0, len(RAW) - 33), length=st.integers(1, 90_000))
 def test_any_range_is_read_from_its_frames(compression: Compression, frame_size: int, offset: int, length: int) -> None:
-    data, _ = packed(RAW, max(frame_size, 2_000), compression)
+    data, _ = compress_snapshot(RAW, max(frame_size, 2_000), compression)
     source = FrameSource(SeekTable.from_tail(reader(data), len(data), compression), reader(data), cached_frames=2)
     length = min(length, source.size - offset)
     assert source.size == len(RAW) - 32
@@ -89,7 +89,7 @@ def test_any_range_is_read_from_its_frames(compression: Compression, frame_size:
 
 
 def test_only_needed_frames_are_fetched_and_they_are_cached() -> None:
-    data, table = packed(RAW, 10_000)
+    data, table = compress_snapshot(RAW, 10_000)
     fetched: list[tuple[int, int]] = []
 
     def read_range(start: int, end: int) -> bytes:
@@ -106,7 +106,7 @@ def test_only_needed_frames_are_fetched_and_they_are_cached() -> None:
 
 
 def test_read_past_the_end_of_the_database_is_refused() -> None:
-    data, table = packed(RAW, 10_000)
+    data, table = compress_snapshot(RAW, 10_000)
     source = FrameSource(table, reader(data))
     for offset, length in [(source.size, 1), (source.size - 5, 6), (-1, 2), (0, -1)]:
         with pytest.raises(DamagedError, match="snapshot_truncated"):
@@ -115,14 +115,14 @@ def test_read_past_the_end_of_the_database_is_refused() -> None:
 
 @both_formats
 def test_truncated_object_or_missing_table_is_refused(compression: Compression) -> None:
-    data, table = packed(RAW, 50_000, compression)
+    data, table = compress_snapshot(RAW, 50_000, compression)
     for cut in (b"", data[:-1], data[1:], data[: -len(table.to_bytes())], data + b"\0"):
         assert refusal(cut, compression) == "snapshot_seek_table_invalid"
 
 
 @pytest.mark.parametrize(("written", "read"), [("zstd", "gzip"), ("gzip", "zstd")])
 def test_a_table_of_the_other_compression_is_refused(written: Compression, read: Compression) -> None:
-    data, _ = packed(RAW, 50_000, written)
+    data, _ = compress_snapshot(RAW, 50_000, written)
     assert refusal(data, read) == "snapshot_seek_table_invalid"
 
 
@@ -165,7 +165,7 @@ def test_table_with_too_many_frames_is_refused_before_it_is_fetched() -> None:
 @both_formats
 @pytest.mark.parametrize("raw_size", [1, 9_999, 10_001])
 def test_frame_whose_size_differs_from_the_table_is_refused(raw_size: int, compression: Compression) -> None:
-    data, table = packed(RAW, 10_000, compression)
+    data, table = compress_snapshot(RAW, 10_000, compression)
     compressed = table.frames[0][0]
     table.frames[0] = (compressed, raw_size)
     source = FrameSource(table, reader(data))
@@ -176,7 +176,7 @@ def test_frame_whose_size_differs_from_the_table_is_refused(raw_size: int, compr
 @both_formats
 @pytest.mark.parametrize("kept", [0, 5, 20])
 def test_short_read_of_a_frame_is_refused(kept: int, compression: Compression) -> None:
-    data, table = packed(RAW, 10_000, compression)
+    data, table = compress_snapshot(RAW, 10_000, compression)
     with pytest.raises(DamagedError, match="snapshot_compression_invalid"):
         FrameSource(table, lambda start, _: data[start : start + kept]).read(0, 10)
 
@@ -191,7 +191,7 @@ def test_frame_without_a_declared_size_is_checked_against_the_table() -> None:
 
 
 def test_the_whole_object_is_an_ordinary_zstd_file() -> None:
-    data, _ = packed(RAW, 10_000)
+    data, _ = compress_snapshot(RAW, 10_000)
     plain = zstandard.ZstdDecompressor().stream_reader(data, read_across_frames=True).read()
     assert plain == RAW
 
@@ -229,7 +229,7 @@ def test_decompression_bomb_is_stopped_at_the_size_in_the_table() -> None:
 def test_the_whole_object_is_an_ordinary_gzip_file(tmp_path: Path) -> None:
     """Use the real gzip, because it differs from Python's reader in which trailing data it accepts."""
     path = tmp_path / "snapshot.db.gz"
-    path.write_bytes(packed(RAW, 10_000, "gzip")[0])
+    path.write_bytes(compress_snapshot(RAW, 10_000, "gzip")[0])
     result = subprocess.run(["gzip", "-dc", str(path)], capture_output=True, check=False)
     assert (result.returncode, result.stderr, result.stdout) == (0, b"", RAW)
 
@@ -238,7 +238,7 @@ def test_the_whole_object_is_an_ordinary_gzip_file(tmp_path: Path) -> None:
 @given(data=st.data())
 def test_corrupted_gzip_object_returns_correct_bytes_or_is_refused(data: st.DataObject) -> None:
     """The table and the members are trusted only if they agree."""
-    intact, _ = packed(RAW[:60_000], 10_000, "gzip")
+    intact, _ = compress_snapshot(RAW[:60_000], 10_000, "gzip")
     corrupted = bytearray(intact)
     for _ in range(data.draw(st.integers(1, 3))):
         corrupted[data.draw(st.integers(0, len(intact) - 1))] = data.draw(st.integers(0, 255))

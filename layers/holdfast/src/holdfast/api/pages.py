@@ -23,13 +23,13 @@ def encode_cursor(*parts: str) -> str:
     return base64.urlsafe_b64encode(json.dumps(parts).encode()).decode().rstrip("=")
 
 
-def decode_cursor(cursor: str, number: int) -> tuple[str, ...]:
-    """Decode a cursor with `number` parts. Raises InvalidInputError `cursor_invalid`."""
+def decode_cursor(cursor: str, part_count: int) -> tuple[str, ...]:
+    """Decode a cursor with `part_count` parts. Raises InvalidInputError `cursor_invalid`."""
     try:
         parts = json.loads(base64.b64decode(cursor + "=" * (-len(cursor) % 4), altchars=b"-_", validate=True))
     except ValueError:
         parts = None
-    if not isinstance(parts, list) or len(parts) != number or not all(isinstance(part, str) for part in parts):
+    if not isinstance(parts, list) or len(parts) != part_count or not all(isinstance(part, str) for part in parts):
         raise InvalidInputError("cursor_invalid", "invalid cursor", hint="Start again without a cursor.")
     return tuple(parts)
 

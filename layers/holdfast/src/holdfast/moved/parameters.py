@@ -7,6 +7,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.api.app": {"respond": {"given": "request_services"}},
     "holdfast.api.backups": {"remove_backups": {"wish": "body"}, "start_backup": {"wish": "body"}},
     "holdfast.api.live_routes": {"hold_backup": {"wish": "body"}, "plan_restore": {"wish": "body"}},
+    "holdfast.api.pages": {"decode_cursor": {"number": "part_count"}},
     "holdfast.api.restores": {
         "approve_requests": {"wish": "body"},
         "approve_restore": {"wish": "body"},
@@ -77,6 +78,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "find_member": {"where": "context", "there": "node_files"},
         "read_processes": {"where": "context", "found": "output"},
     },
+    "holdfast.distributions.kubeadm.steps": {"nodes_with": {"wanted": "desired"}},
     "holdfast.distributions.kubeadm.survey": {"read_certificates_dir": {"what": "source"}},
     "holdfast.distributions.kubeadm.values": {"pods": {"wanted": "starting"}},
     "holdfast.distributions.openshift.api": {"read_cluster": {"found": "output"}, "api_error": {"found": "output"}},
@@ -142,6 +144,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     },
     "holdfast.engine.backups.backup": {"plan_and_save": {"seen": "observed"}},
     "holdfast.engine.backups.frames": {"FramePacker.pack": {"seen": "on_raw_frame"}},
+    "holdfast.engine.backups.urls": {"script_variables": {"use": "settings"}},
     "holdfast.engine.catalogue.catalog": {"current_entry": {"told": "entry"}},
     "holdfast.engine.catalogue.catalog_index": {"RebuildResult": {"gone": "removed"}},
     "holdfast.engine.catalogue.details": {"BackupDetails": {"protected": "locks"}},
@@ -179,6 +182,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.engine.nodes.node_steps": {
         "poll_steps": {"patient": "wait_for_node"},
         "poll_short_steps": {"patient": "wait_for_node"},
+        "with_blocking_polls": {"stay_s": "poll_wait_s"},
     },
     "holdfast.engine.nodes.observe": {"ClusterObservation": {"maker": "tool_host"}},
     "holdfast.engine.overview.fleet": {"start_fleet": {"named": "cluster_ids", "at_once": "concurrency"}},
@@ -199,6 +203,7 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.engine.restore.commands": {"next_steps": {"found": "status"}},
     "holdfast.engine.restore.emergency": {"begin": {"made": "plans"}, "emergency_plan": {"seen": "observed"}},
     "holdfast.engine.restore.observe": {"observe_for_restore": {"seen": "poll", "as_it_is": "omit_backup_layout"}},
+    "holdfast.engine.restore.phase": {"advance": {"work": "state"}},
     "holdfast.engine.restore.run_state": {"public_status": {"found": "status"}},
     "holdfast.engine.restore.started": {
         "findings_of": {"seen": "observed", "saved": "emergency_backup"},
@@ -274,7 +279,11 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "check_version": {"told": "releases"},
         "reported_release": {"told": "releases"},
     },
-    "holdfast.planning.etcd_versions": {"KnownBug": {"grave": "serious"}, "can_read_data": {"data": "data_version"}},
+    "holdfast.planning.etcd_versions": {
+        "KnownBug": {"grave": "serious"},
+        "can_read_data": {"data": "data_version"},
+        "fixed_in": {"flaw": "bug"},
+    },
     "holdfast.planning.etcdctl": {"read_query_results": {"where": "node_name"}, "read_facts": {"where": "node_name"}},
     "holdfast.planning.installation.bucket_policy": {"DenyStatement": {"what": "description"}},
     "holdfast.planning.installation.store_findings": {"store_findings": {"locks": "require_lock"}},
@@ -392,7 +401,12 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
     "holdfast.planning.text.name_lists": {"join_first": {"most": "limit"}},
     "holdfast.planning.waiting": {"next_wait": {"speaks": "reports_progress", "looks": "polls"}},
     "holdfast.rancher.failures": {"response_error": {"doing": "action"}, "unreadable": {"doing": "action"}},
-    "holdfast.rancher.operation_requests": {"operation_progress": {"made": "resource"}},
+    "holdfast.rancher.operation_requests": {
+        "operation_progress": {"made": "resource"},
+        "operation_resource": {"work": "operation"},
+        "progress_of": {"work": "operation"},
+        "with_operation": {"work": "operation"},
+    },
     "holdfast.rancher.v3_operations": {
         "backup_progress": {"made": "resource"},
         "name_of": {"made": "resource"},
@@ -405,11 +419,12 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "locked": {"said": "detail"},
         "unsupported": {"said": "detail"},
     },
-    "holdfast.storage.routing": {"SpecCache": {"look": "lookup"}},
+    "holdfast.storage.routing": {"SpecCache": {"look": "lookup"}, "_Routed": {"place_of": "location_of"}},
     "holdfast.storage.s3_client": {
         "require_encryption": {"answer": "response"},
         "s3_config": {"own_endpoint": "custom_endpoint"},
     },
+    "holdfast.storage.s3_grants": {"S3Grants": {"use": "url_settings"}},
     "holdfast.storage.s3_probing": {"S3Probe": {"own_buckets": "default_buckets"}},
     "holdfast.storage.s3_stores": {"S3Stores.open": {"own_bucket": "default_bucket"}},
     "holdfast.storage.s3_upload": {"version_of": {"answer": "response"}},
@@ -423,5 +438,9 @@ PARAMETERS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
         "MemoryTransport": {"looks": "polls", "says": "last_lines", "handles": "returns_handles"}
     },
     "holdfast.transports.ssh.failures": {"host_key_refused": {"seen": "offered"}},
-    "holdfast.transports.ssm.commands": {"Invocation": {"cut": "truncated"}},
+    "holdfast.transports.ssm.commands": {
+        "Invocation": {"cut": "truncated"},
+        "RunCommand.cancel": {"command": "command_id"},
+        "RunCommand.poll": {"command": "command_id"},
+    },
 }

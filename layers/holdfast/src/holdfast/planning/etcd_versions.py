@@ -46,9 +46,9 @@ def known_bugs(version: str) -> tuple[KnownBug, ...]:
     return tuple(bug for bug in KNOWN_BUGS if parsed and parsed[2] < bug.fixed.get(parsed[:2], 0))
 
 
-def fixed_in(version: str, flaw: KnownBug) -> str:
+def fixed_in(version: str, bug: KnownBug) -> str:
     parsed = _parse_version(version)
-    return f"{parsed[0]}.{parsed[1]}.{flaw.fixed[parsed[:2]]}" if parsed else ""
+    return f"{parsed[0]}.{parsed[1]}.{bug.fixed[parsed[:2]]}" if parsed else ""
 
 
 def upgrade_prerequisite(version: str) -> str:

@@ -47,22 +47,26 @@ def requested_operation(cluster: Object, kind: str) -> Operation | None:
     )
 
 
-def with_operation(cluster: Object, work: Operation) -> Object:
+def with_operation(cluster: Object, operation: Operation) -> Object:
     """Return a copy of the cluster's configuration that requests the operation."""
-    request: Object = {"generation": work.number}
-    if work.kind == "restore":
-        request |= {"name": work.snapshot, "restoreRKEConfig": work.config}
-    settings = section_at(cluster, "spec", "rkeConfig") | {SECTIONS[work.kind]: request}
+    request: Object = {"generation": operation.number}
+    if operation.kind == "restore":
+        request |= {"name": operation.snapshot, "restoreRKEConfig": operation.config}
+    settings = section_at(cluster, "spec", "rkeConfig") | {SECTIONS[operation.kind]: request}
     return cluster | {"spec": section_at(cluster, "spec") | {"rkeConfig": settings}}
 
 
-def progress_of(control_plane: Object, work: Operation) -> Progress:
+def progress_of(control_plane: Object, operation: Operation) -> Progress:
     """Return the operation's progress. If the status still shows another request, ours has not started."""
-    section = SECTIONS[work.kind]
+    section = SECTIONS[operation.kind]
     current = section_at(control_plane, "status", section)
     phase = text_at(control_plane, "status", f"{section}Phase")
     message = _status_message(control_plane)
-    if number_at(current, "generation") != work.number or text_at(current, "name") != work.snapshot or not phase:
+    if (
+        number_at(current, "generation") != operation.number
+        or text_at(current, "name") != operation.snapshot
+        or not phase
+    ):
         return Progress(phase="", state="waiting", words=message)
     state = _FINAL_STATES.get(phase, "running")
     return Progress(phase=phase, state=state, words="" if state == "succeeded" else message)
@@ -78,14 +82,14 @@ def _status_message(resource: Object) -> str:
     return ""
 
 
-def operation_resource(cluster: ManagedCluster, work: Operation) -> Object:
+def operation_resource(cluster: ManagedCluster, operation: Operation) -> Object:
     """Build the object that requests the operation.
 
     Rancher keeps the object for a day after completion, so we can read the result.
     """
-    kind = "ETCDSnapshotRestore" if work.kind == "restore" else "ETCDSnapshotSave"
+    kind = "ETCDSnapshotRestore" if operation.kind == "restore" else "ETCDSnapshotSave"
     reference = {"apiVersion": "management.cattle.io/v3", "kind": "Cluster", "name": cluster.id}
-    arguments = {"args": {"name": work.snapshot}} if work.snapshot else {}
+    arguments = {"args": {"name": operation.snapshot}} if operation.snapshot else {}
     return {
         "apiVersion": "operation.cattle.io/v1alpha1",
         "kind": kind,

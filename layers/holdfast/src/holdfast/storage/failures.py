@@ -158,7 +158,7 @@ def _response_error(error: ClientError, where: str) -> HoldfastError:
 
 def _permanent_error(error: ClientError, code: str, status: int, message: str, where: str) -> HoldfastError:
     if code in _REGION:
-        hint = "set `region` in the storage settings (docs/reference/storage.md), or AWS_REGION for the stack's own buckets"
+        hint = "set `region` in the storage settings (docs/reference/storage.md), or AWS_REGION for default buckets"
         return PermanentError(
             "storage_wrong_region",
             f"{where}: the bucket is in another region ({redirect_region(error) or message or code})",

@@ -87,8 +87,8 @@ def cluster_of(key: str) -> str:
 
 
 class _Routed[Adapter]:
-    def __init__(self, place_of: Callable[[str], StorageLocation[Adapter]]) -> None:
-        self._location_of = place_of
+    def __init__(self, location_of: Callable[[str], StorageLocation[Adapter]]) -> None:
+        self._location_of = location_of
 
     def _route(self, key: str) -> StorageLocation[Adapter]:
         return self._location_of(cluster_of(key))

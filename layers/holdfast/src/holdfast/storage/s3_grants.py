@@ -34,7 +34,7 @@ class S3Grants:
         *,
         checksums: Checksums = "sha256",
         encryption: Mapping[str, str] | None = None,
-        use: UrlSettings | None = None,
+        url_settings: UrlSettings | None = None,
     ) -> None:
         self._client = client
         self._bucket = bucket
@@ -42,7 +42,7 @@ class S3Grants:
         headers = encryption or {}
         self._encryption = encryption_parameters(headers)
         self._url_settings = replace(
-            use or UrlSettings(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items())
+            url_settings or UrlSettings(), put_headers=tuple(f"{name}: {value}" for name, value in headers.items())
         )
 
     def begin_upload(self, key: str, *, content_type: str) -> str:

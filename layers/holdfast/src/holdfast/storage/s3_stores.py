@@ -72,7 +72,7 @@ class S3Stores:
                 bucket,
                 checksums=spec.checksums,
                 encryption=headers,
-                use=UrlSettings(ca=spec.ca or "", proxy=spec.proxy or ""),
+                url_settings=UrlSettings(ca=spec.ca or "", proxy=spec.proxy or ""),
             ),
             locks=S3Locks(client, bucket) if spec.object_lock else NoLocks(bucket),
             folder=spec.folder or "",

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from holdfast.cli.backups.backup_holds import hold_line, protection_table
+from holdfast.cli.backups.backup_holds import hold_line, lock_table
 from holdfast.cli.output.render import human_bytes, human_seconds, human_speed, key_value_table, moment, table
 from holdfast.engine.catalogue.details import BackupDetails
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
@@ -43,7 +43,7 @@ def details(backup: BackupDetails) -> "Iterator[RenderableType]":
         yield ""
     if any(each.state != LockState() for each in backup.locks):
         yield ""
-        yield protection_table(backup.locks)
+        yield lock_table(backup.locks)
         yield ""
     for warning in backup.manifest.warnings:
         yield f"warning: {warning}"

@@ -105,7 +105,7 @@ def hold_line(hold: "Hold | None") -> str:
     return f"{who}{when}{f': {hold.reason}' if hold.reason else ''}"
 
 
-def locks_as_json(protected: "Sequence[ObjectLockStatus]") -> list[dict[str, Any]]:
+def locks_as_json(locks: "Sequence[ObjectLockStatus]") -> list[dict[str, Any]]:
     """Return the locks as JSON values; `mode`, `until` and `held` are null if the caller may not read them."""
     return [
         {
@@ -115,12 +115,12 @@ def locks_as_json(protected: "Sequence[ObjectLockStatus]") -> list[dict[str, Any
             "until": each.state.until if each.state else None,
             "held": each.state.held if each.state else None,
         }
-        for each in protected
+        for each in locks
     ]
 
 
-def protection_table(protected: "Sequence[ObjectLockStatus]") -> "FittedTable":
-    rows = ((each.bucket, each.key, *_cells(each.state)) for each in protected)
+def lock_table(locks: "Sequence[ObjectLockStatus]") -> "FittedTable":
+    rows = ((each.bucket, each.key, *_cells(each.state)) for each in locks)
     return table(("BUCKET", "OBJECT", "LOCKED UNTIL", "HELD"), rows)
 
 

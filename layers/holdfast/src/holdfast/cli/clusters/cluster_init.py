@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.clusters.discover import DEFAULT_SCHEDULE, settings_of
+from holdfast.cli.clusters.discover import DEFAULT_SCHEDULE, spec_fields_from_options
 from holdfast.cli.context import session_of
 from holdfast.cli.output.render import print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
@@ -83,7 +83,7 @@ def init(
             f"specify the control-plane nodes, for example: {EXAMPLES['cluster init']}", ctx=context
         )
     known_transport(session.services.clusters, cluster)  # refuses an invalid id
-    settings = settings_of(schedule, "", adopt=False)
+    settings = spec_fields_from_options(schedule, "", adopt=False)
     path = write / f"{cluster}.yaml"
     if path.exists() and not replace:
         raise PermanentError(

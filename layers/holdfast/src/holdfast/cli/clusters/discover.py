@@ -74,7 +74,7 @@ def discover(
     session = session_of(context)
     if bool(rancher) == bool(gke_admin):
         raise typer.BadParameter("pass --rancher URL, or --gke-admin ID")
-    settings = settings_of(schedule, image, adopt=adopt)
+    settings = spec_fields_from_options(schedule, image, adopt=adopt)
     if gke_admin:
         _warn_ignored(credentials=credentials, ca=ca, adopt=adopt, image=image, renew_token=renew_token)
         discover_managed(session, gke_admin, schedule, write, yes=yes)
@@ -110,7 +110,7 @@ def _warn_ignored(**rancher_options: object) -> None:
         typer.echo(f"warning: ignoring options that apply only with --rancher: {', '.join(ignored)}", err=True)
 
 
-def settings_of(schedule: str, image: str, *, adopt: bool) -> dict[str, object]:
+def spec_fields_from_options(schedule: str, image: str, *, adopt: bool) -> dict[str, object]:
     """Validate the options, and return them as fields for new specs. Call this before any prompt or request."""
     from pydantic import TypeAdapter, ValidationError
 

@@ -82,7 +82,7 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
             yield f"  holdfast restore status {demo_run.figures.restore.run_id}"
         yield f"  HOLDFAST_LOCAL_HOME={demo_run.folder.home.path} holdfast local down"
         return
-    data = demo_run.folder.data
+    data = demo_run.folder.sample_snapshot
     snapshot = data.relative_to(Path.cwd()) if data.is_relative_to(Path.cwd()) else data
     option = "" if demo_run.figures.distribution == DEFAULT else f" --distribution {demo_run.figures.distribution}"
     suggestions = {

@@ -21,12 +21,12 @@ from holdfast.planning.timeouts import (
 )
 
 
-def nodes_with(nodes: Nodes, containers: Iterable[str], *, wanted: bool = False) -> list[TaskNode]:
+def nodes_with(nodes: Nodes, containers: Iterable[str], *, desired: bool = False) -> list[TaskNode]:
     names = set(containers)
     return [
         node
         for node in nodes
-        if names & {file.container for file in (node.desired_pods if wanted else node.current_pods)}
+        if names & {file.container for file in (node.desired_pods if desired else node.current_pods)}
     ]
 
 
@@ -95,7 +95,7 @@ def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
 
 def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[RestoreStep | None]:
     """Start pods before units: starting a unit may block until there is a quorum."""
-    pods, units = nodes_with(nodes, (CONTAINER,), wanted=True), [node for node in nodes if node.unit]
+    pods, units = nodes_with(nodes, (CONTAINER,), desired=True), [node for node in nodes if node.unit]
     step = RestoreStep(
         name=name,
         phase="RestartCluster",
@@ -126,7 +126,7 @@ def start_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
             script="start_api",
             commands=tuple(
                 node_command(each, values.api_start(run_id, each, API))
-                for each in nodes_with(nodes, (API,), wanted=True)
+                for each in nodes_with(nodes, (API,), desired=True)
             ),
             one_by_one=True,
             timeout_s=PODS_S + API_READY_S + TIMEOUT_MARGIN_S,
@@ -144,7 +144,7 @@ def start_controllers(run_id: str, nodes: Nodes) -> RestoreStep | None:
             script="start_pods",
             commands=tuple(
                 node_command(each, values.pods(run_id, each, CONTROLLERS, starting=True))
-                for each in nodes_with(nodes, CONTROLLERS, wanted=True)
+                for each in nodes_with(nodes, CONTROLLERS, desired=True)
             ),
             timeout_s=PODS_S + TIMEOUT_MARGIN_S,
             done_when="their containers are running",

@@ -3,7 +3,7 @@
 from holdfast.storage.base import UrlSettings
 
 
-def script_variables(use: UrlSettings) -> dict[str, str]:
+def script_variables(settings: UrlSettings) -> dict[str, str]:
     """Return the variables for node/common.sh, omitting those that are unset."""
-    values = {"store_ca": use.ca, "store_proxy": use.proxy, "put_headers": "\n".join(use.put_headers)}
+    values = {"store_ca": settings.ca, "store_proxy": settings.proxy, "put_headers": "\n".join(settings.put_headers)}
     return {name: value for name, value in values.items() if value}

@@ -121,9 +121,9 @@ def poll_short_steps(
     return polled
 
 
-def with_blocking_polls(command_of: Callable[[str], Command], stay_s: int) -> Callable[[str], Command]:
-    """Return the same commands, with polls that block for up to `stay_s`."""
-    return lambda node: replace(command_of(node), poll_wait_s=stay_s)
+def with_blocking_polls(command_of: Callable[[str], Command], poll_wait_s: int) -> Callable[[str], Command]:
+    """Return the same commands, with polls that block for up to `poll_wait_s`."""
+    return lambda node: replace(command_of(node), poll_wait_s=poll_wait_s)
 
 
 def _record_miss(

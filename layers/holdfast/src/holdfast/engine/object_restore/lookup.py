@@ -20,7 +20,7 @@ class LiveLookup:
         self._cache: dict[tuple[Resource, str, str], Object | None] = {}
         self._expected: dict[tuple[str, str], set[str]] = defaultdict(set)
         for each in expected:
-            self._expected[each.kind, each.place.namespace].add(each.place.name)
+            self._expected[each.kind, each.key.namespace].add(each.key.name)
 
     def resource(self, candidate: Candidate) -> Resource | None:
         if candidate.api_version:
@@ -31,7 +31,7 @@ class LiveLookup:
                 raise TransientError("kubernetes_unreachable", text, hint="Check its status: kubectl get apiservices")
             return resource
         # The API version is unknown, so use the object's etcd key. For built-in kinds, that key has no API group.
-        plural, _, group = candidate.place.resource.partition(".")
+        plural, _, group = candidate.key.resource.partition(".")
         groups = (group,) if group else ("", None)
         return next((each for name in groups for each in self._cluster.resources(name) if each.plural == plural), None)
 
@@ -41,7 +41,7 @@ class LiveLookup:
 
     def current(self, candidate: Candidate) -> Object | None:
         resource = self.resource(candidate)
-        return self._get(resource, candidate.place.namespace, candidate.place.name) if resource else None
+        return self._get(resource, candidate.key.namespace, candidate.key.name) if resource else None
 
     def owner(self, namespace: str, reference: Object) -> Object | None:
         served = self._cluster.resources(reference["apiVersion"].rpartition("/")[0])

@@ -50,7 +50,7 @@ class _SelectionBuilder:
             raise self._not_found_error("matching objects")
         chosen.sort(key=restore_order)
         digest = hashlib.sha256()
-        for entry, value in (self._values[each.place] for each in chosen):
+        for entry, value in (self._values[each.key] for each in chosen):
             digest.update(hashlib.sha256(entry.key).digest() + hashlib.sha256(value).digest())
         return Selection(tuple(map(self._decrypted, chosen)), digest.hexdigest(), self._hidden)
 
@@ -80,19 +80,19 @@ class _SelectionBuilder:
 
         candidates = list(self._read(self._entries(Filter(name=min(names) if len(names) == 1 else None), is_named)))
         chosen = (self._single_match(candidates, kind, name) for kind, name in pairs)
-        return {each.place: replace(each, requested_by_name=True) for each in chosen}.values()
+        return {each.key: replace(each, requested_by_name=True) for each in chosen}.values()
 
     def _single_match(self, candidates: Iterable[Candidate], kind: str, name: str) -> Candidate:
         matches_kind = KindName(kind).matches
         matches = [
             each
             for each in candidates
-            if each.place.name == name and matches_kind(each.kind, each.place.resource, each.api_version)
+            if each.key.name == name and matches_kind(each.kind, each.key.resource, each.api_version)
         ]
         if not matches:
             raise self._not_found_error(f"{kind}/{name}")
         if len(matches) > 1:
-            places = summarize(" in ".join(filter(None, each.place[:2])) for each in matches)
+            places = summarize(" in ".join(filter(None, each.key[:2])) for each in matches)
             hint = "Specify the namespace with -n, or the API group as in deployments.apps."
             raise InvalidInputError(
                 "object_ambiguous", f"{len(matches)} objects match {kind}/{name}: {places}", hint=hint
@@ -102,15 +102,13 @@ class _SelectionBuilder:
     def _dependencies(self, chosen: list[Candidate]) -> Iterator[Candidate]:
         request = self._request
         whole_namespace = not (request.names or request.kind or request.selector)
-        namespaces = {request.namespace} if whole_namespace else {each.place.namespace for each in chosen}
+        namespaces = {request.namespace} if whole_namespace else {each.key.namespace for each in chosen}
         volumes = {str(each.spec.get("volumeName")) for each in chosen if each.group_kind == "PersistentVolumeClaim"}
         needed = {ParsedKey("namespaces", "", name) for name in namespaces}
         needed |= {ParsedKey("persistentvolumes", "", name) for name in volumes}
-        needed -= {each.place for each in chosen}
+        needed -= {each.key for each in chosen}
         for each in self._read(self._entries(Filter(namespace=""), needed.__contains__)):
-            yield (
-                each if whole_namespace and each.place.resource == "namespaces" else replace(each, is_dependency=True)
-            )
+            yield (each if whole_namespace and each.key.resource == "namespaces" else replace(each, is_dependency=True))
 
     def _entries(self, wanted: Filter, accept: Callable[[ParsedKey], bool]) -> list[tuple[ParsedKey, Entry]]:
         """Return the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
@@ -138,14 +136,14 @@ class _SelectionBuilder:
     def _decrypted(self, candidate: Candidate) -> Candidate:
         if not (candidate.encryption and self._snapshot.load_keys):
             return candidate
-        entry, value = self._values[candidate.place]
+        entry, value = self._values[candidate.key]
         stored = self._snapshot.to_object(entry.key, entry.revision, value)
         if stored.encryption:
             try:
                 stored.decoded()
             except PermanentError as error:
                 return replace(candidate, obstacle=Obstacle(error.code, error.message))
-        decrypted = candidate_of(stored, candidate.place, allow_unknown_fields=self._request.allow_unknown_fields)
+        decrypted = candidate_of(stored, candidate.key, allow_unknown_fields=self._request.allow_unknown_fields)
         return replace(
             decrypted,
             encryption=candidate.encryption,

@@ -35,10 +35,10 @@ _UNWRITTEN_RESULTS: dict[str, ObjectResult] = {"keep": "kept", "skip": "skipped"
 class ObjectSteps:
     """The steps of an object restore during one invocation of the phase function."""
 
-    def __init__(self, services: Services, work: PhaseState, plan: ObjectPlan, journal: Journal) -> None:
+    def __init__(self, services: Services, state: PhaseState, plan: ObjectPlan, journal: Journal) -> None:
         self._services, self._plan, self._journal = services, plan, journal
-        self._backup_id = work.run.backup_id or ""
-        self._since = work.pending.since if work.pending else services.clock()
+        self._backup_id = state.run.backup_id or ""
+        self._since = state.pending.since if state.pending else services.clock()
         records = journal.records()
         self._results = results_of(records)
         failed_comparisons = (
@@ -127,9 +127,7 @@ class ObjectSteps:
         if not self._plan.items[position].writes or writer.lookup.resource(candidate):
             return False
         written = (self._candidates[index] for index, each in self._results.items() if each.written)
-        defined = any(
-            (each.group_kind, each.place.name) == (CRD_GROUP_KIND, candidate.place.resource) for each in written
-        )
+        defined = any((each.group_kind, each.key.name) == (CRD_GROUP_KIND, candidate.key.resource) for each in written)
         return defined and self._services.clock() - self._since < _ESTABLISH_TIMEOUT
 
     def _raise_for_failures(self) -> None:

@@ -85,7 +85,7 @@ class LiveWriter:
 
     def link_owners(self, candidate: Candidate, created: RestoredObject) -> RestoredObject:
         """Give a created object its owner references, with the uids that the owners have now."""
-        resource, (_, namespace, name) = self.lookup.resource(candidate), candidate.place
+        resource, (_, namespace, name) = self.lookup.resource(candidate), candidate.key
         references, missing_owners = [], []
         for reference in candidate.owners:
             if owner := self.lookup.owner(namespace, reference):

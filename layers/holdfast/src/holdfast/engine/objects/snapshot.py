@@ -38,14 +38,14 @@ class Filter:
         """Build a filter from user input. Raises InvalidInputError `selector_invalid`."""
         return cls(namespace, KindName(kind) if kind else None, Selector(selector) if selector.strip() else None)
 
-    def may_match(self, place: ParsedKey | None) -> bool:
+    def may_match(self, key: ParsedKey | None) -> bool:
         """Return whether the key could match, in which case the value is worth reading."""
-        if place is None:
+        if key is None:
             return self == Filter()
         return (
-            self.namespace in (None, place.namespace)
-            and self.name in (None, place.name)
-            and (self.kind is None or self.kind.may_match(place.resource))
+            self.namespace in (None, key.namespace)
+            and self.name in (None, key.name)
+            and (self.kind is None or self.kind.may_match(key.resource))
         )
 
     def matches(self, entry: ListingEntry) -> bool:

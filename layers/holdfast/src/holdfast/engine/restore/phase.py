@@ -34,46 +34,46 @@ WAITING_FOR_BACKUP = "backup-at-work"
 _BACKUP_POLL_S = 15
 
 
-def advance(services: Services, work: PhaseState) -> PhaseState:
+def advance(services: Services, state: PhaseState) -> PhaseState:
     """Start or poll the steps of a phase once.
 
     If a step fails, raises PermanentError with the step's error code. Raises `approval_missing` or
     `approval_of_other_plan` if this plan is not approved, and RefusedError `past_no_return` if it is too late to roll
     back.
     """
-    run = work.run
+    run = state.run
     record = find_record(services, run.cluster_id, run.run_id)
     spec = spec_of_run(services, run, record)
     plan = load_plan(services, run, record)
     journal = Journal(services, run)
-    steps = steps_to_undo(plan, journal) if work.phase == "Rollback" else plan.steps_of(work.phase)
-    done = sum(1 for step in steps if is_step_finished(journal, step, undo=work.phase == "Rollback"))
+    steps = steps_to_undo(plan, journal) if state.phase == "Rollback" else plan.steps_of(state.phase)
+    done = sum(1 for step in steps if is_step_finished(journal, step, undo=state.phase == "Rollback"))
     require_ownership(services, run, record)
-    if work.phase == "Rollback":
+    if state.phase == "Rollback":
         _refuse_past_no_return(plan, journal)
     else:
-        accept_approval(services, run, plan, work.approval, record)
-    progress = Progress(phase=work.phase, done=done, total=len(steps), unit="steps")
-    before = _with_node_progress(progress, work.pending)
+        accept_approval(services, run, plan, state.approval, record)
+    progress = Progress(phase=state.phase, done=done, total=len(steps), unit="steps")
+    before = _with_node_progress(progress, state.pending)
     try:
         enter_phase(services, run, before)
     except LeaseHeldError as error:
         if journal.marks or not _is_backup(services, run.cluster_id, error.owner):
             raise
-        return _wait_for_backup(services, work)
-    failed_rollbacks = work.given_up
+        return _wait_for_backup(services, state)
+    failed_rollbacks = state.given_up
     if plan.objects:
-        pending = ObjectSteps(services, work, plan.objects, journal).advance(spec, steps)
+        pending = ObjectSteps(services, state, plan.objects, journal).advance(spec, steps)
     else:
         with closing(services.nodes(_planned_transport(spec, plan))) as transport:
-            phase = _Phase(services, transport, work, plan, journal)
-            pending = phase.roll_back(steps) if work.phase == "Rollback" else phase.run_steps(steps)
+            phase = _Phase(services, transport, state, plan, journal)
+            pending = phase.roll_back(steps) if state.phase == "Rollback" else phase.run_steps(steps)
         failed_rollbacks = phase.failed_rollbacks
     after = _with_node_progress(progress, pending)
     if pending and after != before and (after.said or after.away or before.away):
         with suppress(HoldfastError):  # a failed progress update must not fail the step
             services.runs.progress(run.cluster_id, run.run_id, after)
-    return work.model_copy(update={"pending": pending, "looks": work.looks + 1, "given_up": failed_rollbacks})
+    return state.model_copy(update={"pending": pending, "looks": state.looks + 1, "given_up": failed_rollbacks})
 
 
 def _planned_transport(spec: ClusterSpec, plan: RestorePlan) -> NodeTransport:

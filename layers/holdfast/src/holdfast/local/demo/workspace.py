@@ -43,7 +43,7 @@ class Folder:
     """The demo's folders. `work` holds databases with real Secrets and is deleted when the demo ends."""
 
     home: Home
-    data: Path
+    sample_snapshot: Path
 
     @property
     def work(self) -> Path:
@@ -89,7 +89,7 @@ def unpack(folder: Folder) -> None:
     """Decompress the sample snapshot for etcdutl."""
     shutil.rmtree(folder.work, ignore_errors=True)
     folder.work.mkdir(parents=True, mode=0o700)
-    with folder.data.open("rb") as packed, folder.raw_snapshot.open("wb") as raw:
+    with folder.sample_snapshot.open("rb") as packed, folder.raw_snapshot.open("wb") as raw:
         zstandard.ZstdDecompressor().copy_stream(packed, raw)
 
 

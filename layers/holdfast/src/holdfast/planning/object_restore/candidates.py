@@ -40,7 +40,7 @@ class Obstacle(NamedTuple):
 class Candidate:
     """An object selected for a restore. `stored` and `manifest` are empty if its value is encrypted or damaged."""
 
-    place: ParsedKey
+    key: ParsedKey
     kind: str
     api_version: str = ""
     stored: Object = field(default_factory=dict, repr=False)
@@ -66,13 +66,13 @@ class Candidate:
         return spec if isinstance(spec, dict) else {}
 
 
-def candidate_of(value: StoredObject, place: ParsedKey, *, allow_unknown_fields: bool = False) -> Candidate:
+def candidate_of(value: StoredObject, key: ParsedKey, *, allow_unknown_fields: bool = False) -> Candidate:
     """Decode a stored value. If it cannot be restored, set `obstacle` instead of raising an error."""
-    undecoded = Candidate(place, kind_of(place.resource))
+    undecoded = Candidate(key, kind_of(key.resource))
     if value.encryption:
         return replace(undecoded, encryption=value.encryption)
     try:
-        return _decode(value, place, allow_unknown_fields)
+        return _decode(value, key, allow_unknown_fields)
     except (DamagedError, AttributeError, LookupError, TypeError, RecursionError):
         # The built-in exceptions occur when a value decodes, but lacks the structure that its kind requires.
         return replace(undecoded, obstacle=Obstacle("object_damaged", "the stored value is not a valid object"))
@@ -85,8 +85,8 @@ def undecodable_obstacle(candidate: Candidate) -> Obstacle:
 
 def restore_order(candidate: Candidate) -> tuple[int, ParsedKey]:
     """Return a sort key that puts an object after the objects that it needs."""
-    resource = candidate.place.resource
-    return _ORDER.index(resource if resource in _ORDER else _OTHER), candidate.place
+    resource = candidate.key.resource
+    return _ORDER.index(resource if resource in _ORDER else _OTHER), candidate.key
 
 
 def _decode(value: StoredObject, key: ParsedKey, allow_unknown_fields: bool) -> Candidate:

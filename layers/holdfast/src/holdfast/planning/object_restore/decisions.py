@@ -58,8 +58,8 @@ class _Decider:
         keys: Collection[str] | None,
     ) -> None:
         self._cluster, self._request, self._keys = cluster, request, keys
-        self._selected = {each.place: each for each in candidates}
-        self._definitions = {each.place.name for each in candidates if each.group_kind == CRD_GROUP_KIND}
+        self._selected = {each.key: each for each in candidates}
+        self._definitions = {each.key.name for each in candidates if each.group_kind == CRD_GROUP_KIND}
         self._generated = GeneratedObjects(candidates, cluster.owner)
 
     def decide(self, candidate: Candidate) -> PlannedObject:
@@ -91,7 +91,7 @@ class _Decider:
         self, candidate: Candidate, state: ObjectState, action: ObjectAction, **details: Any
     ) -> PlannedObject:
         version = self._cluster.served_version(candidate)
-        if not version and candidate.place.resource in self._definitions:
+        if not version and candidate.key.resource in self._definitions:
             version = candidate.api_version
         obstacle = candidate.obstacle or self._undecryptable(candidate) or (None if version else _unserved(candidate))
         if candidate.opaque and not (action == "create" and is_wire_compatible(candidate.api_version, version)):
@@ -123,7 +123,7 @@ class _Decider:
         if reason := _why_lost(volume, live):
             return self._item(volume, "present" if live else "missing", "lost", code="volume_lost", reason=reason)
         if live and live["spec"].get("claimRef", {}).get("uid"):
-            reason = f"released; reserved again for {claim.place.name}"
+            reason = f"released; reserved again for {claim.key.name}"
             return self._decide_write(volume, "different", "rebind", reason=reason, live_version=version_of(live))
         return None
 
@@ -137,7 +137,7 @@ class _Decider:
 
     @staticmethod
     def _item(candidate: Candidate, state: ObjectState, action: ObjectAction, **details: Any) -> PlannedObject:
-        _, namespace, name = candidate.place
+        _, namespace, name = candidate.key
         return PlannedObject(kind=candidate.kind, namespace=namespace, name=name, state=state, action=action, **details)
 
 
@@ -154,6 +154,6 @@ def _why_lost(volume: Candidate, live: Object | None) -> str:
 
 def _unserved(candidate: Candidate) -> Obstacle:
     reason = " ".join(f"the cluster does not serve {candidate.api_version} {candidate.kind}".split())
-    if "." in candidate.place.resource:
-        reason += f"; restore crd/{candidate.place.resource} first"
+    if "." in candidate.key.resource:
+        reason += f"; restore crd/{candidate.key.resource} first"
     return Obstacle("object_version_unserved", reason)

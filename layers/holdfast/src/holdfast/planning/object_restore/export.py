@@ -35,7 +35,7 @@ def export(
     Secrets are skipped unless `include_secrets` is true.
     """
     for candidate, item in zip(candidates, decide(candidates, _EmptyCluster(), request, None), strict=True):
-        if not include_secrets and item.action != "skip" and candidate.place.resource == "secrets":
+        if not include_secrets and item.action != "skip" and candidate.key.resource == "secrets":
             yield ExportedObject(
                 item.model_copy(update={"action": "skip", "code": "", "reason": "add --reveal to include Secrets"})
             )

@@ -30,12 +30,12 @@ class GeneratedObjects:
     def __init__(
         self, selected: Iterable[Candidate], live_owner: Callable[[str, Object], Object | None] | None = None
     ) -> None:
-        self._selected = {(each.group_kind, each.place.namespace, each.place.name): each for each in selected}
+        self._selected = {(each.group_kind, each.key.namespace, each.key.name): each for each in selected}
         self._live_owner = live_owner
 
     def skip_reason(self, candidate: Candidate) -> str:
         """Return why the object is not restored, or ""."""
-        if candidate.place.resource in _GENERATED_RESOURCES or self._is_generated(candidate):
+        if candidate.key.resource in _GENERATED_RESOURCES or self._is_generated(candidate):
             return _GENERATED
         if candidate.requested_by_name:
             return ""
@@ -45,16 +45,16 @@ class GeneratedObjects:
         return "had already finished; select it as KIND/NAME to run it again" if _has_finished(candidate) else ""
 
     def _is_managed_by(self, candidate: Candidate, owner: Object) -> bool:
-        kind, namespace = group_kind(owner["apiVersion"], owner["kind"]), candidate.place.namespace
+        kind, namespace = group_kind(owner["apiVersion"], owner["kind"]), candidate.key.namespace
         if kind in ("Node", "Pod"):
             return True
-        if not owner.get("controller") or candidate.place.resource in _DATA_RESOURCES:
+        if not owner.get("controller") or candidate.key.resource in _DATA_RESOURCES:
             return False
         selected = any((kind, scope, owner["name"]) in self._selected for scope in (namespace, ""))
         return selected or bool(self._live_owner and self._live_owner(namespace, owner))
 
     def _is_generated(self, candidate: Candidate) -> bool:
-        resource, namespace, name = candidate.place
+        resource, namespace, name = candidate.key
         manifest = candidate.manifest
         metadata = manifest.get("metadata", {})
         match resource:

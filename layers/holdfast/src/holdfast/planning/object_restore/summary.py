@@ -47,7 +47,7 @@ def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], encrypt
     for candidate in candidates:
         if candidate.group_kind == "Namespace" and candidate.metadata.get("deletionTimestamp"):
             text = sanitize(
-                f"namespace {candidate.place.name} was being deleted during the backup, so objects may be missing"
+                f"namespace {candidate.key.name} was being deleted during the backup, so objects may be missing"
             )
             yield warn("backup_during_deletion", text, f"Consider an earlier backup: holdfast backup list {cluster_id}")
     if encrypted_count:
@@ -72,7 +72,7 @@ def findings(cluster_id: str, candidates: Sequence[Candidate], items: Sequence[P
             "Restore the data from a backup of the volume.",
         )
     if unchecked := [
-        item for candidate, item in written if candidate.encryption and candidate.place.resource in _VOLUMES
+        item for candidate, item in written if candidate.encryption and candidate.key.resource in _VOLUMES
     ]:
         text = f"cannot check whether the data of {format_names(unchecked)} still exists: the objects are encrypted"
         yield warn("volume_unchecked", text, "Check that the claims bind and their disks exist: kubectl get pv")

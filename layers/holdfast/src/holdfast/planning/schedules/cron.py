@@ -2,7 +2,7 @@
 
 from holdfast.errors import InvalidInputError
 from holdfast.planning.schedules.cron_fields import CRON_WEEKDAY, DAY, HOUR, MINUTE, MONTH, WEEKDAYS, Field, days_exist
-from holdfast.planning.schedules.cron_in_month import is_day_in_month, weekday_in_month
+from holdfast.planning.schedules.cron_in_month import is_relative_day, relative_weekday
 
 _MACROS = {
     "@hourly": "0 * * * *",
@@ -70,8 +70,8 @@ def to_eventbridge_cron(text: str) -> str:
 
 def _relative_days(text: str, day: str, weekday: str) -> tuple[str, str] | None:
     """Return EventBridge's day fields if one is relative to the month, such as `L` or `SUNL`; else None."""
-    relative = weekday_in_month(weekday, crontab=True)
-    if is_day_in_month(day):
+    relative = relative_weekday(weekday, crontab=True)
+    if is_relative_day(day):
         if relative or CRON_WEEKDAY.values(weekday) != CRON_WEEKDAY.all_values:
             raise _both_days_restricted_error(text, "and")
         return day.upper(), "?"

@@ -18,7 +18,7 @@ _WEEKDAY_NAMES = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Frida
 _ORDINALS = ("first", "second", "third", "fourth", "fifth")
 
 
-def is_day_in_month(day: str) -> bool:
+def is_relative_day(day: str) -> bool:
     """Return whether the field is `L`, `LW` or a value like `15W`. Raises InvalidInputError `cron_invalid`."""
     match = _DAY.fullmatch(day.upper())
     if match and match[1]:
@@ -26,7 +26,7 @@ def is_day_in_month(day: str) -> bool:
     return match is not None
 
 
-def weekday_in_month(weekday: str, *, crontab: bool = False) -> str | None:
+def relative_weekday(weekday: str, *, crontab: bool = False) -> str | None:
     """Return EventBridge's form, such as `1L` (last Sunday) or `1#2`; None for an ordinary field.
 
     `crontab` means that the expression has five fields. Raises InvalidInputError `cron_invalid`, or

@@ -7,7 +7,7 @@ halfway through `cluster apply`.
 from holdfast.errors import InvalidInputError
 from holdfast.planning.schedules.cron import never_fires
 from holdfast.planning.schedules.cron_fields import EVENTBRIDGE_FIELDS, days_exist
-from holdfast.planning.schedules.cron_in_month import is_day_in_month, weekday_in_month
+from holdfast.planning.schedules.cron_in_month import is_relative_day, relative_weekday
 
 # EventBridge Scheduler API reference, CreateSchedule, ScheduleExpression.
 _MAX_EXPRESSION_LENGTH = 256
@@ -44,7 +44,7 @@ def _days(day: str) -> frozenset[int]:
 
     `L` and `LW` occur in every month, so they are represented by day 1, which does too.
     """
-    if is_day_in_month(day):
+    if is_relative_day(day):
         return EVENTBRIDGE_FIELDS.day.values(day.removesuffix("W")) if day[0] != "L" else frozenset({1})
     return EVENTBRIDGE_FIELDS.day.values(day)
 
@@ -53,7 +53,7 @@ def _normalize_weekday(weekday: str) -> str:
     """Validate the field, and rewrite `SUNL` as `1L`, which is the form that AWS documents."""
     if weekday == "L":
         return weekday
-    if relative := weekday_in_month(weekday):
+    if relative := relative_weekday(weekday):
         return relative
     if "/" in weekday:
         raise EVENTBRIDGE_FIELDS.weekday.error(

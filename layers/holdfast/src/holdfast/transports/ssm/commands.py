@@ -92,10 +92,10 @@ class RunCommand:
                 raise
         return str(response["Command"]["CommandId"])
 
-    def poll(self, where: str, instance: str, command: str) -> Invocation:
+    def poll(self, where: str, instance: str, command_id: str) -> Invocation:
         with _ERRORS.translate(f"poll a command on {where}"):
             try:
-                response = self._client.get_command_invocation(CommandId=command, InstanceId=instance)
+                response = self._client.get_command_invocation(CommandId=command_id, InstanceId=instance)
             except ClientError as error:
                 if error_code(error) in ("InvocationDoesNotExist", "InvalidCommandId"):
                     return Invocation("unknown")
@@ -111,9 +111,9 @@ class RunCommand:
             state, details, int(response.get("ResponseCode", -1)), unmarked if truncated else output, truncated
         )
 
-    def cancel(self, where: str, instance: str, command: str) -> None:
+    def cancel(self, where: str, instance: str, command_id: str) -> None:
         with _ERRORS.translate(f"cancel a command on {where}"):
-            self._client.cancel_command(CommandId=command, InstanceIds=[instance])
+            self._client.cancel_command(CommandId=command_id, InstanceIds=[instance])
 
     def _unknown_instance(self, where: str, instance: str, error: ClientError) -> HoldfastError:
         region = self._client.meta.region_name

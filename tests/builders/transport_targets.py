@@ -25,15 +25,15 @@ from holdfast.transports.ssh.transport import SshNodes
 from holdfast.transports.ssm.transport import MAX_SILENCE_S
 from holdfast.transports.steps import STEPS_DIR, assignments
 
-# A script that blocks until `Reached.release` is called.
+# A script that blocks until `TransportTarget.release` is called.
 HOLD = "until [ -e /go ]; do sleep 0.1; done\n"
-PRINTED = b"".join(b"%06d\n" % number for number in range(100_000))
-PRINTS = ("seq", "-f", "%06.0f", "0", "99999")
+STREAM_OUTPUT = b"".join(b"%06d\n" % number for number in range(100_000))
+STREAM_COMMAND = ("seq", "-f", "%06.0f", "0", "99999")
 _NUMBERS = itertools.count()
 
 
 @dataclass
-class Reached:
+class TransportTarget:
     """Node n1 and a means of reaching it.
 
     `transport` opens a new transport, as each function invocation would. `node` is None for the in-memory transport.
@@ -43,7 +43,7 @@ class Reached:
     node: Node | None
     release: Callable[[], None]
     reboot: Callable[[], None]
-    starts: Callable[[str], int]
+    start_count: Callable[[str], int]
     opened: list[Transport] = field(default_factory=list)
 
     def open(self) -> Transport:
@@ -54,8 +54,8 @@ class Reached:
         """Return a new, unique step key."""
         return f"{run or f'run-{next(_NUMBERS)}'}.snapshot.n1.{next(_NUMBERS)}"
 
-    def counted(self, key: str, script: str = "") -> Command:
-        """Return a command whose runs are counted by `starts`."""
+    def counted_command(self, key: str, script: str = "") -> Command:
+        """Return a command whose runs are counted by `start_count`."""
         return Command(f'echo "$key" >>/starts\n{script}', {"key": key})
 
     def finish(self, key: str, command: Command, handle: str = "", transport: Transport | None = None) -> CommandResult:
@@ -71,7 +71,7 @@ class Reached:
 
         return wait_for(ended, f"the end of {key}")
 
-    def started(self, key: str, command: Command) -> str:
+    def start_step(self, key: str, command: Command) -> str:
         """Start a step, wait until its script is running, and return its handle."""
         connection, handle = self.open(), ""
 
@@ -105,16 +105,16 @@ def ssh_spec(node: Node, jump: Node | None = None, user: str = USER) -> SshTrans
     return SshTransport.model_validate(fields)
 
 
-QUICK = SshDeadlines(connect_s=5, handshake_s=5, exchange_s=20)
+SHORT_DEADLINES = SshDeadlines(connect_s=5, handshake_s=5, exchange_s=20)
 
 
-def over_ssh(spec: SshTransport, deadlines: SshDeadlines = QUICK) -> SshNodes:
+def over_ssh(spec: SshTransport, deadlines: SshDeadlines = SHORT_DEADLINES) -> SshNodes:
     return SshNodes(spec, client_key(), client_key(), deadlines=deadlines)
 
 
 def _target_for(
     node: Node, transport: Callable[[], Transport], *, on_reboot: Callable[[], None] = lambda: None
-) -> Reached:
+) -> TransportTarget:
     def reboot() -> None:
         node.reboot()
         on_reboot()
@@ -123,11 +123,11 @@ def _target_for(
         path = node.path("/starts")
         return path.read_text().splitlines().count(key) if path.exists() else 0
 
-    return Reached(transport, node, lambda: node.path("/go").touch(), reboot, starts)
+    return TransportTarget(transport, node, lambda: node.path("/go").touch(), reboot, starts)
 
 
 @contextmanager
-def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
+def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[TransportTarget]:
     """Use the in-memory transport.
 
     Scripts run locally under sh when a step starts, and must write only to their own folder.
@@ -156,8 +156,10 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
         return CommandResult(result.returncode, result.stdout, result.stderr.rstrip("\n"))
 
     port = etcd.members[0].client_port
-    double = MemoryTransport(["n1"], program, ports={("n1", port): ("127.0.0.1", port)}, streams={PRINTS: PRINTED})
-    yield Reached(
+    double = MemoryTransport(
+        ["n1"], program, ports={("n1", port): ("127.0.0.1", port)}, streams={STREAM_COMMAND: STREAM_OUTPUT}
+    )
+    yield TransportTarget(
         lambda: double,
         None,
         release,
@@ -167,17 +169,17 @@ def in_memory(folder: Path, etcd: LocalEtcd) -> Iterator[Reached]:
 
 
 @contextmanager
-def by_ssh(node: Node) -> Iterator[Reached]:
+def by_ssh(node: Node) -> Iterator[TransportTarget]:
     yield _target_for(node, lambda: over_ssh(ssh_spec(node)))
 
 
 @contextmanager
-def by_jump_host(node: Node, jump: Node) -> Iterator[Reached]:
+def by_jump_host(node: Node, jump: Node) -> Iterator[TransportTarget]:
     yield _target_for(node, lambda: over_ssh(ssh_spec(node, jump)))
 
 
 @contextmanager
-def by_ssm(folder: Path, node: Node) -> Iterator[Reached]:
+def by_ssm(folder: Path, node: Node) -> Iterator[TransportTarget]:
     with over_ssm(folder, node, speed=10) as ssm:  # any faster, and a cancellation may run out of time
 
         def on_reboot() -> None:
@@ -187,7 +189,7 @@ def by_ssm(folder: Path, node: Node) -> Iterator[Reached]:
 
 
 @contextmanager
-def by_kubernetes(node: Node, etcd: LocalEtcd) -> Iterator[Reached]:
+def by_kubernetes(node: Node, etcd: LocalEtcd) -> Iterator[TransportTarget]:
     spec = KubernetesTransport(kind="kubernetes", credentials="holdfast/test/kubernetes", via="exec", image="busybox:1")
     with kubernetes_api(KubernetesApiServer(enter={"n1": node.enter()})) as server:
         server.add_etcd_pod("n1", etcd.endpoints[0])

@@ -6,7 +6,7 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
-from builders.compressed import packed
+from builders.compression import compress_snapshot
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.inspect import unpack_stream
@@ -32,7 +32,7 @@ def only_backup(services: MemoryServices) -> str:
     return entry.backup_id
 
 
-def unverified(services: MemoryServices, backup: str) -> None:
+def mark_unverified(services: MemoryServices, backup: str) -> None:
     """Return the backup to the sealed state, in the catalogue too."""
     services.bucket.remove([backup_key(CLUSTER, backup, VERIFIED)])
     remove_catalog_keys(services, CLUSTER, backup)
@@ -41,11 +41,11 @@ def unverified(services: MemoryServices, backup: str) -> None:
 
 def rewrite_manifest(services: MemoryServices, backup: str, **changes: Any) -> None:
     """Change the manifest and sign it again, as Seal would."""
-    body = doctor_manifest(services, backup, **changes)
+    body = tamper_with_manifest(services, backup, **changes)
     put_signature(services, CLUSTER, backup, body)
 
 
-def doctor_manifest(services: MemoryServices, backup: str, **changes: Any) -> bytes:
+def tamper_with_manifest(services: MemoryServices, backup: str, **changes: Any) -> bytes:
     """Change the manifest without signing it, like an attacker who can write to the bucket but has no key."""
     key = backup_key(CLUSTER, backup, MANIFEST)
     body = json.dumps(json.loads(services.bucket.read(key)) | changes).encode()
@@ -53,13 +53,13 @@ def doctor_manifest(services: MemoryServices, backup: str, **changes: Any) -> by
     return body
 
 
-def in_gzip(services: MemoryServices, backup: str) -> Manifest:
+def convert_to_gzip(services: MemoryServices, backup: str) -> Manifest:
     """Convert the backup to gzip, as a node without zstd would send it, and update the manifest."""
     manifest, _ = load_manifest(services.bucket, CLUSTER, backup)
     original = manifest.snapshot
     raw = io.BytesIO()
     unpack_stream([services.bucket.read(original.key)], raw)
-    body, _ = packed(raw.getvalue(), 40_000, "gzip")
+    body, _ = compress_snapshot(raw.getvalue(), 40_000, "gzip")
     key = backup_key(CLUSTER, backup, GZIPPED_SNAPSHOT)
     services.bucket.put(key, body)
     services.bucket.remove([original.key])
@@ -76,7 +76,7 @@ def in_gzip(services: MemoryServices, backup: str) -> Manifest:
     return gzipped
 
 
-def through_nodes(services: MemoryServices, backup: str) -> None:
+def convert_to_ssh_backup(services: MemoryServices, backup: str) -> None:
     """Rewrite the manifest as a run over SSH would write it, with a source node and two secrets bundles."""
     manifest, _ = load_manifest(services.bucket, CLUSTER, backup)
     source = manifest.source.model_copy(update={"transport": "ssh", "node": "n2"})

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from builders.doubled_nodes import DoubledNodes, nodes_spec
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.machine import BackupMachine
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_catalog, scan_objects
@@ -16,25 +16,25 @@ CLUSTER = "prod-1"
 RUN = scheduled_run_id(CLUSTER, START)
 
 
-def attach_transport(nodes: DoubledNodes, *, looks: int = 1) -> MemoryTransport:
-    transport = nodes.transport(looks=looks)
+def attach_transport(nodes: FakeNodes, *, polls: int = 1) -> MemoryTransport:
+    transport = nodes.transport(polls=polls)
     nodes.services.transport = transport
     return transport
 
 
-def three_node_cluster(**changes: object) -> tuple[MemoryServices, DoubledNodes]:
+def three_node_cluster(**changes: object) -> tuple[MemoryServices, FakeNodes]:
     services = services_with(nodes_spec())
-    nodes = DoubledNodes(services, **changes)  # type: ignore[arg-type]
+    nodes = FakeNodes(services, **changes)  # type: ignore[arg-type]
     attach_transport(nodes)
     return services, nodes
 
 
 def run(services: MemoryServices, **options: object) -> Outcome:
     machine = BackupMachine(services, **options)  # type: ignore[arg-type]
-    return timed(machine).execute(CLUSTER, START)
+    return with_advancing_clock(machine).execute(CLUSTER, START)
 
 
-def timed(machine: BackupMachine) -> BackupMachine:
+def with_advancing_clock(machine: BackupMachine) -> BackupMachine:
     """Make the clock advance whenever the machine waits."""
     original_on_wait = machine.on_wait
 
@@ -69,7 +69,7 @@ def leftovers(services: MemoryServices) -> list[str]:
     return leftovers
 
 
-def failed_after_secrets(services: MemoryServices) -> Outcome:
+def run_failing_at_seal(services: MemoryServices) -> Outcome:
     def fail(phase: str) -> None:
         if phase == "Seal":
             raise PermanentError("storage_access_denied", "no more")
@@ -77,5 +77,5 @@ def failed_after_secrets(services: MemoryServices) -> Outcome:
     return run(services, on_phase=fail)
 
 
-def states(machine: BackupMachine) -> str:
+def state_json(machine: BackupMachine) -> str:
     return machine.state.model_dump_json() if machine.state else ""

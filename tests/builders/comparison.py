@@ -8,7 +8,7 @@ from holdfast.models.comparison import CompareState
 from holdfast.models.run import BackupRun, Outcome
 
 
-def compared(services: Services, outcome: Outcome) -> CompareState:
+def run_comparison(services: Services, outcome: Outcome) -> CompareState:
     assert outcome.status == "succeeded", outcome.error
     run = BackupRun.model_validate(outcome.model_dump(include=set(BackupRun.model_fields)))
     manifest, _ = load_manifest(services.reader, run.cluster_id, run.backup_id)

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from builders.compressed import packed
-from builders.frames import captured, printed
+from builders.compression import compress_snapshot
+from builders.frames import captured_output, framed_output
 from builders.services import MemoryServices, small_snapshot
 from builders.specs import cluster_spec
 from holdfast.facts.sections import sections
@@ -47,52 +47,52 @@ def failure(code: str, message: str = "it did not work") -> CommandResult:
 
 
 @dataclass
-class DoubledNodes:
+class FakeNodes:
     """Simulates the scripts on a cluster's nodes.
 
-    `packs_with` is the compression used for snapshots, regardless of the survey. `snapshot_answers` and
-    `bundle_answers` are returned in order instead of doing the work. `edit` modifies each report, `swaps` replaces text
-    in surveys, and `certificates` is uploaded with every bundle.
+    `compression` is the compression used for snapshots, regardless of the survey. `snapshot_results` and
+    `bundle_results` are returned in order instead of doing the work. `edit` modifies each report, `replacements`
+    replaces text in surveys, and `certificates` is uploaded with every bundle.
     """
 
     services: MemoryServices
     count: int = 3
     members: int = 3
-    packs_with: Compression = "zstd"
+    compression: Compression = "zstd"
     snapshot_file: bytes = field(default_factory=small_snapshot)
-    snapshot_answers: list[CommandResult] = field(default_factory=list)
-    bundle_answers: dict[str, list[CommandResult]] = field(default_factory=dict)
+    snapshot_results: list[CommandResult] = field(default_factory=list)
+    bundle_results: dict[str, list[CommandResult]] = field(default_factory=dict)
     edit: Callable[[Report], Report] = lambda report: report
-    swaps: dict[str, str] = field(default_factory=dict)
+    replacements: dict[str, str] = field(default_factory=dict)
     certificates: bytes = b"# /etc/kubernetes/pki/ca.crt\n"
     on_command: Callable[[str, Command], None] = lambda _node, _command: None
 
-    def transport(self, *, looks: int = 1) -> MemoryTransport:
-        return MemoryTransport(node_names(self.count), self.program, polls=looks)
+    def transport(self, *, polls: int = 1) -> MemoryTransport:
+        return MemoryTransport(node_names(self.count), self.program, polls=polls)
 
     def program(self, node: str, command: Command) -> CommandResult:
         self.on_command(node, command)
         if "plan_url" in command.secrets:
-            return self.snapshot_answers.pop(0) if self.snapshot_answers else self._snapshot(command)
+            return self.snapshot_results.pop(0) if self.snapshot_results else self._snapshot(command)
         if "bundle_url" in command.secrets:
-            answers = self.bundle_answers.get(node)
+            answers = self.bundle_results.get(node)
             return answers.pop(0) if answers else self._bundle(command)
         return self._survey(node) if "tool_names" in command.values else self._etcd(node)
 
     def _survey(self, node: str) -> CommandResult:
-        output = dict(sections("n1", SURVEY, captured("kubeadm-1.20-stacked")))
+        output = dict(sections("n1", SURVEY, captured_output("kubeadm-1.20-stacked")))
         swaps = {"10.78.0.11": _address(node), "hostname=n1": f"hostname={node}", "--name=n1": f"--name={node}"}
-        swaps |= {"n1=https": f"{node}=https"} | self.swaps
+        swaps |= {"n1=https": f"{node}=https"} | self.replacements
         for name, text in output.items():
             for old, new in swaps.items():
                 text = text.replace(old, new)
             output[name] = text
         now = next(line for line in output["about"].splitlines() if line.startswith("now="))
         output["about"] = output["about"].replace(now, f"now={int(self.services.clock().timestamp())}")
-        return printed(SURVEY, output)
+        return framed_output(SURVEY, output)
 
     def _etcd(self, node: str) -> CommandResult:
-        output = dict(sections("n1", ETCD, captured("kubeadm-1.20-etcd")))
+        output = dict(sections("n1", ETCD, captured_output("kubeadm-1.20-etcd")))
         numbers = range(1, self.members + 1)
         size = len(self.snapshot_file)
         status = {
@@ -116,7 +116,7 @@ class DoubledNodes:
         ]
         output["status out"] = json.dumps([{"Endpoint": f"https://{_address(node)}:2379", "Status": status}])
         output["members out"] = json.dumps({"header": status["header"], "members": members})
-        return printed(ETCD, output)
+        return framed_output(ETCD, output)
 
     def _snapshot(self, command: Command) -> CommandResult:
         grants = self.services.grants
@@ -124,7 +124,7 @@ class DoubledNodes:
         if response.status != 200:
             return failure("upload_gone" if response.status == 404 else "upload_denied")
         urls = [line for line in response.body.decode().splitlines() if not line.startswith("renew ")]
-        body, _ = packed(self.snapshot_file, FRAME, self.packs_with)
+        body, _ = compress_snapshot(self.snapshot_file, FRAME, self.compression)
         part_bytes = int(command.values["part_bytes"])
         parts = [body[start : start + part_bytes] for start in range(0, len(body), part_bytes)]
         for url, part in zip(urls, parts, strict=False):
@@ -133,7 +133,7 @@ class DoubledNodes:
         now = int(self.services.clock().timestamp())
         report = {
             "member_id": f"{int(command.values['member_id']):x}",
-            "compression": self.packs_with,
+            "compression": self.compression,
             "raw_size": len(self.snapshot_file),
             "sha256": self.snapshot_file[-32:].hex(),
             "size": len(body),

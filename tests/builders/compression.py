@@ -34,7 +34,7 @@ def gzip_table_of(frames: list[tuple[int, int]], descriptor: int = 0) -> bytes:
     return gzip_table(entries + footer)
 
 
-def packed(raw: bytes, frame_size: int, compression: Compression = "zstd") -> tuple[bytes, SeekTable]:
+def compress_snapshot(raw: bytes, frame_size: int, compression: Compression = "zstd") -> tuple[bytes, SeekTable]:
     """Return the compressed object and its frame table."""
     table, body = SeekTable(compression=compression), b""
     for start in range(0, len(raw), frame_size):

@@ -29,7 +29,7 @@ Send = Callable[..., tuple[int, bytes]]
 
 
 @dataclass(frozen=True)
-class Granted:
+class PresignedStore:
     """One bucket from two sides: the issuer of presigned URLs, who can also read it, and a client with only a URL.
 
     `send(url, body, content_md5=...)` uploads and `send(url, None)` downloads. Both return (status, body).
@@ -41,7 +41,7 @@ class Granted:
     unfinished: Callable[[], int]
 
 
-def sent(store: Granted) -> tuple[str, tuple[SentPart, ...]]:
+def upload_parts(store: PresignedStore) -> tuple[str, tuple[SentPart, ...]]:
     """Start an upload, send its parts through presigned URLs, and return its id and parts."""
     upload_id = store.grants.begin_upload(KEY, content_type="application/zstd")
     for url, body in zip(store.grants.part_urls(KEY, upload_id, len(BODIES), expires_s=60), BODIES, strict=True):
@@ -82,7 +82,7 @@ def md5_of(data: bytes) -> str:
     return base64_text(md5_digest(data))
 
 
-def in_memory(*, clock: Clock | None = None, faulty: bool = False) -> Granted:
+def in_memory(*, clock: Clock | None = None, faulty: bool = False) -> PresignedStore:
     clock = clock or Clock()
     bucket = MemoryBucket(clock=clock)
     memory = MemoryGrants(bucket, clock=clock)
@@ -93,16 +93,16 @@ def in_memory(*, clock: Clock | None = None, faulty: bool = False) -> Granted:
         response = memory.receive(url, body, method=method, content_md5=content_md5)
         return response.status, response.body
 
-    return Granted(grants, bucket, send, lambda: len(bucket.unfinished))
+    return PresignedStore(grants, bucket, send, lambda: len(bucket.unfinished))
 
 
-def over_s3(url: str, *, versioned: bool = False, checksums: Checksums = "sha256") -> Granted:
+def over_s3(url: str, *, versioned: bool = False, checksums: Checksums = "sha256") -> PresignedStore:
     client = client_of(url, checksums=checksums)
     return over_client(client, new_bucket(client, versioned=versioned), checksums=checksums)
 
 
-def over_client(client: Any, bucket: str, *, checksums: Checksums, send: Send = over_http) -> Granted:
+def over_client(client: Any, bucket: str, *, checksums: Checksums, send: Send = over_http) -> PresignedStore:
     grants = S3Grants(client, bucket, checksums=checksums)
-    return Granted(
+    return PresignedStore(
         grants, S3Bucket(client, bucket, checksums=checksums), send, lambda: len(unfinished_uploads(client, bucket))
     )

@@ -18,7 +18,7 @@ NAMESPACE = "kube-system"
 SECRET_VALUE = "a value that nobody may see"
 
 
-def every_member_gives_a_whole_snapshot(cluster: EtcdCluster) -> None:
+def every_member_returns_a_complete_snapshot(cluster: EtcdCluster) -> None:
     facts = cluster.facts()
     assert facts.failures == ()
     for status in facts.statuses:
@@ -30,7 +30,7 @@ def every_member_gives_a_whole_snapshot(cluster: EtcdCluster) -> None:
         assert hashlib.sha256(data[:-32]).digest() == data[-32:], status.endpoint
 
 
-def ended(nodes: KubernetesNodes, node: str, key: str, command: Command) -> CommandResult:
+def run_to_completion(nodes: KubernetesNodes, node: str, key: str, command: Command) -> CommandResult:
     """Poll a step until it ends, as Step Functions does, and return its result."""
     handle = ""
 
@@ -45,7 +45,7 @@ def ended(nodes: KubernetesNodes, node: str, key: str, command: Command) -> Comm
     return wait_for(poll, f"the end of {key} on {node}")
 
 
-def runs(nodes: KubernetesNodes, node: str, key: str, command: Command) -> None:
+def start_step(nodes: KubernetesNodes, node: str, key: str, command: Command) -> None:
     """Start a step and wait until its process is running."""
     wait_for(lambda: _is_up(nodes, node, key, command), f"the start of {key} on {node}")
 
@@ -56,36 +56,36 @@ def _is_up(nodes: KubernetesNodes, node: str, key: str, command: Command) -> boo
     return result.total > 0
 
 
-def a_step_runs_as_root_and_its_pod_goes(nodes: KubernetesNodes, api: KubernetesApi, node: str, key: str) -> None:
+def a_step_runs_as_root_and_its_pod_is_deleted(nodes: KubernetesNodes, api: KubernetesApi, node: str, key: str) -> None:
     script = '. ./secrets && rm -f ./secrets\nid -u; echo "$value"; echo ${#hush}; echo oh >&2; exit 3'
     command = Command(script, values={"value": "it's $HOME"}, secrets={"hush": SecretStr(SECRET_VALUE)})
 
-    result = ended(nodes, node, key, command)
+    result = run_to_completion(nodes, node, key, command)
 
     assert (result.exit_code, result.stdout, result.stderr) == (3, f"0\nit's $HOME\n{len(SECRET_VALUE)}\n", "oh")
-    pod_is_gone(api, node, key)
+    wait_for_pod_deletion(api, node, key)
 
 
 def a_cancelled_step_leaves_neither_process_nor_pod(
     nodes: KubernetesNodes, api: KubernetesApi, node: str, key: str
 ) -> None:
     command = Command("touch /tmp/$mark; echo 1 2 >progress; while sleep 1; do touch /tmp/$mark; done", {"mark": key})
-    runs(nodes, node, key, command)
+    start_step(nodes, node, key, command)
 
     nodes.cancel(node, key)
 
-    pod_is_gone(api, node, key)
+    wait_for_pod_deletion(api, node, key)
     with nodes.stream(node, ("sh", "-c", f"rm -f /tmp/{key}; sleep 2; ls /tmp /var/lib/holdfast/steps")) as blobs:
         assert key.encode() not in b"".join(blobs)
 
 
 def a_step_whose_pod_died_is_lost(nodes: KubernetesNodes, api: KubernetesApi, node: str, key: str) -> None:
     command = Command("echo 1 2 >progress; sleep 600")
-    runs(nodes, node, key, command)
+    start_step(nodes, node, key, command)
     api.delete_pod(NAMESPACE, pod_name(node, key))
 
-    assert error_of(lambda: ended(nodes, node, key, command)).code == "node_step_lost"
-    pod_is_gone(api, node, key)
+    assert error_of(lambda: run_to_completion(nodes, node, key, command)).code == "node_step_lost"
+    wait_for_pod_deletion(api, node, key)
 
 
 def files_come_back_byte_for_byte(nodes: KubernetesNodes, node: str, key: str) -> None:
@@ -100,7 +100,7 @@ def files_come_back_byte_for_byte(nodes: KubernetesNodes, node: str, key: str) -
     assert error_of(lambda: nodes.fetch_file(node, "/etc/passwd", limit=3)).code == "node_file_too_large"
 
 
-def a_stream_tells_how_its_program_ended(nodes: KubernetesNodes, node: str) -> None:
+def a_stream_reports_its_exit_code(nodes: KubernetesNodes, node: str) -> None:
     received = bytearray()
 
     def read() -> None:
@@ -114,11 +114,11 @@ def a_stream_tells_how_its_program_ended(nodes: KubernetesNodes, node: str) -> N
     assert error.message.endswith("exit code 4: oh"), error.message
 
 
-def pods_of_ours(api: KubernetesApi) -> list[str]:
+def holdfast_pods(api: KubernetesApi) -> list[str]:
     return [pod["metadata"]["name"] for pod in api.pods(NAMESPACE, labels=LABEL)]
 
 
-def pod_is_gone(api: KubernetesApi, node: str, key: str) -> None:
+def wait_for_pod_deletion(api: KubernetesApi, node: str, key: str) -> None:
     wait_for(lambda: api.pod(NAMESPACE, pod_name(node, key)) is None, f"the end of the pod of {key}")
 
 

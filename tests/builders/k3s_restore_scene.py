@@ -9,7 +9,7 @@ from typing import Any
 
 from builders.k3s_services import K3sScene, k3s_scene
 from builders.node_services import CLUSTER
-from builders.restored import KEPT, MADE, RestoreScene, RestoreServices, shorten_sleeps
+from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, RestoreServices, shorten_sleeps
 from builders.specs import cluster_spec
 from holdfast.local.machines.k3s import ConfigStyle, Product, ServerCluster
 from holdfast.models.cluster import SshTransport
@@ -18,24 +18,24 @@ from holdfast.models.cluster import SshTransport
 @dataclass
 class ServerScene(RestoreScene):
     cluster: ServerCluster  # type: ignore[assignment]
-    made: K3sScene | None = None
+    backup_scene: K3sScene | None = None
 
-    def reach(self) -> None:
+    def connect(self) -> None:
         """Connect to the servers using their current host keys."""
-        assert self.made
-        spec = self.made.spec()
+        assert self.backup_scene
+        spec = self.backup_scene.spec()
         assert isinstance(spec.transport, SshTransport)
-        if hasattr(self.services, "reached"):
-            self.services.reached.disconnect()
-        self.services.reach(spec.transport)
+        if hasattr(self.services, "ssh_nodes"):
+            self.services.ssh_nodes.disconnect()
+        self.services.connect(spec.transport)
         self.services.clusters.put(spec, replace=True)
         shorten_sleeps(self.cluster.nodes)
 
     def take_backup_over_etcd(self) -> str:
         """Take a backup over the etcd transport. The server token comes from the secret rather than from a server."""
         writer = self.cluster.writer()
-        writer.delete_prefix(MADE.encode())
-        writer.put_many([(f"{KEPT}{number}".encode(), b"kept") for number in range(3)])
+        writer.delete_prefix(ADDED_PREFIX.encode())
+        writer.put_many([(f"{BACKED_UP_PREFIX}{number}".encode(), b"kept") for number in range(3)])
         name = f"holdfast/{CLUSTER}/etcd"
         secret = {each: getattr(self.cluster.tls, each).get_secret_value() for each in ("ca", "cert", "key")}
         self.services.credentials.put(name, json.dumps(secret | {"server_token": self.cluster.nodes[0].token()}))
@@ -45,14 +45,14 @@ class ServerScene(RestoreScene):
         try:
             return self.back_up()
         finally:
-            self.reach()
+            self.connect()
 
-    def is_restored(self) -> None:
+    def assert_restored(self) -> None:
         self.cluster.wait_until_healthy()
-        assert self.counts(MADE) == {0}
-        assert self.counts(KEPT) == {3}
+        assert self.counts(ADDED_PREFIX) == {0}
+        assert self.counts(BACKED_UP_PREFIX) == {3}
 
-    def heal(self) -> None:
+    def repair(self) -> None:
         self.cluster.wait_until_healthy()
 
 
@@ -61,13 +61,15 @@ def server_scene(
     folder: Path, members: int = 3, *, product: Product = "k3s", form: ConfigStyle = "shared", **options: Any
 ) -> Iterator[ServerScene]:
     with k3s_scene(folder, members, product=product, form=form, **options) as backup_scene:
-        scene = ServerScene(backup_scene.cluster, RestoreServices().at(backup_scene.url), made=backup_scene)
+        scene = ServerScene(
+            backup_scene.cluster, RestoreServices().with_s3(backup_scene.url), backup_scene=backup_scene
+        )
         try:
-            scene.reach()
+            scene.connect()
             scene.take_backup()
             yield scene
         finally:
-            scene.services.reached.disconnect()
+            scene.services.ssh_nodes.disconnect()
 
 
-__all__ = ["CLUSTER", "KEPT", "MADE", "ServerScene", "server_scene"]
+__all__ = ["ADDED_PREFIX", "BACKED_UP_PREFIX", "CLUSTER", "ServerScene", "server_scene"]

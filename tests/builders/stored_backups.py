@@ -29,7 +29,7 @@ SECRET = "holdfast/interop/etcd"
 
 
 @dataclass(frozen=True)
-class Control:
+class StackResources:
     """A stack's resources other than buckets, and an etcd to back up. `secret` holds its client certificate."""
 
     url: str
@@ -43,36 +43,36 @@ class Control:
     def put_secret(self, name: str, value: str) -> None:
         self.client("secretsmanager").create_secret(Name=name, SecretString=value)
 
-    def of(self, etcd: LocalEtcd, secret: str) -> "Control":
+    def with_etcd(self, etcd: LocalEtcd, secret: str) -> "StackResources":
         """Return the same stack with another etcd."""
         tls = {name: getattr(etcd.tls, name).get_secret_value() for name in ("ca", "cert", "key")}
         self.put_secret(secret, json.dumps(tls))
         return replace(self, etcd=etcd, secret=secret)
 
 
-def control(etcd: LocalEtcd, url: str) -> Control:
+def create_stack_resources(etcd: LocalEtcd, url: str) -> StackResources:
     """Create the resources in the LocalStack at `url`. moto will not do, because its KMS signs the wrong digest."""
-    resources = Control(url, Settings(), etcd)
+    resources = StackResources(url, Settings(), etcd)
     create_table(resources.client("dynamodb"))
     key = resources.client("kms").create_key(KeySpec="ECC_NIST_P256", KeyUsage="SIGN_VERIFY")["KeyMetadata"]["Arn"]
     topic = resources.client("sns").create_topic(Name="holdfast")["TopicArn"]
     stack = {"snapshots_bucket": "of-the-stack", "secrets_bucket": "of-the-stack-too"}
     settings = Settings(table=TABLE, topic_arn=topic, signing_key_arn=key, **stack)
-    return replace(resources, settings=settings).of(etcd, SECRET)
+    return replace(resources, settings=settings).with_etcd(etcd, SECRET)
 
 
 @dataclass(frozen=True)
 class StoredCluster:
     """One cluster, its two buckets (versioned, with Object Lock), and the bucket owner's `client`."""
 
-    control: Control
+    stack: StackResources
     site: Site
     spec: ClusterSpec
     client: Any
 
     @cached_property
     def services(self) -> AwsServices:
-        return AwsServices(self.control.settings, SESSION, self.control.url)
+        return AwsServices(self.stack.settings, SESSION, self.stack.url)
 
     @property
     def cluster(self) -> str:
@@ -89,7 +89,7 @@ class StoredCluster:
     def as_seen_by(self, other: Site) -> "StoredCluster":
         """Put another user's keys in the secret, and return the cluster as that user sees it."""
         name = str(self.spec.storage and self.spec.storage.credentials)
-        self.control.client("secretsmanager").put_secret_value(SecretId=name, SecretString=other.keys)
+        self.stack.client("secretsmanager").put_secret_value(SecretId=name, SecretString=other.keys)
         return replace(self, site=other)
 
     def backup(
@@ -106,13 +106,13 @@ class StoredCluster:
     def holdfast(self, *arguments: str) -> CliResult:
         return holdfast(*arguments, "-o", "json", services=self.services)
 
-    def listed(self) -> list[Any]:
+    def list_backups(self) -> list[Any]:
         """Return the backups that `holdfast backup list` shows."""
         result = self.holdfast("backup", "list", self.cluster)
         assert result.code == 0, result.stderr
         return list(result.value["backups"])
 
-    def stored(self) -> list[str]:
+    def stored_keys(self) -> list[str]:
         """Return the keys of all objects in the snapshots bucket."""
         return [info.key for info in S3Bucket(self.client, self.snapshots).list("")]
 
@@ -122,7 +122,7 @@ class StoredCluster:
     def manifest_key(self, backup: str) -> str:
         return backup_key(self.cluster, backup, MANIFEST)
 
-    def protected(self, backup: str) -> list[Any]:
+    def protections(self, backup: str) -> list[Any]:
         """Return the holds and locks that `holdfast backup show` reports."""
         return list(self.holdfast("backup", "show", self.cluster, backup).value["locks"])
 
@@ -139,11 +139,13 @@ class StoredCluster:
             entry["Key"] for page in pages for kind in ("Versions", "DeleteMarkers") for entry in page.get(kind, ())
         ]
 
-    def unfinished(self) -> list[str]:
+    def unfinished_uploads(self) -> list[str]:
         return unfinished_uploads(self.client, self.snapshots)
 
 
-def kept(control: Control, site: Site, *, storage: dict[str, Any] | None = None, **changes: Any) -> StoredCluster:
+def register_cluster(
+    stack: StackResources, site: Site, *, storage: dict[str, Any] | None = None, **changes: Any
+) -> StoredCluster:
     """Register a cluster with new buckets.
 
     `changes` are top-level fields of its file, and `storage` adds storage options.
@@ -155,13 +157,13 @@ def kept(control: Control, site: Site, *, storage: dict[str, Any] | None = None,
         "secrets_credentials": f"holdfast-store-secrets/{cluster}",
     }
     for name in credentials.values():
-        control.put_secret(name, site.keys)
+        stack.put_secret(name, site.keys)
     fields: dict[str, Any] = {
         "id": cluster,
         "driver": "kubeadm",
-        "transport": {"kind": "etcd", "endpoints": list(control.etcd.endpoints), "credentials": control.secret},
+        "transport": {"kind": "etcd", "endpoints": list(stack.etcd.endpoints), "credentials": stack.secret},
         "storage": site.storage(bucket=snapshots, secrets_bucket=secrets, **credentials, **(storage or {})),
     }
-    stored_cluster = StoredCluster(control, site, ClusterSpec.model_validate(fields | changes), client)
+    stored_cluster = StoredCluster(stack, site, ClusterSpec.model_validate(fields | changes), client)
     stored_cluster.services.clusters.put(stored_cluster.spec, replace=True)
     return stored_cluster

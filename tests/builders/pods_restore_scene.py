@@ -16,10 +16,10 @@ from typing import Any
 
 from builders.hosted_objects import CERTIFICATES, NAMESPACE, member_names, objects
 from builders.machine import BackupMachine
-from builders.node import need_nodes
+from builders.node import require_nodes
 from builders.node_services import CLUSTER, spec_over_ssh
 from builders.restore_machine import ChangeMachine
-from builders.restored import RestoreServices
+from builders.restore_scene import RestoreServices
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
 from builders.waiting import wait_for
@@ -54,15 +54,15 @@ class PodsScene:
     services: RestoreServices
     runs: int = 0
 
-    def kubectl(self, *words: str, text: str = "", timeout_s: float = 120) -> str:
+    def kubectl(self, *arguments: str, text: str = "", timeout_s: float = 120) -> str:
         command = ("kubectl", "--kubeconfig", KUBECONFIG, "--namespace", NAMESPACE)
-        return self.workstation.run(*command, *words, text=text, timeout_s=timeout_s)
+        return self.workstation.run(*command, *arguments, text=text, timeout_s=timeout_s)
 
     def in_member(self, member: str, *program: str) -> str:
         return self.kubectl("exec", member, "--container", "kube-etcd", "--", *program)
 
-    def etcdctl(self, member: str, *words: str) -> str:
-        return self.in_member(member, "etcdctl", "--endpoints", "https://127.0.0.1:2379", *_TLS, *words)
+    def etcdctl(self, member: str, *arguments: str) -> str:
+        return self.in_member(member, "etcdctl", "--endpoints", "https://127.0.0.1:2379", *_TLS, *arguments)
 
     def wait_until_healthy(self) -> None:
         def all_healthy() -> bool:
@@ -107,7 +107,7 @@ def spec_of(workstation: Machine, **gkectl: str) -> ClusterSpec:
 @contextmanager
 def pods_scene(folder: Path, programs: Mapping[str, bytes], kubeconfig: str) -> Iterator[PodsScene]:
     """Start a workstation with this kubeconfig and these programs, which must include `kubectl`."""
-    need_nodes()
+    require_nodes()
     subnet = f"127.{random.randint(16, 250)}.{random.randint(0, 255)}"
     machine = Machine(folder, "ws", CLIENT.public, address=f"{subnet}.1")
     for name, content in programs.items():
@@ -120,19 +120,19 @@ def pods_scene(folder: Path, programs: Mapping[str, bytes], kubeconfig: str) -> 
     hosts = [f"{subnet}.{10 + number} {name}.kube-etcd" for number, name in enumerate(member_names())]
     machine.write("/etc/hosts", "\n".join(["127.0.0.1 localhost ws", *hosts, ""]))
     with s3_server() as url, machine:
-        services = RestoreServices().at(url)
+        services = RestoreServices().with_s3(url)
         spec = spec_of(machine)
         assert isinstance(spec.transport, SshTransport)
-        services.reach(spec.transport)
+        services.connect(spec.transport)
         services.clusters.put(spec, replace=True)
         try:
             yield PodsScene(machine, services)
         finally:
-            services.reached.disconnect()
+            services.ssh_nodes.disconnect()
 
 
 @contextmanager
-def doubled_pods_scene(folder: Path) -> Iterator[PodsScene]:
+def fake_pods_scene(folder: Path) -> Iterator[PodsScene]:
     """Start a scene whose pods are simulated by processes on the workstation."""
     programs = {
         "kubectl": _PYTHON.format("client.py").encode(),

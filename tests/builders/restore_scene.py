@@ -38,8 +38,8 @@ from holdfast.transports.ssh.transport import SshNodes
 # A poll costs up to 0.1 s of CPU on each node: shorter pauses only starve what the script is waiting for.
 _SHORT_SLEEP = '#!/bin/sh\ncase $1 in 1) set -- 0.4 ;; 3) set -- 0.05 ;; esac\nexec /usr/bin/sleep "$@"\n'
 _DEADLINES = SshDeadlines(connect_s=2.0, handshake_s=5.0, exchange_s=60.0)
-MADE = "/registry/configmaps/made-since/"
-KEPT = "/registry/configmaps/kept/"
+ADDED_PREFIX = "/registry/configmaps/made-since/"
+BACKED_UP_PREFIX = "/registry/configmaps/kept/"
 
 
 class RestoreNodes(SshNodes):
@@ -51,7 +51,7 @@ class RestoreNodes(SshNodes):
         def run(changed: Command) -> Running | CommandResult:
             return SshNodes.run(self, node, key, changed, handle)
 
-        return self.fault.run(node, command, run) if self.fault and self.fault.meets(key) else run(command)
+        return self.fault.run(node, command, run) if self.fault and self.fault.matches(key) else run(command)
 
     def close(self) -> None:
         """Keep the connections open until `disconnect`."""
@@ -61,52 +61,52 @@ class RestoreNodes(SshNodes):
 
 
 class RestoreServices(NodeServices):
-    """Services whose clock runs `ahead` of real time."""
+    """Services whose clock runs `clock_offset` of real time."""
 
-    ahead = timedelta()
-    on_server: Any = None
+    clock_offset = timedelta()
+    s3_store: Any = None
 
-    def at(self, url: str, node_url: str = "") -> "RestoreServices":
-        super().at(url, node_url)
-        self.clock = lambda: datetime.now(UTC) + self.ahead  # type: ignore[assignment]
+    def with_s3(self, url: str, node_url: str = "") -> "RestoreServices":
+        super().with_s3(url, node_url)
+        self.clock = lambda: datetime.now(UTC) + self.clock_offset  # type: ignore[assignment]
         return self
 
     def keep_records_in_memory(self) -> None:
         """Move records to memory, since a run writes hundreds of small objects. Files that nodes fetch stay on S3."""
-        bucket, self.on_server = MemoryBucket(), self.store
+        bucket, self.s3_store = MemoryBucket(), self.store
         for each in self.store.list(""):  # type: ignore[union-attr]
             bucket.put(each.key, self.store.read(each.key))  # type: ignore[union-attr]
         self.store = bucket
 
-    def reach(self, spec: SshTransport) -> RestoreNodes:
-        self.reached = RestoreNodes(spec, client_key(), client_key(), deadlines=_DEADLINES)
-        return self.reached
+    def connect(self, spec: SshTransport) -> RestoreNodes:
+        self.ssh_nodes = RestoreNodes(spec, client_key(), client_key(), deadlines=_DEADLINES)
+        return self.ssh_nodes
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:
-        return lambda _spec: self.reached
+        return lambda _spec: self.ssh_nodes
 
 
 @dataclass
 class RestoreScene:
-    """Drives restores of `backup`. `first` caches the plan that Started made, and later plans are copied from it."""
+    """Drives restores of `backup`. Later plans are copied from `cached_plan`, the plan that Started made."""
 
     cluster: KubeadmCluster
     services: RestoreServices
     backup: str = ""
-    first: RestorePlan | None = None
+    cached_plan: RestorePlan | None = None
     runs: int = 0
-    away: str = ""
+    unreachable_node: str = ""
 
     def take_backup(self) -> None:
         """Take the backup to restore. It contains keys that `change` later deletes."""
-        self.cluster.writer().put_many([(f"{KEPT}{number}".encode(), b"kept") for number in range(3)])
+        self.cluster.writer().put_many([(f"{BACKED_UP_PREFIX}{number}".encode(), b"kept") for number in range(3)])
         self.backup = self.back_up()
 
     def back_up(self) -> str:
         """Take a verified backup on the S3 server, where nodes can upload it, and return its id."""
         records = self.services.store
-        self.services.store = self.services.on_server or records
+        self.services.store = self.services.s3_store or records
         try:
             outcome = BackupMachine(self.services, on_wait=lambda _seconds: time.sleep(0.2)).execute(
                 CLUSTER, datetime.now(UTC)
@@ -125,8 +125,8 @@ class RestoreScene:
     def change(self) -> None:
         """Make changes that a restore will undo: add some keys and delete others."""
         writer = self.cluster.writer()
-        writer.put_many([(f"{MADE}{number}".encode(), b"since") for number in range(3)])
-        writer.delete_prefix(KEPT.encode())
+        writer.put_many([(f"{ADDED_PREFIX}{number}".encode(), b"since") for number in range(3)])
+        writer.delete_prefix(BACKED_UP_PREFIX.encode())
 
     def counts(self, prefix: str) -> set[int]:
         """Return the members' key counts below `prefix`."""
@@ -141,26 +141,26 @@ class RestoreScene:
 
     def wait(self, seconds: int) -> None:
         """Sleep briefly. While a node is disconnected, also advance the clock by the real wait."""
-        if self.away:
-            self.services.ahead += timedelta(seconds=seconds)
-        time.sleep(0.02 if self.away else 0.2)
+        if self.unreachable_node:
+            self.services.clock_offset += timedelta(seconds=seconds)
+        time.sleep(0.02 if self.unreachable_node else 0.2)
 
-    def name(self) -> str:
+    def next_run_name(self) -> str:
         """Return a new, unique run name."""
         self.runs += 1
         return f"restore-{self.runs}"
 
     def restore(self, fault: Fault | None = None) -> Outcome:
         """Run a restore from the Started state on."""
-        name = self.name()
-        outcome = self._with(fault, lambda: self.machine().execute(name, self.request()))
-        self.first = self.first or load_plan(self.services, run_of(self.services.runs.get(CLUSTER, name)))
+        name = self.next_run_name()
+        outcome = self._run_with_fault(fault, lambda: self.machine().execute(name, self.request()))
+        self.cached_plan = self.cached_plan or load_plan(self.services, run_of(self.services.runs.get(CLUSTER, name)))
         return outcome
 
     def restore_as_planned(self, fault: Fault) -> Outcome:
         """Run a restore from the approval on, reusing the first plan with a new run id and cluster token."""
         plan, request = self.plan(), self.request()
-        name = self.name()
+        name = self.next_run_name()
         names = {"run_id": name, "execution": name, "cluster_id": CLUSTER, "job": request.job}
         run = ChangeRun.model_validate(names | {"backup_id": request.backup, "started_at": self.services.clock()})
         text = plan.model_dump_json().replace(initial_cluster_token(plan.run_id), initial_cluster_token(name))
@@ -170,42 +170,42 @@ class RestoreScene:
         execution = ExecutionContext.model_validate(
             {"Name": name, "StartTime": run.started_at, "Input": execution_input}
         )
-        return self._with(fault, lambda: self.machine().go_on(execution, ChangeState(run=run)))
+        return self._run_with_fault(fault, lambda: self.machine().resume(execution, ChangeState(run=run)))
 
-    def again(self, run: str, number: int, how: str, fault: Fault | None = None) -> Outcome:
-        """Do what `holdfast restore resume` or `abort` does, depending on `how`."""
-        request = ChangeRequest.model_validate({"cluster": CLUSTER, how: run})
-        return self._with(fault, lambda: self.machine().execute(f"{run}-{number}", request))
+    def resume_or_abort(self, run: str, number: int, action: str, fault: Fault | None = None) -> Outcome:
+        """Do what `holdfast restore resume` or `abort` does, depending on `action`."""
+        request = ChangeRequest.model_validate({"cluster": CLUSTER, action: run})
+        return self._run_with_fault(fault, lambda: self.machine().execute(f"{run}-{number}", request))
 
     def plan(self) -> RestorePlan:
         """Return the plan that Started makes, from a run that is stopped at its approval."""
-        if self.first is None:
-            name = self.name()
+        if self.cached_plan is None:
+            name = self.next_run_name()
             outcome = ChangeMachine(self.services, on_wait=self.wait, approve=_stop).execute(name, self.request())
             assert outcome.error, outcome
             assert outcome.error.code == "run_aborted", outcome.error
-            self.first = load_plan(self.services, run_of(self.services.runs.get(CLUSTER, name)))
+            self.cached_plan = load_plan(self.services, run_of(self.services.runs.get(CLUSTER, name)))
             self.services.keep_records_in_memory()
-        return self.first
+        return self.cached_plan
 
-    def cut(self, node: str) -> None:
-        """Make the node unreachable until `mend` is called. Its processes keep running."""
+    def disconnect(self, node: str) -> None:
+        """Make the node unreachable until `reconnect` is called. Its processes keep running."""
         self.cluster.node(node).run("systemctl", "stop", "sshd")
-        self.services.reached.disconnect()
-        self.away = node
+        self.services.ssh_nodes.disconnect()
+        self.unreachable_node = node
 
-    def mend(self) -> None:
-        if self.away:
-            self.cluster.node(self.away).run("systemctl", "start", "sshd")
-        self.away = ""
+    def reconnect(self) -> None:
+        if self.unreachable_node:
+            self.cluster.node(self.unreachable_node).run("systemctl", "start", "sshd")
+        self.unreachable_node = ""
 
-    def forget(self) -> None:
+    def delete_kept_data(self) -> None:
         """Delete the data that restores keep on the nodes, so that it does not pile up between cases."""
         for node in self.cluster.nodes:
             for kept in node.path(DATA).parent.glob("etcd.holdfast-*"):
                 shutil.rmtree(kept)
 
-    def heal(self) -> None:
+    def repair(self) -> None:
         """Repair the cluster after a failed case: drop leases, move the manifests back and wait for etcd."""
         self.services.leases = MemoryLeases()
         for node in self.cluster.nodes:
@@ -215,13 +215,13 @@ class RestoreScene:
                 aside.rmdir()
         self.cluster.wait_until_healthy()
 
-    def _with(self, fault: Fault | None, work: Callable[[], Outcome]) -> Outcome:
-        self.services.reached.fault = fault
+    def _run_with_fault(self, fault: Fault | None, work: Callable[[], Outcome]) -> Outcome:
+        self.services.ssh_nodes.fault = fault
         try:
             return work()
         finally:
-            self.services.reached.fault = None
-            self.mend()
+            self.services.ssh_nodes.fault = None
+            self.reconnect()
 
 
 def _stop(*_: object) -> None:
@@ -234,7 +234,7 @@ def shorten_sleeps(nodes: Iterable[Machine]) -> None:
         node.write("/usr/local/bin/sleep", _SHORT_SLEEP, mode=0o755)
 
 
-def members_of(node: Machine) -> set[int]:
+def data_inodes(node: Machine) -> set[int]:
     """Return the inodes of all data directories on the node, live or moved aside. Renaming keeps the inode."""
     folder = node.path(DATA).parent
     return {path.stat().st_ino for path in (*folder.glob("etcd/member"), *folder.glob("etcd.holdfast-*/old/member"))}
@@ -244,20 +244,20 @@ def members_of(node: Machine) -> set[int]:
 def restore_scene(folder: Path, **options: Any) -> Iterator[RestoreScene]:
     with s3_server() as url, kubeadm_cluster(folder, 3, encryption=True, api=True, **options) as cluster:
         shorten_sleeps(cluster.nodes)
-        with backed_up(RestoreScene, cluster, ssh_spec(cluster), url) as scene:
+        with scene_with_backup(RestoreScene, cluster, ssh_spec(cluster), url) as scene:
             yield scene
 
 
 @contextmanager
-def backed_up[S: RestoreScene](kind: type[S], cluster: Any, spec: ClusterSpec, url: str) -> Iterator[S]:
+def scene_with_backup[S: RestoreScene](kind: type[S], cluster: Any, spec: ClusterSpec, url: str) -> Iterator[S]:
     """Yield a scene for a cluster of any distribution, with a backup to restore."""
-    services = RestoreServices().at(url)
+    services = RestoreServices().with_s3(url)
     assert isinstance(spec.transport, SshTransport)
-    services.reach(spec.transport)
+    services.connect(spec.transport)
     services.clusters.put(spec, replace=True)
     scene = kind(cluster, services)
     try:
         scene.take_backup()
         yield scene
     finally:
-        services.reached.disconnect()
+        services.ssh_nodes.disconnect()

@@ -5,10 +5,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from builders.node import need_nodes
+from builders.node import require_nodes
 from builders.node_services import spec_over_ssh
 from builders.real_etcd import small_snapshot
-from builders.restored import RestoreScene, backed_up, shorten_sleeps
+from builders.restore_scene import RestoreScene, scene_with_backup, shorten_sleeps
 from builders.s3_server import s3_server
 from builders.ssh_keys import CLIENT
 from doubles.rke1.node import DATA, RkeCluster, rke_cluster
@@ -28,12 +28,12 @@ class RkeScene(RestoreScene):
 
 @contextmanager
 def rke_scene(folder: Path, members: int = 3, *, docker: Path | None = None) -> Iterator[RkeScene]:
-    need_nodes()
+    require_nodes()
     with (
         s3_server() as url,
         rke_cluster(folder, small_snapshot(), CLIENT.public, members, docker=docker) as cluster,
     ):
         shorten_sleeps(cluster.nodes)
-        with backed_up(RkeScene, cluster, spec_over_ssh("rke1", cluster.nodes), url) as scene:
+        with scene_with_backup(RkeScene, cluster, spec_over_ssh("rke1", cluster.nodes), url) as scene:
             scene.url = url
             yield scene

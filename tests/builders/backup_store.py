@@ -19,7 +19,7 @@ RESOURCES = (*ESSENTIAL, "pods", "deployments")
 
 
 @dataclass
-class Shelf:
+class BackupStore:
     """A bucket with a clock that the test controls, and the registered clusters."""
 
     services: MemoryServices
@@ -96,9 +96,9 @@ def _manifest(entry: BackupEntry) -> Manifest:
     )
 
 
-def shelf(*specs: ClusterSpec) -> Shelf:
+def backup_store(*specs: ClusterSpec) -> BackupStore:
     clock = Clock()
     services = MemoryServices(bucket=MemoryBucket(clock=clock))
     for spec in specs:
         services.clusters.put(spec, replace=True)
-    return Shelf(services, clock)
+    return BackupStore(services, clock)

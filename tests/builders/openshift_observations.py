@@ -101,7 +101,7 @@ def crashing(**changes: Any) -> OpenShiftCluster:
     return cluster(**({"etcd_pods": (pod(1), pod(2), broken)} | changes))
 
 
-def survey(number: int, told: OpenShiftCluster | None) -> NodeSurvey:
+def survey(number: int, api_view: OpenShiftCluster | None) -> NodeSurvey:
     layout = node_facts.layout(number).model_copy(
         update={
             "name": name(number),
@@ -124,20 +124,20 @@ def survey(number: int, told: OpenShiftCluster | None) -> NodeSurvey:
         topology="stacked",
         etcd=layout,
         static_pod_path="/etc/kubernetes/manifests",
-        openshift=OpenShiftView(host=OpenShiftHost(generation="4.18", has_oc=True), cluster=told),
+        openshift=OpenShiftView(host=OpenShiftHost(generation="4.18", has_oc=True), cluster=api_view),
     )
 
 
-def seen(
-    told: OpenShiftCluster | None, *, alive: tuple[int, ...] = (1, 2), away: tuple[int, ...] = ()
+def observed_cluster(
+    api_view: OpenShiftCluster | None, *, alive: tuple[int, ...] = (1, 2), unreachable: tuple[int, ...] = ()
 ) -> ObservedCluster:
     """Return the observation.
 
-    `alive` lists the members that respond; the first is the leader. `away` lists the unreachable hosts.
+    `alive` lists the members that respond; the first is the leader. `unreachable` lists the unreachable hosts.
     """
     members = tuple(member(number) for number in (1, 2, 3))
     etcd = etcd_facts(*(status(number, leader=alive[0]) for number in alive), members=members) if alive else None
-    surveys = tuple(survey(number, told) for number in (1, 2, 3) if number not in away)
+    surveys = tuple(survey(number, api_view) for number in (1, 2, 3) if number not in unreachable)
     return ObservedCluster(
         surveys=surveys,
         facts={each.node: RestoreFacts(data_free=10 * GIB) for each in surveys},
@@ -145,7 +145,7 @@ def seen(
         members=members if alive else (),
         failures=tuple(
             EndpointFailure(endpoint=f"m{number}", code="node_unreachable", message="no route to host")
-            for number in away
+            for number in unreachable
         ),
         nodes={f"a{number}": f"m{number}" for number in alive},
     )

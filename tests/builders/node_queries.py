@@ -27,7 +27,7 @@ class NodeShell:
         if "etcdctl" not in without:
             (bin_folder / "etcdctl").symlink_to(etcd_binary("etcdctl"))
 
-    def ask(self, command: Command, **values: str) -> CommandResult:
+    def run(self, command: Command, **values: str) -> CommandResult:
         script = self._folder / "script"
         script.write_text(assignments({**command.values, **values}) + command.script)
         shell = ("busybox", "sh") if self._shell == "busybox" else (self._shell,)
@@ -51,7 +51,7 @@ class NodeShell:
 
 
 @contextlib.contextmanager
-def etcd_of_the_environment(folder: Path) -> Iterator[tuple[subprocess.Popen[bytes], dict[str, str]]]:
+def etcd_configured_by_env(folder: Path) -> Iterator[tuple[subprocess.Popen[bytes], dict[str, str]]]:
     """Start a TLS member that is configured only through its environment, and yield (process, environment)."""
     pki = write_pki(folder / "pki", issue_ca())
     client, peer = two_free_ports()
@@ -96,13 +96,13 @@ def write_pki(folder: Path, authority: CertificateAuthority) -> Path:
     return folder
 
 
-def node_root(folder: Path, *, shown: Path, process: int | None = None, cgroup: str = "0::/system.slice") -> Path:
-    """Create a fake node root that has `shown` at its real path, and at most one process in /proc."""
+def node_root(folder: Path, *, exposed: Path, process: int | None = None, cgroup: str = "0::/system.slice") -> Path:
+    """Create a fake node root that has `exposed` at its real path, and at most one process in /proc."""
     proc = folder / "proc"
     proc.mkdir(parents=True)
     (folder / "var/lib").mkdir(parents=True)
     (proc / "sys").symlink_to("/proc/sys")
-    (folder / shown.parts[1]).symlink_to(f"/{shown.parts[1]}")
+    (folder / exposed.parts[1]).symlink_to(f"/{exposed.parts[1]}")
     if process is not None:
         real, fake = Path(f"/proc/{process}"), proc / str(process)
         fake.mkdir()

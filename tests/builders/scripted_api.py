@@ -5,17 +5,17 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-Answer = Callable[[str, str], tuple[int, str]]
+Responder = Callable[[str, str], tuple[int, str]]
 
 
 @contextmanager
-def api_server(answer: Answer) -> Iterator[str]:
+def api_server(respond: Responder) -> Iterator[str]:
     """Yield the server's URL. It has no TLS, because curl's TLS options are tested on a real cluster."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            status, body = answer(self.command, self.path)
+            status, body = respond(self.command, self.path)
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()

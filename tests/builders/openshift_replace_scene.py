@@ -15,14 +15,14 @@ from typing import Any
 
 from builders.node_services import CLUSTER
 from builders.openshift_node import OpenShiftCluster, OpenShiftNode, openshift_cluster
-from builders.restore_faults import HANGS_S, Fault
-from builders.restored import RestoreScene, RestoreServices, shorten_sleeps
+from builders.restore_faults import HANG_TIMEOUT_S, Fault
+from builders.restore_scene import RestoreScene, RestoreServices, shorten_sleeps
 from builders.s3_server import s3_server
 from builders.waiting import wait_for
 from doubles.oc.client import Api
-from doubles.oc.failures import OcError, RefusedError
-from doubles.openshift.operators import Operators, operated
-from doubles.openshift.seed import MACHINES, named
+from doubles.oc.failures import ApiStatusError, OcError
+from doubles.openshift.operators import Operators, run_operators
+from doubles.openshift.seed import MACHINE_NAMESPACE, require_kind
 from holdfast.distributions.openshift.hosts import CRASH_LOOP_RESTARTS
 from holdfast.engine.restore.run_state import PLAN, put_bound, record_of
 from holdfast.engine.restore.started import preview
@@ -33,7 +33,7 @@ from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, Execu
 from holdfast.models.run import Outcome
 
 # How long a node must be lost before it is no longer expected back.
-LONG = timedelta(hours=1)
+LOST_FOR = timedelta(hours=1)
 _FAILURE_REPORT = '{"code":"restore_tool_failed","message":"the test says so"}'
 # Corrupt the database as a failing disk would, and kill the etcd process.
 _CORRUPT_DATABASE = """
@@ -50,13 +50,13 @@ corrupt
 class StepFault(Fault):
     """Makes a replacement step, which runs on one node, fail or hang either before or after doing its work."""
 
-    worked: bool = False
+    after_work: bool = False
 
-    def _spoiled(self, node: str, command: Command) -> Command:
+    def _with_fault(self, node: str, command: Command) -> Command:
         del node
-        work = f"(\n{command.script}\n) >/dev/null\n" if self.worked else ""
-        if self.way == "hangs":
-            return replace(command, script=f"{work}exec tail -f /dev/null\n", timeout_s=HANGS_S)
+        work = f"(\n{command.script}\n) >/dev/null\n" if self.after_work else ""
+        if self.kind == "hangs":
+            return replace(command, script=f"{work}exec tail -f /dev/null\n", timeout_s=HANG_TIMEOUT_S)
         return replace(command, script=f"{work}echo '{_FAILURE_REPORT}'\nexit 1\n")
 
 
@@ -66,7 +66,7 @@ class ReplaceScene(RestoreScene):
 
     operators: Operators | None = None
     lost: str = ""
-    gone: list[str] = field(default_factory=list)
+    powered_off: list[str] = field(default_factory=list)
 
     @property
     def hosts(self) -> OpenShiftCluster:
@@ -75,13 +75,13 @@ class ReplaceScene(RestoreScene):
     @property
     def api(self) -> Api:
         assert self.operators
-        return self.operators.api.answering()
+        return self.operators.api.ready_client()
 
     @property
     def spec(self) -> ClusterSpec:
         return self.services.clusters.get(CLUSTER)
 
-    def know_hosts(self) -> None:
+    def register_hosts(self) -> None:
         """Update the cluster file to list the current hosts, as the user would."""
         nodes = [
             {"name": each.name, "host": each.address, "port": each.ssh_port, "host_keys": list(each.fingerprints)}
@@ -90,25 +90,27 @@ class ReplaceScene(RestoreScene):
         transport = {"kind": "ssh", "user": "core", "credentials": "holdfast/nodes/ssh", "nodes": nodes}
         spec = ClusterSpec.model_validate({"id": CLUSTER, "driver": "openshift", "transport": transport})
         assert isinstance(spec.transport, SshTransport)
-        if hasattr(self.services, "reached"):
-            self.services.reached.disconnect()
-        self.services.reach(spec.transport)
+        if hasattr(self.services, "ssh_nodes"):
+            self.services.ssh_nodes.disconnect()
+        self.services.connect(spec.transport)
         self.services.clusters.put(spec, replace=True)
 
     def lose_host(self, name: str) -> None:
         """Power off a host for good, and wait until the API reports it as lost."""
         self.lost = name
         self.hosts.node(name).stop()
-        self.gone.append(name)
+        self.powered_off.append(name)
         wait_for(lambda: self._is_known_lost(name), f"{name} to be NotReady", 60)
 
     def _is_known_lost(self, name: str) -> bool:
         """Mark the machine as stopped, and return whether the node is NotReady. The API fails during an election."""
         try:
-            for each in self.api.items(named("machine"), MACHINES):
+            for each in self.api.items(require_kind("machine"), MACHINE_NAMESPACE):
                 if each.get("status", {}).get("nodeRef", {}).get("name") == name:
                     status = {"status": {"providerStatus": {"instanceState": "stopped"}}}
-                    self.api.patch(named("machine"), MACHINES, each["metadata"]["name"], status, "status")
+                    self.api.patch(
+                        require_kind("machine"), MACHINE_NAMESPACE, each["metadata"]["name"], status, "status"
+                    )
             if self.is_ready(name):
                 return False
             self.collect_pods()
@@ -123,7 +125,7 @@ class ReplaceScene(RestoreScene):
         wait_for(lambda: self.restarts(name) >= CRASH_LOOP_RESTARTS, f"etcd on {name} to crash", 90)
 
     def is_ready(self, name: str) -> bool:
-        conditions = self.api.get(named("node"), "", name).get("status", {}).get("conditions", [])
+        conditions = self.api.get(require_kind("node"), "", name).get("status", {}).get("conditions", [])
         return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
 
     def restarts(self, name: str) -> int:
@@ -132,21 +134,21 @@ class ReplaceScene(RestoreScene):
 
     def _pod(self, name: str) -> dict[str, Any]:
         try:
-            return self.api.get(named("pod"), "openshift-etcd", f"etcd-{name}")
-        except RefusedError:
+            return self.api.get(require_kind("pod"), "openshift-etcd", f"etcd-{name}")
+        except ApiStatusError:
             return {}
 
     def collect_pods(self) -> None:
         """Delete the pods of deleted nodes, as the pod garbage collector does."""
-        for name in self.gone:
+        for name in self.powered_off:
             try:
-                self.api.get(named("node"), "", name)
-            except RefusedError as error:
+                self.api.get(require_kind("node"), "", name)
+            except ApiStatusError as error:
                 if error.reason != "NotFound":
                     raise
-                for each in self.api.items(named("pod")):
+                for each in self.api.items(require_kind("pod")):
                     if each.get("spec", {}).get("nodeName") == name:
-                        self.api.delete(named("pod"), each["metadata"]["namespace"], each["metadata"]["name"])
+                        self.api.delete(require_kind("pod"), each["metadata"]["namespace"], each["metadata"]["name"])
 
     def request(self, **changes: Any) -> ChangeRequest:
         return ChangeRequest.model_validate({"cluster": CLUSTER, "replace": self.lost} | changes)
@@ -158,73 +160,73 @@ class ReplaceScene(RestoreScene):
         except OcError:
             return
 
-    def planned(self, name: str) -> RestorePlan:
+    def make_plan(self, name: str) -> RestorePlan:
         """Return the plan that Started would make long after the member was lost. Assert that no check refuses it."""
-        self.services.ahead += LONG
+        self.services.clock_offset += LOST_FOR
         plan = preview(self.services, self.spec, self.request(), name, wait=lambda _poll: time.sleep(0.2))
-        self.services.ahead -= LONG
+        self.services.clock_offset -= LOST_FOR
         refused = [each for each in plan.findings if each.level == "refuse"]
         assert refused == [], refused
         return plan
 
     def replace(self, fault: Fault | None = None) -> Outcome:
         """Run a replacement from the approval on, reusing the first plan made since the member was lost."""
-        name = self.name()
-        self.first = self.first or self.planned(name)
+        name = self.next_run_name()
+        self.cached_plan = self.cached_plan or self.make_plan(name)
         names = {"run_id": name, "execution": name, "cluster_id": CLUSTER, "job": "replace-member"}
         run = ChangeRun.model_validate(names | {"started_at": self.services.clock()})
         self.services.runs.open(record_of(run))
-        text = self.first.model_dump_json().replace(self.first.run_id, name)
+        text = self.cached_plan.model_dump_json().replace(self.cached_plan.run_id, name)
         put_bound(self.services, run, PLAN, text.encode())
         execution_input = self.request().model_dump(mode="json", exclude_defaults=True)
         execution = ExecutionContext.model_validate(
             {"Name": name, "StartTime": run.started_at, "Input": execution_input}
         )
-        return self._with(fault, lambda: self.machine().go_on(execution, ChangeState(run=run)))
+        return self._run_with_fault(fault, lambda: self.machine().resume(execution, ChangeState(run=run)))
 
-    def forget(self) -> None:
+    def delete_kept_data(self) -> None:
         """Delete the files that runs keep on the hosts, and the cached plan."""
-        self.first = None
+        self.cached_plan = None
         for node in self.hosts.nodes:
-            for path in {each.parent for each in kept_on(node)}:
+            for path in {each.parent for each in kept_files(node)}:
                 shutil.rmtree(path)
 
-    def quietly(self, look: Callable[[], bool]) -> bool:
-        """Return the result of `look`, or False if its target is currently unreachable."""
+    def try_check(self, check: Callable[[], bool]) -> bool:
+        """Return the result of `check`, or False if its target is currently unreachable."""
         try:
-            return look()
+            return check()
         except (HoldfastError, OcError):
             return False
 
     def guard_is_on(self) -> bool:
-        return not self.api.get(named("etcd"), "", "cluster")["spec"].get("unsupportedConfigOverrides")
+        return not self.api.get(require_kind("etcd"), "", "cluster")["spec"].get("unsupportedConfigOverrides")
 
     def member_names(self) -> set[str]:
-        alive = [node.name for node in self.hosts.nodes if node.name not in self.gone]
+        alive = [node.name for node in self.hosts.nodes if node.name not in self.powered_off]
         return {each.name for each in self.hosts.client(*alive).facts().members}
 
     def nodes(self) -> set[str]:
-        return {each["metadata"]["name"] for each in self.api.items(named("node"))}
+        return {each["metadata"]["name"] for each in self.api.items(require_kind("node"))}
 
     def machines(self) -> set[str]:
-        return {each["metadata"]["name"] for each in self.api.items(named("machine"), MACHINES)}
+        return {each["metadata"]["name"] for each in self.api.items(require_kind("machine"), MACHINE_NAMESPACE)}
 
 
-def kept_on(node: OpenShiftNode) -> list[Path]:
+def kept_files(node: OpenShiftNode) -> list[Path]:
     """Return the files that runs have recorded or moved aside on the node."""
     return sorted((*node.path("/var/lib/holdfast-old").glob("*/*"), *node.path("/etc/kubernetes").glob("holdfast-*/*")))
 
 
 @contextmanager
 def replace_scene(folder: Path, **options: Any) -> Iterator[ReplaceScene]:
-    with s3_server() as url, openshift_cluster(folder, **options) as cluster, operated(cluster) as operators:
+    with s3_server() as url, openshift_cluster(folder, **options) as cluster, run_operators(cluster) as operators:
         shorten_sleeps(cluster.nodes)
-        services = RestoreServices().at(url)
+        services = RestoreServices().with_s3(url)
         scene = ReplaceScene(cluster, services, operators=operators)  # type: ignore[arg-type]
-        scene.know_hosts()
+        scene.register_hosts()
         services.keep_records_in_memory()
         try:
             yield scene
             assert operators.failures == []
         finally:
-            services.reached.disconnect()
+            services.ssh_nodes.disconnect()

@@ -4,37 +4,37 @@ import json
 from datetime import timedelta
 from typing import Any
 
-from builders.doubled_nodes import DoubledNodes, nodes_spec
-from builders.doubled_runs import CLUSTER, attach_transport, run
+from builders.fake_node_backups import CLUSTER, attach_transport, run
+from builders.fake_nodes import FakeNodes, nodes_spec
 from builders.services import START, MemoryServices, services_with
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.restore import ChangeRequest, RestorePlan
 
-NAME = "nodes-restore"
+RUN_NAME = "nodes-restore"
 _PODS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Enough for any test database: a restore needs three times its size.
 _FREE_BYTES = 100 * 1024**3
 
 
-class RestorableNodes(DoubledNodes):
-    """Every command fails on `silent` nodes, and etcd is down on `dead` ones. `facts` overrides facts on all nodes."""
+class RestorableNodes(FakeNodes):
+    """Every command fails on `unreachable` nodes. `facts` overrides facts on all nodes."""
 
-    silent: frozenset[str] = frozenset()
-    dead: frozenset[str] = frozenset()
+    unreachable: frozenset[str] = frozenset()
+    etcd_down: frozenset[str] = frozenset()
     facts: dict[str, Any] = {}  # noqa: RUF012 - replaced, never mutated
     lost_facts: list[str] = []  # noqa: RUF012 - replaced; one node name per lost response
 
     def program(self, node: str, command: Command) -> CommandResult:
-        if node in self.silent:
+        if node in self.unreachable:
             return CommandResult(1, json.dumps({"code": "node_silent", "message": f"{node} says nothing"}))
         if "encryption_config" in command.values and "certificates" in command.values:
             if node in self.lost_facts:
                 self.lost_facts.remove(node)
                 return CommandResult(0, "")
             return CommandResult(0, json.dumps(self._facts()))
-        if node in self.dead and "tool_names" not in command.values:
+        if node in self.etcd_down and "tool_names" not in command.values:
             return CommandResult(1, json.dumps({"code": "node_silent", "message": f"etcd on {node} says nothing"}))
         return super().program(node, command)
 
@@ -53,7 +53,7 @@ class RestorableNodes(DoubledNodes):
         } | self.facts
 
 
-def restorable() -> tuple[MemoryServices, RestorableNodes, str]:
+def restorable_cluster() -> tuple[MemoryServices, RestorableNodes, str]:
     """Return the services, three nodes, and the id of their verified backup."""
     services = services_with(nodes_spec())
     nodes = RestorableNodes(services)
@@ -63,11 +63,11 @@ def restorable() -> tuple[MemoryServices, RestorableNodes, str]:
     return services, nodes, outcome.backup_id
 
 
-def started(services: MemoryServices, **request: object) -> RestorePlan:
-    """Run the Started state of the run NAME for a request, and return its plan."""
+def run_started_state(services: MemoryServices, **request: object) -> RestorePlan:
+    """Run the Started state of the run RUN_NAME for a request, and return its plan."""
     change_request = ChangeRequest.model_validate({"cluster": CLUSTER, **request})
-    state = start(services, change_request, NAME, START, None)
+    state = start(services, change_request, RUN_NAME, START, None)
     while state.look:
         services.clock.advance(timedelta(seconds=state.look.wait_s))
-        state = start(services, change_request, NAME, START, state.look)
+        state = start(services, change_request, RUN_NAME, START, state.look)
     return load_plan(services, state.run)
