@@ -1,6 +1,6 @@
 """Sign approved kubelet CSRs.
 
-Like a cluster with a Machine API, it also approves its machines' requests automatically while Knobs.auto_approve is set.
+Like a cluster with a Machine API, it also approves its machines' requests while Knobs.auto_approve is set.
 """
 
 import base64

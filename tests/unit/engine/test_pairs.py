@@ -96,7 +96,7 @@ def test_the_bundle_from_the_snapshots_own_step_is_uploaded_and_then_removed() -
 
 
 def test_a_retry_first_removes_the_previous_attempt_and_its_files() -> None:
-    site = Site(snapshot_answers=[failure("openshift_progressing", "the etcd operator is progressing")])
+    site = Site(snapshot_results=[failure("openshift_progressing", "the etcd operator is progressing")])
     pending = site.snapshot().pending
     assert pending
     assert pending.wait_s == 270, "a rollout takes minutes"
@@ -107,7 +107,7 @@ def test_a_retry_first_removes_the_previous_attempt_and_its_files() -> None:
 
 
 def test_an_endless_rollout_fails_the_backup_after_three_attempts() -> None:
-    site = Site(snapshot_answers=[failure("openshift_progressing")] * 3)
+    site = Site(snapshot_results=[failure("openshift_progressing")] * 3)
     with pytest.raises(HoldfastError) as raised:
         site.snapshots()
     assert (raised.value.code, raised.value.family) == ("openshift_progressing", "transient")
@@ -125,7 +125,7 @@ def test_a_pair_is_possibly_dirty_if_it_was_forced_or_the_node_reports_so(force:
 
 @pytest.mark.parametrize("code", ["openshift_pair_lost", "upload_denied"])
 def test_the_backup_fails_without_its_bundle(code: str) -> None:
-    site = Site(bundle_answers={"n1": [failure(code)]})
+    site = Site(bundle_results={"n1": [failure(code)]})
     site.snapshots()
     with pytest.raises(HoldfastError) as raised:
         site.secrets()
@@ -133,7 +133,7 @@ def test_the_backup_fails_without_its_bundle(code: str) -> None:
 
 
 def test_a_failed_bundle_upload_is_retried_from_the_same_files() -> None:
-    site = Site(bundle_answers={"n1": [failure("upload_unreachable")]})
+    site = Site(bundle_results={"n1": [failure("upload_unreachable")]})
     kept = site.snapshots().kept
     assert site.secrets().pending
     assert ("n1", kept) not in site.transport.cancelled
@@ -155,7 +155,7 @@ def test_the_manifest_records_the_release_and_that_the_backup_was_forced() -> No
 
 def test_the_release_is_unknown_after_a_rollout_during_the_backup() -> None:
     """The rollout may have started an upgrade. The pair is then from a newer release, or from two releases."""
-    site = Site(snapshot_answers=[failure("openshift_progressing", "the etcd operator is progressing")])
+    site = Site(snapshot_results=[failure("openshift_progressing", "the etcd operator is progressing")])
     site.snapshots()
     state = BackupState.model_validate_json(site.secrets().model_dump_json())
     assert state.snapshot
@@ -164,7 +164,7 @@ def test_the_release_is_unknown_after_a_rollout_during_the_backup() -> None:
 
 
 def test_the_release_stays_known_after_any_other_failed_attempt() -> None:
-    site = Site(snapshot_answers=[failure("upload_unreachable")])
+    site = Site(snapshot_results=[failure("upload_unreachable")])
     site.snapshots()
     state = site.secrets()
     assert state.snapshot

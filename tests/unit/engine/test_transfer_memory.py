@@ -8,14 +8,14 @@ PROGRAM = """
 import resource, sys
 from datetime import UTC, datetime
 sys.path.insert(0, {tests!r})
-from builders.snapshot_stream import endless_pages
+from builders.snapshot_stream import large_snapshot
 from holdfast.engine.backups.transfer import transfer_snapshot
-from holdfast.storage.base import Completed
+from holdfast.storage.base import CompletedUpload
 
 class Sink:
     def start_upload(self, key): return self
     def part(self, number, data): pass
-    def complete(self): return Completed("sha256:none-1", None)
+    def complete(self): return CompletedUpload("sha256:none-1", None)
     def abort(self): pass
 
 def peak():
@@ -23,7 +23,7 @@ def peak():
 
 before = peak()
 now = datetime.now(UTC)
-transfer_snapshot(endless_pages({megabytes}), Sink(), "k", part_bytes=8 << 20, clock=lambda: now, progress=abs)
+transfer_snapshot(large_snapshot({megabytes}), Sink(), "k", part_bytes=8 << 20, clock=lambda: now, progress=abs)
 print(peak() - before)
 """
 

@@ -78,7 +78,7 @@ def test_every_operation_rejects_an_untrusted_certificate(
     with pytest.raises(PermanentError) as error:
         OPERATIONS[operation](opened(storage(endpoint=tls_store.url, bucket=bucket, ca=ca)))
     assert error.value.code == "storage_tls"
-    assert "ca in the storage" in error.value.hint
+    assert "set `ca`" in error.value.hint
     assert not tls_store.requests
 
 
