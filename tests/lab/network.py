@@ -78,7 +78,7 @@ class Switch(Namespace):
 
 
 class Relay:
-    """Forwards connections from `address` in `here` to the first reachable one of `targets` in `there`."""
+    """Forwards connections from `address` to the first reachable one of `targets`, across two namespaces."""
 
     def __init__(
         self,

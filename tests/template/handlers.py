@@ -106,7 +106,7 @@ BARE = {"chat_endpoint"}
 
 
 class Watched:
-    """A `Services` proxy that records which services are used. `keep_to` is ignored, because it is not a service."""
+    """A `Services` proxy that records which services are used. `pin_storage` is ignored: it is not a service."""
 
     def __init__(self, services: Services) -> None:
         self._services = services

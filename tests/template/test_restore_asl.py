@@ -191,7 +191,7 @@ def test_history_has_room_for_hours_of_throttling() -> None:
 
 
 def test_lease_outlives_the_longest_gap_between_polls() -> None:
-    """Every poll renews the lease (`enter` in run_state.py). A killed poll is retried only after its full timeout."""
+    """Every poll renews the lease (`enter_phase`). A killed poll is retried only after its full timeout."""
     work = PHASE["States"]["Work"]
     pause = max(rule["MaxDelaySeconds"] for rule in work["Retry"])
     assert MAX_WAIT_S + work["TimeoutSeconds"] + pause < LEASE_DURATION.total_seconds() / 2

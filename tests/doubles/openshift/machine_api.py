@@ -16,7 +16,7 @@ from holdfast.local.machines.apiserver.kinds import Kind
 
 
 class MachineApi:
-    """The controller. `grow` boots a new host and returns its name."""
+    """The controller. `add_host` boots a new host and returns its name."""
 
     def __init__(self, cluster: OpenShiftCluster, knobs: Knobs, add_host: Callable[[], str]) -> None:
         self.cluster, self.knobs, self.add_host = cluster, knobs, add_host

@@ -19,7 +19,7 @@ def cron(expression: str, timezone: str = "UTC") -> Cron:
 
 
 def firings(schedule: Cron, after: datetime, until: datetime) -> list[str]:
-    """Return every firing in (after, until], newest first, using only `last`."""
+    """Return every firing in (after, until], newest first, using only `last_firing`."""
     found = []
     while (moment := schedule.last_firing(until)) is not None and moment > after:
         found.append(f"{moment:%m-%d %H:%M}")
