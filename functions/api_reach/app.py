@@ -1,4 +1,7 @@
-"""Serve the HTTP API routes that access clusters and both buckets. Same code as `api`, with different permissions."""
+"""Serve the HTTP API routes that access clusters, and both the snapshots bucket and the secrets bucket.
+
+Same code as `api`, with different permissions.
+"""
 
 from holdfast.api.app import handler
 

@@ -1,6 +1,7 @@
-"""Routes for read-only checks and for holds. Each needs a live cluster, both buckets or the signing key.
+"""Routes for read-only checks and for holds.
 
-A separate Lambda function serves them, so that the main API function needs no cluster credentials (template.yaml).
+Each needs a live cluster, the signing key, or both the snapshots bucket and the secrets bucket. A separate Lambda
+function serves them, so that the main API function needs no cluster credentials (template.yaml).
 """
 
 import secrets
@@ -120,7 +121,7 @@ def plan_retention(cluster: Cluster) -> Retention:
 
 @router.post("/clusters/<cluster>/backups/<backup>/hold", summary="Protect a backup from removal", tags=_BACKUPS)
 def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, JsonBody] = DEFAULT_HOLD_BODY) -> Held:
-    """An existing hold keeps its owner and reason. No Holdfast function can release a hold."""
+    """An existing hold keeps its owner and reason. None of Holdfast's Lambda functions can release a hold."""
     from holdfast.engine.catalogue.holds import hold
     from holdfast.planning.access import format_caller
 

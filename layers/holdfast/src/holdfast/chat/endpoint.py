@@ -1,6 +1,6 @@
 """Receive Slack's requests: verify the signature, open a dialog if needed, and invoke chat_worker.
 
-The endpoint makes no decisions about users or clusters.
+The endpoint does not check permissions or look up clusters; the worker does.
 """
 
 import json

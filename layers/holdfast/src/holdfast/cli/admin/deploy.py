@@ -90,7 +90,7 @@ def outputs(context: typer.Context) -> None:
 
 def _target_facts(target: "Target", template: str) -> Iterator[tuple[str, str]]:
     yield "account", target.account
-    yield "as", target.caller
+    yield "caller", target.caller
     yield "region", target.region
     yield "stack", target.stack
     yield "template", template

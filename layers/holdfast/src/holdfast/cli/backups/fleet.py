@@ -85,7 +85,7 @@ def _view(fleet: "Fleet") -> "Iterator[RenderableType]":
     yield table(columns, rows, right=("TOOK",), drop=("STARTED", "PHASE", "TOOK"))
     yield ""
     counts = [f"{number} {status}" for status in RUN_STYLES if (number := fleet.count(status))]
-    yield f"{plural(len(fleet.backups), 'backup')} {fleet.backup_id}: {', '.join(counts)}"
+    yield f"{plural(len(fleet.backups), 'backup')} with id {fleet.backup_id}: {', '.join(counts)}"
     for each in fleet.backups:
         if each.error:
             yield f"{each.cluster_id}: [{each.error.display_code}] {each.error.message}"

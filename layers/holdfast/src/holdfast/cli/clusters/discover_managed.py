@@ -85,13 +85,13 @@ def _done_message(admin: "ClusterSpec", clusters: "Sequence[ManagedCluster]", fo
 def _secret_commands(admin: "ClusterSpec", clusters: "Sequence[ManagedCluster]") -> "Iterator[str]":
     """Yield the commands that create the missing secrets, without which the clusters cannot be registered."""
     failed = [(each, getattr(each.spec, "transport", None)) for each in clusters if each.state == "failed"]
-    in_pods = [
+    with_etcd_namespace = [
         (each, namespace) for each, transport in failed if (namespace := getattr(transport, "etcd_namespace", None))
     ]
-    if in_pods:
+    if with_etcd_namespace:
         yield f"Run these commands first, with a control-plane node of {admin.id} as HOST:"
         yield f"  holdfast credentials kubeconfig {admin.id} --ssh HOST"
-    for each, namespace in in_pods:
+    for each, namespace in with_etcd_namespace:
         yield f"  holdfast credentials etcd {each.cluster_id} --ssh HOST --namespace {namespace}"
 
 

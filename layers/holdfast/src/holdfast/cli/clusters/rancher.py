@@ -262,12 +262,12 @@ def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: Resto
     yield key_value_table(
         (
             ("cluster", f"{cluster.name} ({cluster.id}) of {selection.rancher.url}"),
-            ("runs", f"{cluster.distribution} {cluster.version}"),
+            ("kubernetes", f"{cluster.distribution} {cluster.version}"),
             ("snapshot", snapshot.name),
             ("taken", age_text),
             ("size", human_bytes(snapshot.size) if snapshot.size else "unknown"),
             ("where", f"{snapshot.place} {snapshot.node}".strip()),
-            ("restored", scopes[config]),
+            ("to restore", scopes[config]),
         )
     )
     yield ""

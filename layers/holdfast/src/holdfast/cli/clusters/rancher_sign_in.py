@@ -71,7 +71,7 @@ def _read_token(session: Session) -> "RancherKey":
 
 
 def _read_ca(path: Path) -> str:
-    """Read the CA certificates, tolerating differences in how editors save the file."""
+    """Read the CA certificates as normalized PEM, ignoring any byte-order mark and extra whitespace."""
     from holdfast.models.pem import certificates
 
     try:

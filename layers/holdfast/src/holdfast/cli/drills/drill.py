@@ -126,7 +126,7 @@ def list_drills(
         clusters = sorted([*(spec.id for spec in specs), *unreadable])
     entries, notes = newest_drills(services, clusters, limit or (20 if cluster else 1))
     if cluster and not entries:
-        services.clusters.get(clusters[0])
+        services.clusters.get(clusters[0])  # raises `cluster_unknown`
     empty = f"no drills yet; to run one: holdfast drill run {clusters[0] if clusters else 'CLUSTER'} --wait"
     print_result(
         {"drills": entries},
