@@ -162,7 +162,10 @@ def resolve_run_id(
 
 
 def _reject_short_prefix(typed: str, run: str) -> None:
-    """Reject a prefix that does not include the run's full date, because the user may mean another cluster."""
+    """Reject a prefix that does not include the run's full date.
+
+    A run id starts with its cluster's id, so a short prefix could match a run of a cluster that the user did not mean.
+    """
     cluster = cluster_of_run(run)
     after_cluster = typed[len(cluster) + 1 :] if cluster else typed
     if len(after_cluster) < _DATE_LENGTH and not run.endswith(f"-{typed}"):

@@ -35,7 +35,7 @@ _UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsup
 
 @dataclass(frozen=True)
 class OpenShiftPlanner(Planner):
-    modes = ("etcd",)  # the vendor's restore already includes the files
+    modes = ("etcd",)  # no "full" mode: the vendor's script already restores the files
 
     def findings(
         self,

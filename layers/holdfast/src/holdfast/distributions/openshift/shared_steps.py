@@ -16,7 +16,7 @@ from holdfast.models.restore import ChangePhase, NodeCommand, RestorePlan, Resto
 from holdfast.planning.restores.restore_task import TaskNode
 from holdfast.planning.timeouts import PODS_S, TIMEOUT_MARGIN_S
 
-# The survey makes a dozen API queries. None starts after QUERIES_S, and each times out after 15 s.
+# The survey makes a dozen API queries. It starts no new query after QUERIES_S, and each times out after 15 s.
 OPENSHIFT_SURVEY_S = 120
 QUERIES_S = 60
 # Timeouts for operations that have none in the vendor's procedure. Its scripts wait for each container in turn,

@@ -18,8 +18,8 @@ def download_command(cluster_id: str, backup_id: str, folder: str) -> str:
 def rke_restore_commands(spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
     """Return the restore commands.
 
-    The snapshot goes to the first host in the cluster file, which may already list the new hosts. rke copies it to the
-    others.
+    They upload the snapshot to the first host in Holdfast's cluster file, which may already list the new hosts. rke
+    then copies the snapshot to the other hosts.
     """
     host, sudo = "root@HOST", ""
     if spec is not None and isinstance(spec.transport, SshTransport):

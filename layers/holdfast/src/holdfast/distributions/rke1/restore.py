@@ -15,8 +15,8 @@ from holdfast.planning.timeouts import API_READY_S, TIMEOUT_MARGIN_S
 # RKE1's container names (rancher/rke: services/services.go).
 ETCD, API, CONTROLLERS = "etcd", "kube-apiserver", ("kube-controller-manager", "kube-scheduler")
 WATCHERS = ("kubelet", "kube-proxy")
-# A run writes a file under this folder for each container that it stops. To detect unfinished runs, facts.sh looks for
-# these files next to the static pod folder. So it needs STATIC_PODS_DIR, even though RKE1 has no static pods.
+# A run records each container that it stops in /etc/kubernetes/holdfast-RUN. facts.sh detects unfinished runs by
+# looking for such folders next to the static pod folder, so it needs STATIC_PODS_DIR although RKE1 has no static pods.
 _KUBERNETES = "/etc/kubernetes"
 STATIC_PODS_DIR = f"{_KUBERNETES}/manifests"
 CONTAINER_TIMEOUT_S = 120  # the timeout for a container to stop or start

@@ -69,7 +69,7 @@ def poll_node_snapshot(
         return job.retry(pending, error, now)
     if report is None:
         if node in polled.running:
-            job.report(polled.running[node])
+            job.record_progress(polled.running[node])
         pending = job.renew_urls(pending, now)
         wait = pending.wait_s if state.pending is None else next_wait((now - pending.since).total_seconds())
         waiting = pending.model_copy(update={"steps": tuple(polled.waiting), "wait_s": wait})
@@ -77,7 +77,7 @@ def poll_node_snapshot(
     try:
         snapshot = job.complete(pending, report, now)
     except HoldfastError as error:
-        # After a transient storage error, retry the poll instead of the snapshot.
+        # A transient storage error is re-raised, so that Step Functions retries this poll, not the whole snapshot.
         if error.code not in _RETRYABLE:
             raise
         return job.retry(pending, error, now, compression=report.compression)
@@ -212,7 +212,7 @@ class _NodeSnapshot:
             text = f"{self._survey.node}: etcdctl snapshot save exited with {result.exit_code}: {lines[-1][:300]}"
             raise PermanentError("node_snapshot_failed", text, hint="Check the member's log and disk.")
 
-    def report(self, running: Running) -> None:
+    def record_progress(self, running: Running) -> None:
         """Record the node's progress message, or the number of bytes sent once the upload has begun."""
         progress_lines = {self._plan.member.node: running.last_line} if running.last_line and not running.done else {}
         progress = ProgressReporter(self._services, self._state.run, PHASE, self._plan.expected_bytes)

@@ -31,8 +31,8 @@ vendor_pids() { # print the pids of the vendor's script and its children, identi
 	done
 }
 
-kill_vendor() { # let the script's trap clean up, then kill whatever is left
-	kill "$vendor" 2>/dev/null # it may not have called exec yet
+kill_vendor() { # let the script's trap clean up, then kill the rest
+	kill "$vendor" 2>/dev/null # vendor_pids misses it before its exec
 	tries=0
 	# shellcheck disable=SC2046 # split into words on purpose
 	while [ -n "$(vendor_pids)" ] && [ $tries -lt 5 ]; do

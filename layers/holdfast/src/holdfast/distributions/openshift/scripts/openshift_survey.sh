@@ -20,7 +20,7 @@ scripts() { # list the vendor's scripts, and the marks that identify their gener
 	! is_pacemaker_managed || echo mark=pacemaker
 }
 
-data_entries() { # list the data directory; append / to any directory where a file is expected
+data_entries() { # list the data directory; append / to etcd_perf* if it is a directory
 	ls -A "$root$data" | while IFS= read -r name; do
 		case $name in
 		revision.json.*) sleep 1 && [ ! -e "$root$data/$name" ] || echo "$name" ;; # a short-lived temporary file
@@ -51,7 +51,7 @@ paths() {
 	} 2>/dev/null | sort -u | while IFS= read -r path; do kind_of "$path"; done
 }
 
-pods() { # print the manifests that name the images, unless they are implausibly large
+pods() { # print the etcd and API manifests for their images, unless implausibly large
 	for name in etcd kube-apiserver; do
 		file=$root$manifests/$name-pod.yaml
 		[ -f "$file" ] || continue

@@ -118,7 +118,7 @@ take_cluster_proxy() { # export the cluster's proxy for image pulls; falls back 
 	done
 }
 
-limited() { # SECONDS COMMAND...: stay in our process group, so that killing the step also kills COMMAND
+limited() { # SECONDS COMMAND...: run with a timeout, in our process group so it dies with the step
 	if timeout --foreground 1 sh -c : 2>/dev/null; then set -- --foreground -k 10 "$@"; else set -- -k 10 "$@"; fi
 	timeout "$@"
 }

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Delete a Machine, and optionally wait until it is gone.
-# Variables: keep, machine, new_machine, gone (1 to wait; the new manifest must then be in keep), limit_s.
+# Variables: keep, machine, new_machine, gone (1 to wait, which requires $keep/machine.json), limit_s.
 [ "$gone" != 1 ] || [ -s "$keep/machine.json" ] ||
 	give_up openshift_machine_unknown "$keep/machine.json, the manifest of $new_machine, no longer exists: not deleting $machine"
 wait_for oc_change delete machine "$machine" -n openshift-machine-api --ignore-not-found --wait=false ||

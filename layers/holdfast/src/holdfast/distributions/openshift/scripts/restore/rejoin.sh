@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Wait until the operator has added all voters. If it has not after patience_s, force one redeployment. The
+# Wait until the operator has added all voters. If patience_s runs out, force one redeployment. The
 # forceRedeploymentReason is unique to the run, so a retry starts no second rollout.
 # Variables: how, etcd_name, endpoint, ca, cert, key_file, voters, patience_s, reason, limit_s.
 wanted=$voters began_s=$(uptime_s) redeploy_forced=false

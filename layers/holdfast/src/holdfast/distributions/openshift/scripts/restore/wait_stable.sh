@@ -14,7 +14,7 @@ is_stable() {
 	if [ $by = oc ]; then
 		left=$((until_s - $(uptime_s)))
 		[ $left -gt 0 ] || return 1
-		# The command exits on API errors, which occur while servers restart. Its own requests have no timeout.
+		# oc exits on API errors while servers restart; wait_for retries. No request timeout applies here.
 		run_with_progress ./stable oc --kubeconfig "$oc_config" adm wait-for-stable-cluster \
 			--minimum-stable-period="${stable_s}s" --timeout="${left}s" && return 0
 		output=$(tail -n 3 ./stable) && return 1

@@ -3,7 +3,7 @@
 # that were stopped manually. So the policy is turned off while a container must stay down. $aside/NAME records its
 # previous state as "RUNNING POLICY:RETRIES".
 
-inspect_container() { # NAME FORMAT: inspect a container and print one line; Docker prints a blank line before an error
+inspect_container() { # NAME FORMAT: print the result as one line, because Docker starts an error with a blank line
 	inspected=$(docker inspect --type container --format "$2" "$1" 2>&1 </dev/null)
 	code=$?
 	printf '%s\n' "$inspected" | tr '\n' ' ' | sed 's/^ *//; s/ *$//'
