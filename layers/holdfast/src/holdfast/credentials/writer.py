@@ -16,7 +16,7 @@ class SecretWriter(Protocol):
     def exists(self, name: str) -> bool:
         """Return whether the secret exists, even if scheduled for deletion.
 
-        Returns False if access is denied; even then, `put` refuses to overwrite an existing secret.
+        Returns False if access is denied. That is safe: without `replace`, `put` never overwrites an existing secret.
         """
 
     def put(self, name: str, text: SecretStr, *, replace: bool) -> bool:

@@ -1,7 +1,7 @@
 """Keep the deployed log groups that the new template no longer declares, so that their logs survive.
 
 CloudFormation deletes a dropped resource unless the deployed template has `DeletionPolicy: Retain` for it. An update
-cannot add that policy to a resource that it drops, so these log groups stay in the stack.
+cannot both add that policy and drop the resource, so these log groups are added back to the new template.
 """
 
 from collections.abc import Container

@@ -222,7 +222,10 @@ class Distribution(ABC):
         return Command(node.program("bundle"), values, timeout_s=BUNDLE_S)
 
     def releases(self, surveys: Iterable[NodeSurvey]) -> tuple[Release, ...]:
-        """Return each node's release, to detect upgrades. Empty if a backup can be restored on other releases."""
+        """Return each node's release, so that upgrades can be detected.
+
+        The result is empty if the distribution's backups can also be restored on other releases.
+        """
         del surveys
         return ()
 
@@ -282,7 +285,7 @@ class Distribution(ABC):
 
     # --- Restores onto new hosts with a vendor tool ---
 
-    # The secrets bundle file that the vendor tool needs in addition to the snapshot, or "" if there is no such tool.
+    # The file in the secrets bundle that the vendor tool needs besides the snapshot, or "" if there is no such tool.
     state_file: str = ""
 
     def new_host_files(self, state: bytes) -> Mapping[str, bytes]:

@@ -1,4 +1,4 @@
-"""The contexts file, which names Holdfast installations and contains no secrets.
+"""The contexts file, which gives a name to each Holdfast installation. It contains no secrets.
 
     current = prod
 
@@ -125,11 +125,11 @@ def use_context(text: str, name: str) -> str:
         parse_contexts(text).get(name)
     lines = _lines(text)
     first_header = next((index for index, line in enumerate(lines) if _HEADER.fullmatch(line)), len(lines))
-    rest = [line for line in lines[:first_header] if not re.match(rf"\s*{_CURRENT}\s*[=:]", line, re.IGNORECASE)]
+    preamble = [line for line in lines[:first_header] if not re.match(rf"\s*{_CURRENT}\s*[=:]", line, re.IGNORECASE)]
     current = [f"{_CURRENT} = {name}"] if name else []
-    if current and not any(line.strip() for line in rest):
-        rest = [""]
-    return "\n".join((*current, *rest, *lines[first_header:])).strip("\n") + "\n"
+    if current and not any(line.strip() for line in preamble):
+        preamble = [""]
+    return "\n".join((*current, *preamble, *lines[first_header:])).strip("\n") + "\n"
 
 
 def _without_section(text: str, name: str) -> str:
@@ -149,7 +149,7 @@ def _lines(text: str) -> list[str]:
 
 def _check_name(name: str) -> None:
     if not _NAME.fullmatch(name):
-        hint = "use letters, digits, dots, hyphens and underscores, at most 63, for example prod-eu"
+        hint = "use at most 63 letters, digits, dots, hyphens and underscores, for example prod-eu"
         raise InvalidInputError("context_name_invalid", f"{name!r} is not a valid context name", hint=hint)
 
 

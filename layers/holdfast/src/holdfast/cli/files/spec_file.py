@@ -34,8 +34,8 @@ def load_cluster_spec(path: Path) -> ClusterSpec:
 def parse_cluster_spec(text: str, name: str) -> ClusterSpec:
     """Parse a cluster file. `name` identifies it in error messages.
 
-    Raises InvalidInputError `cluster_spec_invalid` with one line per error. If only a schedule is invalid, the error
-    has that schedule check's code instead (planning/schedules/schedule.py).
+    Raises InvalidInputError `cluster_spec_invalid` with one line per error. If the only problem is an invalid schedule,
+    the error has a more specific code from planning/schedules/schedule.py.
     """
     return parse_file(text, name, CLUSTER, check_document=_schedule_errors)
 

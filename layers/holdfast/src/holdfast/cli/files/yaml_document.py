@@ -133,15 +133,15 @@ def _first_non_empty(loader: _Loader) -> yaml.Node | None:
 def _check_shape(text: str, multi_document_hint: str) -> None:
     """Check depth, anchors, tags and document count on the event stream, before any node is built."""
     depth = 0
-    first = current = Position(0, 0)
+    first_document = current_document = Position(0, 0)
     for event in yaml.parse(text, Loader=_Loader):
         position = _mark_position(event.start_mark)
         if isinstance(event, yaml.DocumentStartEvent):
-            current = position
+            current_document = position
         elif isinstance(event, yaml.CollectionStartEvent) or (isinstance(event, yaml.ScalarEvent) and event.value):
-            first = first if first.line else current
-            if current != first:
-                raise YamlError(current, "contains a second document", multi_document_hint)
+            first_document = first_document if first_document.line else current_document
+            if current_document != first_document:
+                raise YamlError(current_document, "contains a second document", multi_document_hint)
         if isinstance(event, yaml.CollectionStartEvent):
             depth += 1
             if depth > _MAX_DEPTH:

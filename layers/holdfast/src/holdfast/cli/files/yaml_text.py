@@ -1,7 +1,8 @@
 """Normalize typed or pasted text for the YAML parser.
 
 Unicode spaces become plain spaces, line endings are unified, accents are composed and invisible characters are removed.
-Tabs become spaces, except in indentation, where their width is ambiguous. Visible lines and columns are preserved.
+Tabs become spaces, except in indentation, where their width is ambiguous.
+Line and column numbers in the result match what the user sees.
 """
 
 import re

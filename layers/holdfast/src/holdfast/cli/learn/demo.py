@@ -82,8 +82,8 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
             yield f"  holdfast restore status {demo_run.figures.restore.run_id}"
         yield f"  HOLDFAST_LOCAL_HOME={demo_run.folder.home.path} holdfast local down"
         return
-    data = demo_run.folder.sample_snapshot
-    snapshot = data.relative_to(Path.cwd()) if data.is_relative_to(Path.cwd()) else data
+    sample = demo_run.folder.sample_snapshot
+    snapshot = sample.relative_to(Path.cwd()) if sample.is_relative_to(Path.cwd()) else sample
     option = "" if demo_run.figures.distribution == DEFAULT else f" --distribution {demo_run.figures.distribution}"
     suggestions = {
         f"holdfast snapshot inspect {shlex.quote(str(snapshot))}": "show the contents of a snapshot",

@@ -85,7 +85,7 @@ def _listing(listing: "Listing") -> "Iterator[RenderableType]":
     if listing.hidden:
         yield f"note: {plural(listing.hidden, 'encrypted object')} not listed: encrypted labels cannot be read"
     if listing.other_keys:
-        count = plural(len(listing.other_keys), "key")
+        count = plural(len(listing.other_keys), "etcd key")
         yield f"note: {count} without a Kubernetes object: {summarize(listing.other_keys)}"
     yield from _warnings(listing.unreadable)
 

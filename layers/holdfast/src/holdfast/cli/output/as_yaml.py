@@ -25,7 +25,7 @@ _Dumper.add_representer(str, _represent_str)
 
 
 def yaml_text(value: Any) -> str:
-    # With allow_unicode, PyYAML leaves some control characters unescaped; without it, all non-ASCII text is escaped.
-    # So turn it off only if the value contains a control character, which json_text writes as \u….
+    # allow_unicode keeps non-ASCII text readable, but also leaves some control characters unescaped. Turn it off if
+    # the value contains a control character. json_text is used to detect one, because it writes them as \u….
     is_printable = "\\u" not in json_text(value)
     return yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=is_printable, width=float("inf"))

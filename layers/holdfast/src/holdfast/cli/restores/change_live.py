@@ -1,6 +1,6 @@
 """Progress of a restore: its phases, the steps of the current phase on each node, and requests for approval.
 
-Printed to standard error: a live table on a terminal, otherwise a line per change.
+Printed to standard error: a live table on a terminal, otherwise one line for each update.
 """
 
 import time

@@ -28,7 +28,7 @@ Their host key fingerprints, for host_keys (run on each node):
 Their SSH private key, stored in the secret that `credentials` refers to:
   kubectl --kubeconfig ADMIN_KUBECONFIG get secret ssh-keys -n {name} -o jsonpath='{{.data.ssh\\.key}}' | base64 -d |
     aws secretsmanager create-secret --name {secret} --secret-string file:///dev/stdin"""
-_MAYBE_ADVANCED = """Whether it is an advanced cluster: release {release} does not record that. If
+_MAYBE_ADVANCED = """It may be an advanced cluster: release {release} does not record the cluster type. If
 `gkectl backup cluster` works on it, register the admin cluster with driver gke-onprem-advanced instead.
 """
 _ADVANCED = """It is an advanced cluster, which gkectl backs up on the admin workstation: register the admin cluster
@@ -81,10 +81,10 @@ def _managed_cluster(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) 
         return DiscoveredCluster(cluster.name, missing=_ADVANCED)
     if cluster.own_nodes == "true":
         return _draft_with_own_nodes(admin, cluster, cluster_id)
-    api = admin.transport
+    secret = f"holdfast/{admin.id}/kubernetes"
     transport = KubernetesTransport(
         kind="kubernetes",
-        credentials=api.credentials if isinstance(api, KubernetesTransport) else f"holdfast/{admin.id}/kubernetes",
+        credentials=admin.transport.credentials if isinstance(admin.transport, KubernetesTransport) else secret,
         etcd_credentials=f"holdfast/{cluster_id}/etcd",
         etcd_namespace=cluster.name,
     )

@@ -132,8 +132,9 @@ def _find_target(spec: ClusterSpec, observed: ObservedCluster) -> _Target | None
 def _choose_image(plane: ControlPlane, configured_image: str, facts: RestoreFacts) -> tuple[str, RestoreFacts]:
     """Choose the utility pods' image, preferring etcd's own if it includes a restore tool.
 
-    Otherwise return `configured_image`, which may be "". The tool can be detected only in a running member, so if none
-    is running and no image is configured, assume that etcd's image has the tool, in the version given by its tag.
+    Otherwise return `configured_image`, which may be "". The tool can be detected only in a running member. If no
+    member is running and no image is configured, assume that etcd's image has the tool, and take the tool's version
+    from the image tag.
     """
     if facts.etcd_tool:
         return plane.image, facts
@@ -155,8 +156,8 @@ def _check_state(plane: ControlPlane) -> Iterator[Finding]:
         yield refuse(
             "unfinished_restore",
             f"utility pods left by run {', '.join(plane.left)} still mount the members' volumes",
-            f"Finish that run first: holdfast restore resume {plane.left[0]}, or abort it if it is before its point "
-            "of no return. If the run no longer exists, run kubectl delete pod -l "
+            f"Finish that run first: holdfast restore resume {plane.left[0]}. You can also abort it if it has not "
+            "reached the point of no return. If the run no longer exists, run kubectl delete pod -l "
             "app.kubernetes.io/managed-by=holdfast in the user cluster's namespace.",
         )
     if plane.changing:
