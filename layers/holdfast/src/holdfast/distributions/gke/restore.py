@@ -81,7 +81,7 @@ def _quorum_restore_command(spec: ClusterSpec) -> str:
 
 @dataclass(frozen=True)
 class GkectlPlanner(RestoreOnlyPlanner):
-    modes = ("etcd",)  # gkectl's restore already includes the files
+    modes = ("etcd",)  # no other mode is needed: gkectl restores the files too
 
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
         if request.quorum:

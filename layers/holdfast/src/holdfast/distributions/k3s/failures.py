@@ -27,7 +27,7 @@ FAILURES = failures_by_code(
             "snapshot_token_unfit": "Choose another backup: holdfast backup list. Resuming this run will not help.",
             "server_token_missing": "Choose a backup that includes the server token.",
             "server_token_unfit": (
-                "Restart the servers after a `token rotate`. A new machine cannot read the snapshot without the "
+                "If you ran `token rotate`, restart the servers. A new machine cannot read the snapshot without the "
                 "matching token."
             ),
         },

@@ -86,7 +86,8 @@ def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
             commands=tuple(command(node) for node in nodes if node.bundle),
             timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when=(
-                "the bundle's files are in place, with the control plane's manifests next to the static pod folder"
+                "the bundle's files are in place, and the control plane's manifests are staged next to the static pod "
+                "folder"
             ),
             undo="put_files_back",
         )

@@ -209,7 +209,7 @@ def read_certificates_dir(source: str, text: str) -> str:
 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:
-    """Check the surveys, and sort the findings by level. If another node is usable, a problem is just a warning."""
+    """Check the surveys, and sort the findings by level. A problem is only a warning if another node is usable."""
     findings = (
         *checks.check_root(surveys),
         *checks.check_disks(surveys, facts),

@@ -8,9 +8,9 @@ certificate lets its holder impersonate the kubelet. So a request is approved on
 - comes from the node itself or from OpenShift's node bootstrapper;
 - names a known node, and has only that node's addresses.
 
-The node script runs in rounds. Each round approves the requests that passed the checks after the previous round, and
-lists the next page of pending ones. This repeats until no more arrive. Pending requests are checked again each time
-they are listed: kubelets start at different times, and a refused request may pass once its node's state changes.
+The node script runs in rounds. Each round lists a page of pending requests, this module checks them, and the next round
+approves those that passed. This repeats until no more arrive. Pending requests are checked again each time they are
+listed: kubelets start at different times, and a refused request may pass once its node's state changes.
 """
 
 import ipaddress

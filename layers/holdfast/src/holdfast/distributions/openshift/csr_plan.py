@@ -158,7 +158,7 @@ def plan_csrs(
     )
 
 
-# A page takes several queries, each of which may wait for a hung API server.
+# Listing one page of requests takes several queries, each of which may wait for a hung API server.
 _PAGE_API_TIMEOUT_S, _PAGE_TIMEOUT_S = 20, 180
 _PAGE_VALUES = {"signers": f"{CLIENT_SIGNER} {SERVING_SIGNER}", "awaited": "", "limit_s": str(_PAGE_API_TIMEOUT_S)}
 

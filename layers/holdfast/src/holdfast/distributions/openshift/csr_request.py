@@ -78,7 +78,7 @@ class _Item(StoredModel):
 
 
 def read_requests(packed: str) -> tuple[SigningRequest, ...]:
-    """Parse one request, a list of them, or "".
+    """Parse a single request or a list of requests. Returns () if `packed` is empty.
 
     Raises PermanentError `node_output_unreadable` for output that the API would never produce. Bad content in a request
     only sets its `flaw`.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables, and k3s_token.sh uses one
+# shellcheck shell=sh disable=SC2034,SC2154 # variables are shared with the caller and k3s_token.sh
 # Save a snapshot with the server's built-in command, check it, and upload it in compressed parts to presigned URLs.
 # Needs common.sh, functions/k3s.sh, k3s_token.sh and sending.sh.
 #

@@ -109,7 +109,7 @@ _service='
 		for (units = 0; units < ARGC - 1; units++) unit_files[units + 1] = ARGV[units + 1]
 		ARGC = 1
 	}
-	# K3s reuses the data directory variable for the folder that it unpacks its binaries to.
+	# Skip the data directory variable if K3s has pointed it at its unpacked binaries.
 	!/_DATA_DIR=.*\/data\/[0-9a-f]+$/ { set_variable($0) }
 	END {
 		for (each = 1; each <= units; each++) read_unit(unit_files[each])

@@ -19,7 +19,7 @@ check_token() { # in_snapshot | in_etcd
 	! "$1" "/bootstrap/$hash" || return 0
 	for old in $(legacy_hashes "$token_file"); do
 		! "$1" "/bootstrap/$old" || {
-			warn "the cluster's keys use the encryption of K3s and RKE2 before July 2021; newer releases can still restore them"
+			warn "the cluster's keys use the legacy encryption from before July 2021; newer K3s and RKE2 can still restore them"
 			return 0
 		}
 	done

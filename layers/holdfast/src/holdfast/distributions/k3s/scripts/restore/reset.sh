@@ -12,7 +12,7 @@ if [ ! -f "$keep/reset.done" ]; then
 	[ ! -e "$data_dir/member" ] || move "$data_dir/member" "$keep/broken-$(date +%s)"
 	mkdir -p "$data_dir" && chmod 700 "$data_dir"
 	cd "$keep" || give_up restore_tool_failed "cannot enter $keep" # compressed snapshots are unpacked here
-	# Clear --server: a server that joins another cannot be reset, and behind a load balancer all servers join.
+	# Clear --server: a reset fails if it is set, and behind a load balancer it is set on every server.
 	run_with_progress "$keep/reset.log" run_server --cluster-reset "--cluster-reset-restore-path=$keep/snapshot.db" --server= \
 		--etcd-s3=false --etcd-disable-snapshots=false "--data-dir=$data" "--token-file=$(server_token)" </dev/null
 	ended=$?
