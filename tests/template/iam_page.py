@@ -33,7 +33,7 @@ Attach these managed policies to users, groups or permission sets:
 
 | policy | for |
 |---|---|
-| `AuditorPolicy` | read-only access. Anyone with one of the other policies needs this one too |
+| `AuditorPolicy` | read-only access. To use the command line, holders of the other policies need this one too |
 | `OperatorPolicy` | starting drills, starting and aborting runs, holding backups, accepting suspicious backups |
 | `ApproverPolicy` | approving restores |
 | `ReviewerPolicy` | signing off [evidence](evidence.md) and accepting gaps in it |
@@ -91,7 +91,7 @@ To deny approvals, `OperatorPolicy` denies `states:SendTaskSuccess`. That action
 operators cannot complete the tasks of other applications in the account either. If that matters, give them a separate
 role for Holdfast.
 
-**The policies cannot stop** these people from acting as someone else:
+**Despite these policies,** the following people can act as someone else:
 
 - **Anyone with `lambda:InvokeFunction` on the stack's functions,** which trust the caller named in the event. AWS's
   `AWSLambda_FullAccess` and `PowerUserAccess` include this permission. CloudTrail records invocations only if Lambda
@@ -213,7 +213,7 @@ def _lines() -> Iterator[str]:
     yield ""
     yield BUCKETS
     yield from _buckets()
-    yield "\nIn `SecretsBucket`, the policy of `BackupSecretsRole` lets that role read only `certificates.pem`."
+    yield "\n`BackupSecretsRole`'s own policy limits its reads in `SecretsBucket` to `certificates.pem`."
 
 
 def policies_of(role: str) -> set[str]:
