@@ -52,7 +52,7 @@ def keyring_from_bundles(secrets: ObjectReader, manifest: Manifest) -> Keyring:
 def keys_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[EncryptionKey]:
     """Yield the keys of every EncryptionConfiguration in a bundle. Raises DamagedError if the bundle was altered.
 
-    Files are recognized by their content, because the path differs between distributions and operators.
+    Files are recognized by their content, because the path varies by distribution and by installation.
     """
     hint = "Pass the keys with --encryption-config FILE, or use another backup."
     if hashlib.sha256(data).hexdigest() != bundle.object_sha256:

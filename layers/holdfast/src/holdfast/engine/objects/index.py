@@ -23,7 +23,7 @@ _UNSAFE = re.compile(rb"[\x00-\x1f%]")
 
 
 class Entry(NamedTuple):
-    """A live key. `offset` is 0 if the database is so small that its keys have no page of their own."""
+    """A live key. `offset` is its value's position in the database, or 0 if bbolt stored the bucket inline."""
 
     key: bytes
     revision: int

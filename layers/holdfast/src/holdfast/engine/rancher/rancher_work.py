@@ -246,13 +246,13 @@ def _stuck_error(rancher: Rancher, cluster: ManagedCluster, work: Operation, pro
     elif cluster.asked_by == "action":
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
-            f"Rancher keeps retrying. Fix Docker on the hosts that Rancher names, then resume watching: "
+            "Rancher keeps retrying. Fix Docker on the hosts named in Rancher's message, then resume watching: "
             f"{_WATCH_COMMAND} ID. To restore a different snapshot instead, use --replace."
         )
     else:
         text = f"phase {progress.phase} has not finished after {minutes} minutes{detail}"
         hint = (
-            "Rancher never times out. Fix the agent on the server that Rancher names (see journalctl -u "
+            "Rancher never times out. Fix the agent on the server named in Rancher's message (see journalctl -u "
             f"rancher-system-agent), then resume watching: {_WATCH_COMMAND} ID."
         )
     return PermanentError("rancher_phase_stuck", text, hint=hint)

@@ -115,7 +115,8 @@ def _stored_spec(services: Services, cluster_id: str, *, replace: bool) -> Clust
 def _keep_window(before: ClusterSpec | None, spec: ClusterSpec) -> ClusterSpec:
     """Keep a registered schedule's flexible window from widening, unless the file sets `flexible_minutes`.
 
-    That field defaulted to 0 in the first release, so reapplying an old file would otherwise delay its backups.
+    That field defaulted to 0 in the first release, and now has a default that depends on the schedule. Reapplying an
+    old file would otherwise widen the window and delay the backups.
     """
     current, wanted = before.schedule if before else None, spec.schedule
     if current is None or wanted is None or "flexible_minutes" in wanted.model_fields_set:

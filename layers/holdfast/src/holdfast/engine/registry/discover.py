@@ -210,9 +210,8 @@ class _Discovery:
     def _derive_id(self, cluster: ManagedCluster, server: str) -> str:
         """Derive an id from the name, with a suffix if it would collide.
 
-        Raises RefusedError `cluster_exists` if every suffix is taken. Also raises it if the id is already registered
-        with a spec that is unreadable or is not known to connect through Rancher, because that spec may describe this
-        same cluster.
+        Raises RefusedError `cluster_exists` if every suffix is taken, or if the spec that already has the id might
+        describe this same cluster. That is possible if the spec is unreadable, or has no known Rancher proxy URL.
         """
         preferred = _preferred_id(cluster)
         holder = next((each for each in (*self.in_registry, *self.registered) if each.spec.id == preferred), None)

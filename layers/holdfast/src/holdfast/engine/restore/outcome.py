@@ -147,7 +147,7 @@ def _applies_after_run(finding: Finding) -> bool:
 
 
 def _round_warnings(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
-    """Return warnings about work that repeating steps left unfinished, such as unapproved certificate requests."""
+    """Return warnings about the unfinished work of steps that run in rounds, such as unapproved CSRs."""
     repeating_steps = {step.name for step in plan.steps if step.rounds} if plan else set()
     if plan is None or not repeating_steps:
         return ()
@@ -228,8 +228,8 @@ def _cluster_id(execution: ExecutionContext) -> str:
 def _report_superseded(services: Services, run: ChangeRun, state: EndedState) -> Outcome:
     """Report the failure of a superseded execution under its own name.
 
-    The run's first execution is an exception, and reports nothing. It has the same name as the run, and the execution
-    that now owns the run reports the outcome under that name.
+    Nothing is stored or published for the run's first execution. Its name is the run's id, and the execution that now
+    owns the run reports its own outcome under that id.
     """
     failure = state.decided.told
     outcome = Outcome(

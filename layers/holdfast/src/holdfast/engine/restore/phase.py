@@ -118,8 +118,8 @@ def _wait_for_backup(services: Services, state: PhaseState) -> PhaseState:
 def _refuse_past_no_return(plan: RestorePlan, journal: Journal) -> None:
     """Raise RefusedError `past_no_return` if an irreversible step began after the Failed state chose to roll back.
 
-    Once the rollback has begun, a journal record of such a step is harmless, because the execution that wrote the
-    record was stopped before the step's script started.
+    If the rollback has already begun, this does not raise. A superseded execution may have recorded such a step as
+    started since then, but it fails its ownership check before it runs the step's script.
     """
     if past_no_return(plan, journal) and not journal.rollback_started:
         raise RefusedError(
