@@ -12,9 +12,10 @@ from holdfast.storage.base import ObjectInfo, ObjectReader
 
 
 def copy_state(services: Services, cluster_id: str, backup: str) -> CopyState:
-    """Compare the snapshot and the manifest with their replicas. No Holdfast role may read the replicated secrets.
+    """Compare the snapshot and the manifest with their replicas.
 
-    Raises storage errors for either bucket, and the same errors as `load_manifest`.
+    The secrets bundles are not compared, because no Holdfast role may read their replicas. Raises storage errors for
+    either bucket, and the same errors as `load_manifest`.
     """
     replica_reader = services.copies(cluster_id)
     if replica_reader is None:

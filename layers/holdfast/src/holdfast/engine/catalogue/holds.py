@@ -59,7 +59,10 @@ def hold(services: Services, cluster_id: str, backup: str, *, reason: str = "", 
 
 
 def unhold(services: Services, cluster_id: str, backup: str) -> HoldResult:
-    """Release a hold, idempotently. None of the stack's Lambda functions has permission to delete the marker."""
+    """Release a hold, idempotently.
+
+    The stack's Lambda functions cannot do this, because they have no permission to delete the marker.
+    """
     parse_backup_id(backup)
     result = _apply_to_objects(services, cluster_id, backup, lambda locks, key: locks.release(key), reverse=True)
     was_marked = services.remover.remove([hold_key(cluster_id, backup)])

@@ -39,7 +39,7 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
         unindexed = [] if entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
         empty = f"the catalogue has no backups of {cluster}" if unindexed else f"cluster {cluster} has no backups yet"
         notes += unindexed
-    # A removed cluster may still have backups. An id that has no backups and is not registered is `cluster_unknown`.
+    # A removed cluster may still have backups, so raise `cluster_unknown` for an unregistered id only if it has none.
     if not entries and not notes:
         services.clusters.get(cluster)
     return Listing(entries, notes, empty)

@@ -41,7 +41,7 @@ MAX_LOCK_CHECKS = 50
 def locks_of(services: Services, cluster_id: str, removals: Iterable[Verdict]) -> dict[str, Lock]:
     """Return the locks of the newest backups that are due for removal, checking one object per backup.
 
-    `removals` has the verdicts of those backups, oldest first.
+    `removals` must be sorted oldest first.
     """
     locks: dict[str, Lock] = {}
     for verdict in [*removals][-MAX_LOCK_CHECKS:]:

@@ -17,7 +17,7 @@ from holdfast.planning.text.figures import minute
 
 # Lambda stops a function after 15 minutes. A longer run gets its final update through the SNS topic.
 _MAX_FOLLOW_TIME = timedelta(minutes=13)
-# Slack allows about one update per second, and steps take seconds.
+# Slack allows about one update per second. A run's steps take several seconds, so faster polling would gain little.
 POLL_S = 3.0
 
 

@@ -83,8 +83,8 @@ class LiveCluster:
         if dry_run:
             query["dryRun"] = "All"
         response = self._api.request(method, f"{path}?{urlencode(query)}", body)
-        # A broken admission webhook also causes HTTP 500. It affects only the objects that it intercepts, so treat that
-        # as a rejection, not as an outage.
+        # A broken admission webhook also causes HTTP 500. Such a webhook affects only the objects that it intercepts,
+        # so treat the error as a rejection, not as an outage.
         by_webhook = "webhook" in str(response.body.get("message"))
         if not by_webhook and (response.status == HTTPStatus.UNAUTHORIZED or _is_temporary(response)):
             raise _error(method, path, response)

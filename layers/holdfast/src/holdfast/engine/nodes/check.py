@@ -66,8 +66,8 @@ def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tup
     storage = spec.storage or services.default_storage
     sides: tuple[Side, ...] = ("snapshots",) if isinstance(spec.transport, EtcdTransport) else ("snapshots", "secrets")
     probes = (services.store_probe.look(spec.id, storage, side, check_id) for side in sides)
-    locks = spec.lock is not None
-    return tuple(finding for facts in probes for finding in store_findings(storage, facts, require_lock=locks))
+    needs_lock = spec.lock is not None
+    return tuple(finding for facts in probes for finding in store_findings(storage, facts, require_lock=needs_lock))
 
 
 def _own_snapshot_findings(services: Services, spec: ClusterSpec) -> tuple[Finding, ...]:

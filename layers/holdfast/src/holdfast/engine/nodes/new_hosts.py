@@ -14,7 +14,7 @@ from holdfast.models.backup import Manifest, SecretsBundle
 from holdfast.storage.base import ObjectReader
 
 _READ_BYTES = 8 << 20
-# The size limit of the extracted file. Kubernetes objects are at most 1.5 MB.
+# The maximum size of the state file. Its content comes from a Kubernetes object, which is at most 1.5 MB.
 _MAX_FILE_BYTES = 16 << 20
 
 

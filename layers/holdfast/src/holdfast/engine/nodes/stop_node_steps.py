@@ -12,7 +12,8 @@ from holdfast.transports.base import Transport
 
 # These errors mean that the run never reached a node, or that its nodes are no longer known.
 _NOTHING_TO_STOP = ("run_unknown", "cluster_unknown")
-# A hanging node can take two minutes, and the function must still clean up and report the outcome.
+# After this time, the remaining nodes are skipped. A call to an unresponsive node can take two minutes, and the Lambda
+# function still needs time to clean up and report the outcome.
 TIME_LIMIT = timedelta(seconds=60)
 
 

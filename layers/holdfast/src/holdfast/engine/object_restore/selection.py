@@ -66,17 +66,15 @@ class _SelectionBuilder:
                     return value_filter.matches(listed)
             return True
 
-        return self._read(self._entries(wanted, lambda place: place.resource not in TRANSIENT_RESOURCES), matches)
+        return self._read(self._entries(wanted, lambda key: key.resource not in TRANSIENT_RESOURCES), matches)
 
     def _by_name(self) -> Iterable[Candidate]:
         pairs = [each.split("/", 1) for each in self._request.names]
         names, namespace = {name for _, name in pairs}, self._request.namespace
 
-        def is_named(place: ParsedKey) -> bool:
-            in_scope = not namespace or place.namespace in ("", namespace)
-            return in_scope and any(
-                name == place.name and KindName(kind).may_match(place.resource) for kind, name in pairs
-            )
+        def is_named(key: ParsedKey) -> bool:
+            in_scope = not namespace or key.namespace in ("", namespace)
+            return in_scope and any(name == key.name and KindName(kind).may_match(key.resource) for kind, name in pairs)
 
         candidates = list(self._read(self._entries(Filter(name=min(names) if len(names) == 1 else None), is_named)))
         chosen = (self._single_match(candidates, kind, name) for kind, name in pairs)
@@ -92,10 +90,10 @@ class _SelectionBuilder:
         if not matches:
             raise self._not_found_error(f"{kind}/{name}")
         if len(matches) > 1:
-            places = summarize(" in ".join(filter(None, each.key[:2])) for each in matches)
+            locations = summarize(" in ".join(filter(None, each.key[:2])) for each in matches)
             hint = "Specify the namespace with -n, or the API group as in deployments.apps."
             raise InvalidInputError(
-                "object_ambiguous", f"{len(matches)} objects match {kind}/{name}: {places}", hint=hint
+                "object_ambiguous", f"{len(matches)} objects match {kind}/{name}: {locations}", hint=hint
             )
         return matches[0]
 
@@ -114,8 +112,8 @@ class _SelectionBuilder:
         """Return the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
         entries = []
         for entry in self._snapshot.entries(wanted):
-            if (place := parse_etcd_key(entry.key)) and accept(place):
-                entries.append((place, entry))
+            if (key := parse_etcd_key(entry.key)) and accept(key):
+                entries.append((key, entry))
                 if len(entries) > MAX_OBJECTS and not (wanted.kind or wanted.labels):
                     raise _too_many_error(self._max_bytes)
         return sorted(entries, key=lambda each: each[1].offset)
@@ -123,15 +121,15 @@ class _SelectionBuilder:
     def _read(
         self, entries: Iterable[tuple[ParsedKey, Entry]], matches: Callable[[StoredObject], bool] = lambda _: True
     ) -> Iterator[Candidate]:
-        for place, entry in entries:
+        for key, entry in entries:
             value = self._snapshot.value(entry)
             stored = StoredObject(entry.key, entry.revision, value)
             if matches(stored):
-                self._values[place] = entry, value
+                self._values[key] = entry, value
                 self._size += len(value)
                 if len(self._values) > MAX_OBJECTS or self._size > self._max_bytes:
                     raise _too_many_error(self._max_bytes)
-                yield candidate_of(stored, place, allow_unknown_fields=self._request.allow_unknown_fields)
+                yield candidate_of(stored, key, allow_unknown_fields=self._request.allow_unknown_fields)
 
     def _decrypted(self, candidate: Candidate) -> Candidate:
         if not (candidate.encryption and self._snapshot.load_keys):
