@@ -52,7 +52,7 @@ Roles = Annotated[tuple[Role, ...], Field(min_length=1, max_length=5)]
 
 
 class Person(Model):
-    """A person or program. The four-eyes rule treats all of these identities as the same person."""
+    """A person or program. The four-eyes rule treats all identities in `iam` and `slack` as one person."""
 
     name: PersonName
     roles: Roles

@@ -88,7 +88,7 @@ class Manifest(StoredModel):
 class DamageReport(StoredModel):
     """`damaged.json`: the damage that verification found.
 
-    A damaged backup never counts as a backup. An empty `damaged.json` means that the report was withdrawn.
+    A damaged backup never counts as usable. An empty `damaged.json` means that the report was withdrawn.
     """
 
     schema_version: Literal[1] = 1
@@ -140,8 +140,8 @@ class BackupEntry(Model):
     state: State
     raw_size: int = 0  # of the database with its trailer; 0 until the backup is sealed
     live_keys: int = 0  # counted during verification; 0 until then
-    # A six-digit hex digest of the names of non-empty resources (backups/suspicion.py: resources_digest); "" until
-    # verification.
+    # A six-digit hex digest of the resource types that have keys; "" until verification. See `resources_digest` in
+    # planning/backups/suspicion.py.
     resources: str = ""
     held: bool = False  # retention does not remove it
     accepted: bool = False  # its content suggested data loss, but an operator confirmed that the loss was intended

@@ -1,4 +1,4 @@
-"""A node command and its result, as plain values. A transport renders and runs them."""
+"""A node command and its result, as plain values. A transport renders and runs the command."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

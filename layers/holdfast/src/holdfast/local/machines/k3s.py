@@ -1,4 +1,4 @@
-"""K3s and RKE2 test servers: a real etcd member in their usual folders, and a stand-in program (programs/k3s.sh).
+"""K3s and RKE2 test servers. Each has a real etcd member at the usual paths, and a stand-in binary (programs/k3s.sh).
 
 Not simulated: Kubernetes itself, the supervisor port, S3 and the encryption of bootstrap data. Bootstrap data is stored
 in plain text under its real etcd key. That key is derived from the token, so a wrong token does not find the data.
@@ -40,7 +40,8 @@ _SHARED_NAME = "api.cluster.example"  # the load balancer's name
 _ENCRYPTION = (
     '{"kind":"EncryptionConfiguration","resources":[{"providers":[{"aescbc":{"keys":[{"name":"aescbckey"}]}}]}]}'
 )
-# Settings that go in environment files, and the suffixes of their variables (K3S_URL). The program supports more.
+# The settings that go in environment files, each with its variable's suffix (URL for K3S_URL). K3s and RKE2 accept
+# more variables than these.
 _VARIABLES = {"server": "URL", "token": "TOKEN"}
 _SERVICE = """[Unit]
 Description={product} server

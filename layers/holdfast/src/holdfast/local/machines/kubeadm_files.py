@@ -94,7 +94,7 @@ def _key_pair_files(name: str, pair: KeyPair) -> dict[str, str]:
 
 
 def kubelet_client(authorities: Authorities, node: str) -> str:
-    """Return the certificate and key in one file, as the kubelet stores them behind a symlink."""
+    """Return the kubelet's client certificate and key. The kubelet keeps both in one file, behind a symlink."""
     pair = authorities.kubernetes.issue_client(f"system:node:{node}", group="system:nodes")
     return pair.certificate + pair.key
 

@@ -1,6 +1,6 @@
 """Apply a bucket's default encryption from the template, which LocalStack 4.14.0 ignores.
 
-Objects then report their key, a disabled key blocks reads, and iam_gate.py knows which key a call needs.
+As a result, objects report their KMS key, a disabled key blocks reads, and iam_gate.py knows which key a call needs.
 """
 
 from typing import Any

@@ -1,7 +1,8 @@
 """Emulate Systems Manager Run Command on registered nodes, including its limits and statuses.
 
-Sources: the API reference of SendCommand and GetCommandInvocation; amazon-ssm-agent (agent/appconfig: output limits;
-the script file that stays on the node). Not supported: Targets, concurrency and error limits, S3 and log output.
+Sources: the API reference of SendCommand and GetCommandInvocation; amazon-ssm-agent, for the output limits
+(agent/appconfig) and for the script file that it leaves on the node.
+Not supported: Targets, concurrency and error limits, and output to S3 or logs.
 Unlike AWS, this emulation rejects `{{` in a script, because Systems Manager may read it as a parameter reference.
 """
 

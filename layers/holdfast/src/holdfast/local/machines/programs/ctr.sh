@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154 # runtime.sh sets pid, id, image, fault and connect_error
-# A stand-in for ctr in the namespace k8s.io, with the real one's messages and abbreviations: tasks list and exec,
-# containers list (-q, one filter by container name and kube-system; no sandboxes), images list, mount and unmount.
+# A stand-in for ctr in the namespace k8s.io, with ctr's messages and abbreviations: tasks list/exec, images
+# list/mount/unmount, containers list (takes -q and one filter, by container name and kube-system; omits sandboxes).
 fatal() {
 	echo "ctr: $1" >&2
 	exit 1

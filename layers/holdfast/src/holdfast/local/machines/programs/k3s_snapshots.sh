@@ -31,7 +31,7 @@ save() {
 	if [ "$minor" -ge 30 ]; then log info "Snapshot $full saved."; else log info "Saving etcd snapshot to $snapshots/$full"; fi
 }
 
-list() { # as kubectl's printer writes JSON
+list() { # prints JSON in kubectl's format
 	printf '{\n    "kind": "List",\n    "apiVersion": "v1",\n    "metadata": {},\n    "items": ['
 	comma=""
 	for path in "$snapshots"/*; do

@@ -29,7 +29,7 @@ with_drop_ins() { # UNIT: prints the paths of the unit file and its drop-ins
 	ls "/etc/systemd/system/$1.service.d"/*.conf 2>/dev/null
 }
 
-load() { # UNIT: reads its command from its files; only daemon-reload rereads them
+load() { # UNIT: caches the unit's command; only daemon-reload rereads its files
 	mkdir -p /run/loaded
 	# shellcheck disable=SC2046 # paths without blanks
 	sed "s/%N/$1/g" $(with_drop_ins "$1") | awk '
