@@ -42,7 +42,7 @@ def _blobs(
     guard: "_StallGuard",
     explain: Callable[[HoldfastError], HoldfastError],
 ) -> Iterator[bytes]:
-    # Read to the end of the stream: the last data message and the hash message both have remaining_bytes = 0.
+    # Do not stop at remaining_bytes = 0: the last data message already has that value, and the hash message follows it.
     received = 0
     while True:
         guard.waiting()

@@ -72,7 +72,10 @@ def _ensure_plugin(environment: Path, project: Path) -> None:
 
 
 def _ensure_catalog(environment: Path) -> Path:
-    """Build the service index once. LocalStack expects it in its root folder, which is recreated at each start."""
+    """Build the service index once, and keep it in the environment.
+
+    LocalStack expects the index in its root folder. Each start recreates that folder and links the index into it.
+    """
     folder = environment / "catalog"
     if not folder.exists():
         root = environment / "catalog.new"

@@ -20,7 +20,7 @@ from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
 
 START_ATTEMPTS = 4
-# etcd's suggested maximum; with its default of 2 GiB a larger snapshot would restore into a NOSPACE alarm.
+# etcd's suggested maximum. With the default quota of 2 GiB, restoring a larger snapshot would trigger a NOSPACE alarm.
 MAX_QUOTA_BYTES = 8 * 1024**3
 _POLL_S = 0.1
 _POLL_DEADLINES = EtcdDeadlines(call_s=3.0)

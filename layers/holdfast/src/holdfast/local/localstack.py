@@ -124,7 +124,8 @@ def _environment(home: Home, environments: Environments, launch: Launch) -> dict
         # Make LocalStack as strict as AWS where possible.
         "S3_SKIP_SIGNATURE_VALIDATION": "0",
         "LAMBDA_RUNTIME_EXECUTOR": "holdfast",
-        "LAMBDA_RUNTIME_ENVIRONMENT_TIMEOUT": "70",  # longer than the sandbox's timeout, whose error is clearer
+        # Longer than INIT_TIMEOUT_S in plugin/sandbox.py, so that the plugin's clearer error comes first.
+        "LAMBDA_RUNTIME_ENVIRONMENT_TIMEOUT": "70",
         "PROVIDER_OVERRIDE_APIGATEWAY": "iam",
         "PROVIDER_OVERRIDE_DYNAMODB": "moto",
         "PROVIDER_OVERRIDE_SSM": "nodes",

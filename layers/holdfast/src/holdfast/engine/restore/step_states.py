@@ -10,7 +10,7 @@ State = Literal["open", "at work", "done", "failed", "going back", "taken back",
 
 
 class JournalEntry(Protocol):
-    """A StepRecord or a Mark."""
+    """A StepRecord, or a `journal.Mark` (the fields that are encoded in a record's name)."""
 
     @property
     def step(self) -> str: ...

@@ -1,4 +1,4 @@
-"""Polling one step of a plan: start its script on the nodes that need it, and record each node's result."""
+"""Poll one step of a plan: start its script on the nodes that need it, and record each node's result."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -97,7 +97,8 @@ class StepRunner:
                 if (step := self._record_failure(_step_on(steps, node_name), error))
             ]
             waiting = (*polled.waiting, *retries)
-            # Steps with a handle are polled through Systems Manager, which cannot block until they finish.
+            # A script that has just started gets a second, blocking poll. Steps with a handle do not: they run through
+            # Systems Manager, where a poll cannot block.
             just_started = any(
                 not step.handle and step.key not in polled_keys
                 for step in (_step_on(steps, each) for each in polled.running)
@@ -112,7 +113,10 @@ class StepRunner:
         return None
 
     def _blocking_commands(self, started_at: datetime) -> Callable[[str], Command]:
-        """Return commands that wait at most POLL_WAIT_S in total, so that an unreachable node is detected promptly."""
+        """Return a function that builds each node's command for a blocking poll.
+
+        All nodes together wait at most POLL_WAIT_S, so that an unreachable node is detected promptly.
+        """
 
         def command(node_name: str) -> Command:
             elapsed_s = int((self.services.clock() - started_at).total_seconds())
@@ -169,8 +173,8 @@ class StepRunner:
         secrets: dict[str, SecretStr] = {}
         values = self._values(node_name)
         if self.step.grant and not self.undo:
-            secrets, url_use = self._grant(node_name)
-            values = {**values, **script_variables(url_use)}
+            secrets, url_settings = self._grant(node_name)
+            values = {**values, **script_variables(url_settings)}
         return Command(node.restore_script(self.script), values, secrets, self.step.timeout_s)
 
     def _grant(self, node_name: str) -> tuple[dict[str, SecretStr], UrlSettings]:

@@ -18,7 +18,7 @@ _FIRST_REVISION = 1  # the revision of an etcd without any writes
 
 @dataclass(frozen=True, slots=True)
 class Compaction:
-    """The main revisions of the last compaction, or -1 if there was none.
+    """The main revisions of the last scheduled and the last finished compaction. Each is -1 if there was none.
 
     `scheduled` is greater than `finished` while a compaction is in progress.
     """

@@ -37,10 +37,11 @@ type _Checksums = tuple[BackwardCrc32c, ...]
 class KeySpace:
     """The record counts of a database, and the checksums from which its HashKV is computed.
 
-    HashKV covers every record above `compact_revision`, and only the live records at or below it. `revision_bumped` is
-    true if a restore bumped the revision. etcd then has one live record even if `live_keys` is 0. `crc` receives the
-    hashed bytes back to front. `live_crc` covers only live keys, because a restore with a revision bump keeps only
-    those.
+    HashKV covers every record above `compact_revision`, and only the live records at or below it. `crc` receives these
+    records back to front. `live_crc` receives only the records of live keys, because a restore with a revision bump
+    keeps only those.
+
+    `revision_bumped` is true if a restore bumped the revision. etcd then has one live record even if `live_keys` is 0.
     """
 
     def __init__(self, compact_revision: int) -> None:

@@ -1,7 +1,8 @@
 """Parse etcd's records. Each key is a revision, and each value is a protobuf message.
 
 Key: main revision (8 bytes, big endian), "_", sub revision (8 bytes), and "t" for a tombstone.
-Value: `mvccpb.KeyValue`, fields key 1, create_revision 2, mod_revision 3, version 4, value 5, lease 6.
+Value: `mvccpb.KeyValue`, with the fields key (1), create_revision (2), mod_revision (3), version (4), value (5) and
+lease (6).
 (Source: etcd `mvcc/revision.go`, `api/mvccpb/kv.proto`; the same from 3.0 to 3.7.)
 """
 

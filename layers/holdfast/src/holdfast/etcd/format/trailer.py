@@ -1,7 +1,7 @@
 """Verify a snapshot's trailing SHA-256 while streaming.
 
 etcd's Snapshot stream ends with 32 raw bytes: the SHA-256 of everything before them. A database is a whole number of
-pages, so a snapshot's size modulo 512 is 32. etcd's own restore checks the same two rules.
+pages, so a snapshot's size modulo 512 is 32. etcd's own restore also checks both the hash and the size.
 """
 
 import hashlib

@@ -14,7 +14,7 @@ from holdfast.local.machines.waiting import wait_for
 
 _REMOVE = f"rm -rf {DATA}/member"
 _OVERWRITE = f"dd if=/dev/zero of={DATA}/member/snap/db bs=4096 count=64 conv=notrunc"
-# /run/containers/etcd starts with the PID of etcd's container (see local/machines/programs/runtime.sh).
+# The first field in /run/containers/etcd is the PID of etcd's container (see local/machines/programs/runtime.sh).
 _KILL = "read -r pid _ </run/containers/etcd && kill -KILL $pid"
 API_TIMEOUT_S, SHUTDOWN_TIMEOUT_S = 30.0, 60.0
 

@@ -48,7 +48,7 @@ def destroy_and_restore(
         services, CLUSTER_ID, run_id, approved_by=APPROVED_BY, confirmation=CLUSTER_ID, digest=plan.digest
     )
     observations = follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep)
-    # The approval request stays on record briefly after it is answered.
+    # Skip observations that still show the approval request, which stays on record briefly after it is answered.
     observed = view.change(each for each in observations if each.question is None)
     outcome = successful_outcome(observed, folder)
     view.step("The cluster is back: check its objects and compare its members with the backup")

@@ -12,7 +12,7 @@ from holdfast.local.demo.scene import MEMBERS, Scene
 from holdfast.local.demo.signals import signals_ignored
 from holdfast.local.etcd_cluster import LocalEtcd
 
-# Nodes that are booting can be stopped only once the boot has succeeded or failed.
+# The timeout is long because nodes cannot be stopped until their boot has succeeded or failed.
 STOP_TIMEOUT_S = 90.0
 
 type Source = Scene | LocalEtcd
