@@ -14,7 +14,7 @@ from holdfast.models.text import Lines, SafeText
 #   4.4   checks no operator and has no --force
 #   4.6   adds the operator check and --force
 #   4.9   looks for certificates on the host
-#   4.11  downloads etcdctl again
+#   4.11  always takes etcdctl from etcd's image
 #   4.18  stops only etcd
 Generation = Literal["4.4", "4.6", "4.9", "4.11", "4.18"]
 # A backup must not overlap a rollout of these operators. A restore redeploys them in this order.

@@ -169,7 +169,8 @@ class RestorePlan(Model):
     # The backup taken before any change. None if no member was reachable, or if the request waived this backup.
     emergency: BackupId | None = None
     signature: SignatureState = "unchecked"  # the manifest's signature state at planning time
-    # The SHA-256 of the backup's manifest. The run does not reread the manifest, because the steps contain its hashes.
+    # The SHA-256 of the backup's manifest. The run does not reread the manifest, because the hashes that it lists are
+    # already in the steps.
     manifest_sha256: str = ""
     snapshot_key: str = ""
     bundle_keys: dict[str, str] = Field(default_factory=dict)  # the object key of each node's secrets bundle

@@ -29,7 +29,7 @@ class BackupRequest(ExecutionInput):
 
     cluster: ClusterId
     kind: Kind = "manual"
-    # Back up even while the cluster is changing. The result is possibly dirty (models/backup.py: Manifest).
+    # Back up even while the cluster is changing. The backup is then marked `possibly_dirty` in its manifest.
     force: bool = False
     when: BackupCondition = ""
     # Adopt one of the cluster's own snapshots: the newest, or the one named by `own_snapshot`.

@@ -62,7 +62,7 @@ _FUNCTION_FILES = ("openshift", "openshift_restore")
 
 
 def _with_functions(old: Arguments) -> tuple[str, ...]:
-    """Return the distribution's constant for the script, which includes its helper functions."""
+    """Convert a former OpenShift script name to its current name, followed by the function files that it needs."""
     module = importlib.import_module("holdfast.distributions.openshift.distribution")
     return tuple(getattr(module, old["script"].removeprefix("openshift_").upper()))
 
@@ -150,7 +150,8 @@ def _has_class(name: str, value: Any) -> bool:
     return any(each.__name__ == name for each in type(value).__mro__)
 
 
-# By former parameter name: whether a value is meant for that parameter rather than for the one now in its position.
+# Tests that recognize an old-style call by an argument's value, keyed by former parameter name. Each returns True if
+# the value is meant for the former parameter, not for the parameter that now has its position.
 _FORMER_VALUES: Mapping[str, Callable[[Any], bool]] = {
     "buckets": lambda value: value is None or _has_class("Buckets", value),
     "driver": lambda value: _has_class("Distribution", value),

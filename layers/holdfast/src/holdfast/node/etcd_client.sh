@@ -93,8 +93,8 @@ main() {
 	ca_pem=$(cat "$authority.crt")
 	if [ -f "$authority.key" ] && command -v openssl >/dev/null; then
 		key=$(new_key) || give_up node_tool_failed "openssl cannot generate a P-256 key"
-		wanted=$(request 2>&1) || give_up node_tool_failed "openssl cannot create the certificate request: $wanted"
-		certificate=$(printf '%s\n' "$wanted" | sign 2>&1) ||
+		csr=$(request 2>&1) || give_up node_tool_failed "openssl cannot create the certificate request: $csr"
+		certificate=$(printf '%s\n' "$csr" | sign 2>&1) ||
 			give_up node_tool_failed "openssl cannot sign the certificate: $certificate"
 		answer issued
 	elif [ -f "$own.crt" ] && [ -f "$own.key" ]; then

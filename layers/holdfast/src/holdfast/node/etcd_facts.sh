@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154 # the caller sets the variables
-# Report this node's etcd member and cluster. Read-only; each query can fail independently.
+# Report this node's etcd member and cluster. Read-only; queries fail independently.
 #
 # Variables: how (container, openshift, host), etcd_name, endpoint, ca, cert, key_file; runs_as and data_dir if etcd
 # does not run as root.
@@ -25,7 +25,7 @@ wrong_owner() { # report a data folder with the wrong owner, which makes etcd ex
 	return 1
 }
 
-find_etcdctl() { # set $problem if etcdctl cannot be run
+find_etcdctl() { # if etcdctl cannot run, set $problem to "KIND MESSAGE"
 	problem=""
 	if [ "$how" = host ]; then
 		command -v etcdctl >/dev/null || problem="tool etcdctl is not on the node's PATH"
@@ -49,7 +49,7 @@ find_etcdctl
 	fi
 	code=1
 	[ -n "$problem" ] || ask status endpoint status -w json
-	if [ "$code" -eq 0 ]; then # without the status, the other queries are useless and may be slow
+	if [ "$code" -eq 0 ]; then # otherwise these queries are useless and may be slow
 		ask members member list -w json
 		ask alarms alarm list -w json
 	fi

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
-# Shared functions that upload an archive from an earlier step, unchanged, as a node's secrets bundle. Load after
-# common.sh and certificates.sh. The archive is work/bundle, a gzipped tar.
+# Upload an earlier step's archive (work/bundle, a gzipped tar) unchanged as the secrets bundle, then remove $folder,
+# where that step kept it. Load after common.sh and certificates.sh.
 #
 # Secrets: bundle_url, certificates_url, presigned for one PUT each.
 

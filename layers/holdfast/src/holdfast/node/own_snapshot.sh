@@ -2,7 +2,7 @@
 # Check a snapshot that the cluster took itself, and upload it in compressed parts to presigned URLs. The file is left
 # unchanged. Needs common.sh and sending.sh, and the distribution's check_token if token_file is set.
 #
-# Variables: those of sending.sh, file, token_file (the server token that must match the snapshot, or empty).
+# Variables: file, token_file (holds the server token, which must match the snapshot; or empty). See also sending.sh.
 
 clean() {
 	trap '' TERM INT HUP
@@ -11,7 +11,7 @@ clean() {
 	remove_work
 }
 
-link_snapshot() { # link or copy the file to work/snapshot.db, because the server may prune it at any time
+link_snapshot() { # link or copy the file to work/snapshot.db, as the server may prune it at any time
 	ln -- "$file" work/snapshot.db 2>/dev/null && return
 	needed=$(size_of "$file")
 	[ "$(free_bytes .)" -ge $((needed * 2)) ] ||
@@ -27,7 +27,7 @@ unzip_snapshot() { # print the zip's first file, not the keys that RKE1 adds aft
 	fi
 }
 
-# Use at most half the free space, because etcd may share the disk. The result is verified later, by its hash.
+# Use at most half the free space, because etcd may share the disk. The result's hash is checked later.
 unpack() {
 	max_unpacked=$(($(free_bytes .) / 2))
 	unzip_snapshot 2>work/tool | head -c $max_unpacked >work/unpacked 2>work/written ||

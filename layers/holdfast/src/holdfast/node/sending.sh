@@ -127,7 +127,7 @@ send_full_parts() { # account for bytes appended to work/pending, and send full 
 	while [ "$pending_bytes" -ge "$part_bytes" ]; do send_part "$part_bytes"; done
 }
 
-octal() { # BYTES NUMBER: print NUMBER as that many little-endian bytes, in printf's octal escapes
+octal() { # WIDTH NUMBER: print NUMBER as WIDTH little-endian bytes, in printf's octal escapes
 	left=$1 number=$2
 	while [ "$left" -gt 0 ]; do
 		printf '\\%03o' $((number & 255))

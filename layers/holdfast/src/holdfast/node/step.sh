@@ -6,7 +6,7 @@
 # Variables: action (start, cancel or key), steps, key. For start also:
 #   body                 the script
 #   secrets              shell assignments
-#   sealed, sealed_pass  instead of secrets: the same, encrypted with the public key that the action `key` returns
+#   sealed, sealed_pass  replace `secrets`: the assignments, encrypted with the public key from the action `key`
 #   timeout_s, grace_s   the step's timeout, and the cleanup time after it
 #   stay_s               how long to wait for the step before responding
 #   limit, err_limit     how many bytes of stdout and stderr to return

@@ -24,7 +24,7 @@ static_pod_path() { # FILE...: the last setting wins
 	done 2>/dev/null | tail -n 1
 }
 
-kubelet_configuration() { # print the file, or only staticPodPath if it has staticPodURLHeader, which may hold a token
+kubelet_configuration() { # print the file; staticPodURLHeader may hold a token, so if set, print only staticPodPath
 	if grep -q staticPodURLHeader "$root$kubelet_config"; then
 		grep staticPodPath "$root$kubelet_config"
 	else

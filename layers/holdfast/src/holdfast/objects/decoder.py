@@ -25,7 +25,10 @@ class Decoder:
         self.unknown: list[str] = []
 
     def decode_object(self, kind: str, data: bytes) -> dict[str, Any]:
-        """Decode a stored object, without apiVersion and kind. In an unknown kind, only metadata has field names."""
+        """Decode a stored object, without apiVersion and kind.
+
+        If the kind is unknown, only `metadata` is decoded by name; all other fields are keyed by their numbers.
+        """
         return self.decode(kind if self._messages.get(kind) else "Object", data)
 
     def decode(

@@ -5,8 +5,8 @@
     /registry/quay.example.com/moorings/harbour/east-1    moorings.quay.example.com  harbour  east-1
     /registry/minions/n1                                  nodes  n1
 
-OpenShift uses /kubernetes.io and /openshift.io. An object's kind is stored in its value, so the key is the only
-information available about an encrypted object.
+OpenShift uses /kubernetes.io and /openshift.io. Even an object's kind is stored in its value, so if the value is
+encrypted, the key is all that is known about the object.
 """
 
 from typing import NamedTuple

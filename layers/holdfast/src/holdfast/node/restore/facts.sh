@@ -4,7 +4,7 @@
 # encryption_config (a path, or empty).
 LINE='
 '
-manifests=${manifests:-/etc/kubernetes/manifests} # an empty value would read the files in /, such as a swap file
+manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
 containers() { # FILE: print the container names in a pod's YAML; fails if one cannot be parsed
 	awk '
 		/^ *containers:[ \r]*(#.*)?$/ { match($0, /^ */); outer = RLENGTH; inside = 1; next }
