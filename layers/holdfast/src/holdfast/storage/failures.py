@@ -67,7 +67,7 @@ def storage_errors(where: str) -> Iterator[None]:
     except ClientError as error:
         raise _response_error(error, where) from error
     except BotoCoreError as error:
-        raise _client_error(error, where) from error
+        raise _request_error(error, where) from error
 
 
 def error_code(error: ClientError) -> str:
@@ -193,7 +193,7 @@ def _role_error(error: ClientError, code: str, status: int) -> HoldfastError:
     return PermanentError("storage_role_refused", f"cannot assume the storage role: {message}", hint=hint)
 
 
-def _client_error(error: BotoCoreError, where: str) -> HoldfastError:
+def _request_error(error: BotoCoreError, where: str) -> HoldfastError:
     """Translate an error for a request that was not sent or got no response."""
     if isinstance(
         error, NoCredentialsError | PartialCredentialsError | TokenRetrievalError | UnauthorizedSSOTokenError

@@ -19,8 +19,8 @@ class S3Grants:
     """Presigns URLs. `client` must come from storage/s3_client.py, which signs with SigV4 for the bucket's region.
 
     A part's URL signs only the Host header. The sender may add `Content-MD5`, which S3 verifies, but S3 rejects any
-    `x-amz-` header. Uploads therefore start without a checksum algorithm, which would require such a header on every
-    part. AWS then stores a CRC64NVME of the whole object, which we do not use.
+    `x-amz-` header. A checksum algorithm would require such a header on every part, so uploads start without one. AWS
+    then stores a CRC64NVME of the whole object, which we do not use.
 
     Without `encryption`, S3 applies the bucket's default encryption, using the permissions of the role that signed the
     URL. With `encryption`, multipart uploads start with those settings, and a single PUT must send the signed headers,

@@ -80,7 +80,7 @@ class _BucketCheck:
             self._facts["listing"] = self._try(
                 lambda: self._client.list_objects_v2(Bucket=self._bucket, Prefix=self._probe_key, MaxKeys=1)
             )
-            # A default retention would lock the probe object for as long as a backup.
+            # Skip the write tests if the bucket has a default retention: it would lock the probe just like a backup.
             if not self._facts.get("default_lock"):
                 self._test_writes()
         return {**self._facts, "denied": tuple(self._denied)}

@@ -42,7 +42,7 @@ class _Provider:
 
     def load(self) -> Any:
         credentials = DeferredRefreshableCredentials(self._refresh, self.METHOD, time_fetcher=self._now)
-        # Unlike its base class, this class takes no refresh timeouts in its constructor.
+        # Unlike its base class, DeferredRefreshableCredentials takes no refresh timeouts in its constructor.
         credentials._advisory_refresh_timeout = self._advisory_s
         credentials._mandatory_refresh_timeout = self._mandatory_s
         return credentials

@@ -11,10 +11,11 @@ _AWS_DOMAINS = (".amazonaws.com", ".amazonaws.com.cn")
 def unfinished_uploads(client: Any, bucket: str, prefix: str) -> list[tuple[str, str]]:
     """Return (key, upload id) for each unfinished upload under the prefix.
 
-    MinIO treats the prefix as a complete key, so on stores other than AWS we fall back to one query per key. The
-    candidate keys are the possible snapshot names and the keys from a listing without a prefix. On MinIO, that listing
-    has the uploads that the responding server has seen since it started, across all buckets. MinIO itself removes an
-    unfinished upload after a day.
+    MinIO treats the prefix as a complete key, so on stores other than AWS we fall back to one query per key. We try
+    the possible snapshot names, and the keys that an unfiltered listing returns.
+
+    MinIO's unfiltered listing spans all buckets, but includes only the uploads that the responding server has seen
+    since it started. MinIO itself removes an unfinished upload after a day.
     """
     uploads = _list_uploads(client, bucket, prefix)
     if (uploads and prefix) or (urlsplit(client.meta.endpoint_url).hostname or "").endswith(_AWS_DOMAINS):

@@ -82,8 +82,8 @@ class EtcdClient:
         return sorted({rpc.AlarmType.Name(each.alarm) for each in self._call(ALARM, rpc.AlarmRequest()).alarms})
 
     def hash_kv(self, revision: int) -> HashKV | None:
-        # Try revision 0, which means the current revision, first. If the current revision is also the compact revision,
-        # older releases reject a request that names it explicitly.
+        # First ask for the current revision by passing 0. Older etcd releases reject an explicit revision that equals
+        # the compact revision, even if it is the current one.
         response = self._call(HASH_KV, rpc.HashKVRequest())
         if response.header.revision != revision:
             try:
