@@ -27,7 +27,8 @@ from holdfast.objects.wire import damaged, fields
 _PROTOBUF = b"k8s\0"
 _ENCRYPTED = b"k8s:enc:"
 PLAINTEXT_PREFIXES = (_PROTOBUF, b'{"', SELF_DESCRIBED)
-# A colon ends the key's name, except within a timestamp: rotated keys often have a timestamp in their name.
+# The encryption key's name ends at the next colon, unless that colon is part of a timestamp. Rotated keys often have a
+# timestamp in their name.
 _ENCRYPTION = re.compile(rb"k8s:enc:([a-z0-9]{1,32}):v[0-9]{1,2}:([ -9;-~]{1,253}(?::\d\d:\d\d(?:Z|[+-]\d\d:\d\d))?):")
 # The metadata fields that a listing shows: name, namespace, uid, creation and deletion timestamps, labels.
 _LISTING_FIELDS = frozenset((1, 3, 5, 8, 9, 11))

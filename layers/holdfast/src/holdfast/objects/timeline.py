@@ -30,7 +30,10 @@ class TimelineMerger:
         self._resumed = {kept[index] for backup in added if (index := bisect_left(kept, backup)) < len(kept)}
 
     def merge(self, points: Sequence[Point], versions: Mapping[bytes, bytes]) -> list[Point]:
-        """Return a key's new points, given its versions in the added backups, or [] if no backup has the key."""
+        """Return a key's updated timeline, or [] if no backup has the key.
+
+        `points` is the existing timeline, and `versions` maps added backups to the key's version in each.
+        """
         kept = self._kept
         states = {
             kept[index]: version for backup, version in points if (index := bisect_left(kept, backup)) < len(kept)

@@ -139,7 +139,7 @@ def _overview(report: FleetReport) -> Iterator[Markup]:
     field = element("input", type="search", id="filter", autocomplete="off", spellcheck="false")
     count = element("output", for_="filter")
     yield element("p", element("label", "Show only ", field), " ", count, id="filtering", hidden=True)
-    # Narrow screens show each row as a block (fleet.css). The roles keep it a table for screen readers.
+    # Narrow screens show each row as a block (fleet.css). ARIA roles preserve the table for screen readers.
     headings = [element("th", name, role="columnheader", scope="col") for name in _COLUMNS.values()]
     yield element(
         "table",

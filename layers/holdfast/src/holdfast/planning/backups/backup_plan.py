@@ -60,7 +60,7 @@ def plan_backup(
 
 
 def apply_force(findings: tuple[Finding, ...], codes: frozenset[str]) -> tuple[Finding, ...]:
-    """Apply --force: downgrade the findings in `codes` to warnings. They report that the cluster is changing."""
+    """Apply --force: downgrade the findings about a changing cluster, listed in `codes`, to warnings."""
     return tuple(
         finding.model_copy(update={"level": "warn"}) if finding.code in codes else finding for finding in findings
     )

@@ -221,7 +221,8 @@ def _members_without_endpoint(facts: EtcdFacts) -> Iterator[Finding]:
         for member in facts.members
         if member.name and member.member_id not in responding and not failed & set(member.client_urls)
     ]
-    # An endpoint may use an address that is not in the member list, such as a load balancer's.
+    # A failed endpoint may belong to one of these members even though its address is not in the member list, for
+    # example if it is a load balancer.
     listed_urls = {url for member in facts.members for url in member.client_urls}
     if len(without_endpoint) > len(failed - listed_urls):
         yield info(

@@ -19,7 +19,7 @@ _DRILL_ID: TypeAdapter[str] = TypeAdapter(DrillId)
 _COUNTDOWN_FROM = 9_999_999_999
 _ABSENT = "none"
 _UNDECRYPTED = "-undecrypted"
-# The time that one key prefix covers: the last six digits of the countdown, or 11.6 days.
+# A key prefix omits the countdown's last six digits, so it covers this many seconds (11.6 days).
 _PREFIX_SECONDS = 1_000_000
 
 

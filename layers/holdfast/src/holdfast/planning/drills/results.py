@@ -25,7 +25,8 @@ class DrillResults:
     """The drills that determine a cluster's state."""
 
     latest: DrillEntry | None = None
-    restored: DrillEntry | None = None  # the drill of the newest backup whose last conclusive drill passed
+    # The drill of the newest backup that passed. Only each backup's last conclusive drill counts.
+    restored: DrillEntry | None = None
     newest_failure: DrillEntry | None = None  # set if the newest tested backup failed its drill
     older_failure: DrillEntry | None = None  # a failed drill of an older backup; set until any later drill passes
 

@@ -31,7 +31,10 @@ def overwrite_patch(manifest: Object, live: Object) -> Object:
 
 
 def version_of(live: Object) -> str:
-    """Return a value that changes when the object changes. Status changes are ignored if it has a generation."""
+    """Return a value that changes when the object changes.
+
+    For an object that has `metadata.generation`, changes to its status do not affect the value.
+    """
     metadata = live["metadata"]
     if not metadata.get("generation"):
         return f"{metadata.get('uid')}/{metadata['resourceVersion']}"

@@ -43,7 +43,10 @@ _VOLUMES = ("persistentvolumeclaims", "persistentvolumes")
 
 
 def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], encrypted_count: int) -> Iterator[Finding]:
-    """Warn about objects that the selection may have missed. `encrypted_count` counts objects with encrypted labels."""
+    """Warn about objects that the selection may have missed.
+
+    `encrypted_count` is the number of objects that the label selector could not check because they are encrypted.
+    """
     for candidate in candidates:
         if candidate.group_kind == "Namespace" and candidate.metadata.get("deletionTimestamp"):
             text = sanitize(
