@@ -74,7 +74,7 @@ def _verified(content: bytes) -> SignedDocument | None:
         public_key, signature = base64.b64decode(match[2]), base64.b64decode(match[3])
     except binascii.Error:
         return None
-    # The last character of base64 has unused bits, so several texts decode to the same signature.
+    # Accept only canonical base64: its last character has unused bits, so several texts decode to the same signature.
     if base64.b64encode(signature) != match[3]:
         return None
     digest = hashlib.sha256(memoryview(content)[: match.start(3)]).digest()

@@ -26,7 +26,7 @@ _ERRORS = AwsErrors(
     unavailable="state_unavailable",
     denied="state_access_denied",
     refused="state_refused",
-    denied_hint="grant the role this DynamoDB action on the table; listing runs also needs it on the table's indexes",
+    denied_hint="grant the role this DynamoDB action on the table and, for listing runs, on the table's indexes",
 )
 
 

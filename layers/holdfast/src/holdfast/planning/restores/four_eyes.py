@@ -31,7 +31,7 @@ def refuse_own_request(requested_by: str, approved_by: str, access: AccessSpec |
     if _is_same_person(access, requester, approver):
         raise RefusedError(
             "approval_own_request",
-            f"{approved_by} requested this run ({requested_by}), so a second person must approve it",
+            f"{approved_by} requested this run (as {requested_by}), so a second person must approve it",
             hint="Ask another person to review and approve the plan.",
         )
     if requester.kind == approver.kind:

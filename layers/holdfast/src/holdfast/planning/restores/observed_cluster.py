@@ -62,7 +62,7 @@ class ObservedCluster:
         return next((survey for survey in self.surveys if survey.node == node), None)
 
     def voters(self) -> Tally:
-        """Count etcd's voters. If there is no member list, every node that is set up to run etcd counts as one."""
+        """Count etcd's voters. Without a member list, each node that is set up to run etcd counts as a voter."""
         if self.etcd is None:
             return Tally(voters=0, healthy=0)
         return tally(self.etcd, member_nodes=sum(survey.etcd is not None for survey in self.surveys))

@@ -10,7 +10,10 @@ WRITTEN_SINCE = "written_since_backup"
 
 
 def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Iterator[Finding]:
-    """Count the writes since the backup, if a member responds. They cannot be counted across a revision bump."""
+    """Count the writes since the backup, if a member responds. They cannot be counted across a revision bump.
+
+    The finding's text is shown after the label "lost" in the plan's summary.
+    """
     statuses = observed.etcd.statuses if observed.etcd else ()
     if backup is None or not statuses:
         return

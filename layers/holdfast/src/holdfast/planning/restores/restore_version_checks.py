@@ -71,7 +71,7 @@ def _bundle_images(observed: ObservedCluster, backup: ChosenBackup, request: Cha
 def check_images(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     """Warn that the nodes may lack the backup's etcd image.
 
-    Only a node's current image has been checked, and a restore does not pull images.
+    Holdfast has checked only the image that each node uses now, and a restore does not pull missing images.
     """
     if from_bundle := _bundle_images(observed, backup, request):
         yield warn(

@@ -89,7 +89,7 @@ def after_no_return(plan: RestorePlan) -> Iterator[str]:
 
 
 def restoring_again(plan: RestorePlan) -> Iterator[str]:
-    """Yield the section on reusing a runbook, because the one stored with a backup may be followed more than once."""
+    """Yield the section on reusing a runbook. The runbook stored with a backup may be used for several restores."""
     if plan.job != "restore":
         return
     yield "## Restoring again"

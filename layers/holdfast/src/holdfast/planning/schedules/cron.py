@@ -104,7 +104,8 @@ def _days(text: str, day: str, weekday: str) -> tuple[str, str]:
 def _both_days_restricted_error(text: str, conjunction: str) -> InvalidInputError:
     return not_convertible(
         text,
-        f"restricts the day of the month {conjunction} the day of the week; EventBridge can restrict only one of them",
+        f"fires on days that match the day of the month {conjunction} the day of the week, but EventBridge can "
+        "restrict only one of these fields",
         "keep one of the two fields and write * in the other; a cluster has one schedule, so trigger any other "
         "backups externally",
     )

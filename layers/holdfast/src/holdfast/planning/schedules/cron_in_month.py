@@ -1,8 +1,8 @@
 """Days relative to the month: `L` (last day), `LW`, `15W`, `SUNL` (last Sunday), `SUN#2`.
 
-crontab(5) has none of these forms. Five-field schedulers that support them number Sunday as 0 or 7. EventBridge
-numbers Sunday as 1 and Saturday as 7. A weekday's name or 0 is therefore unambiguous, but "7L" may be the last Sunday
-or the last Saturday. Source: EventBridge user guide, "Cron expressions reference".
+crontab(5) has none of these forms, but some five-field schedulers support them. In those, Sunday is 0 or 7. In
+EventBridge, Sunday is 1 and Saturday is 7. Only weekday names and the number 0 are therefore unambiguous: "7L" may be
+the last Sunday or the last Saturday. Source: EventBridge user guide, "Cron expressions reference".
 """
 
 import re

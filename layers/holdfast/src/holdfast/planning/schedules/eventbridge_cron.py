@@ -42,7 +42,7 @@ def normalize_six_fields(text: str) -> str:
 def _days(day: str) -> frozenset[int]:
     """Return the days of the month on which the schedule can fire.
 
-    `L` and `LW` occur in every month, so they are represented by day 1, which does too.
+    `L` and `LW` are returned as day 1, because the caller only needs to know that they occur in every month.
     """
     if is_relative_day(day):
         return EVENTBRIDGE_FIELDS.day.values(day.removesuffix("W")) if day[0] != "L" else frozenset({1})

@@ -17,8 +17,8 @@ _LOOKBACK_DAYS = 7
 class Load(Model):
     """The busiest minute.
 
-    In `starts`, a cluster with a start window (`flexible_minutes`) of 30 minutes counts as 1/30. `at_once` counts only
-    clusters without a window.
+    `starts` is the expected number of backups that start in that minute. A cluster with a 30-minute start window
+    (`flexible_minutes`) counts as 1/30 of a backup. `at_once` counts only clusters without a window.
     """
 
     moment: Utc

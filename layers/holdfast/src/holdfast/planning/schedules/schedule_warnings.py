@@ -37,7 +37,7 @@ def _saturday_warnings(spec: ClusterSpec) -> tuple[str, ...]:
     fields = (spec.schedule.cron or "").strip().removeprefix("cron(").split() if spec.schedule else []
     if len(fields) != 6 or "7" not in fields[4].partition("#")[0]:
         return ()
-    return (f"in six-field cron, 7 is Saturday and 1 is Sunday: the schedule's {fields[4]} includes Saturdays",)
+    return (f"in six-field cron, 7 is Saturday and 1 is Sunday, so the weekday field {fields[4]!r} includes Saturdays",)
 
 
 def _frequency_warnings(spec: ClusterSpec, request: ScheduleRequest) -> tuple[str, ...]:

@@ -96,7 +96,7 @@ def parse_command(text: str) -> ChatCommand:
     min_count, max_count = COMMANDS[name]
     if not min_count <= len(rest) <= max_count:
         raise _arity_error(name, rest)
-    # A run that was started in the console can have any name.
+    # A run that was started in the console can have any name, so leave the case of such a name unchanged.
     ids = [each if name == "run" and not _RUN.fullmatch(each) else _canonical_id(each) for each in rest]
     allowed = tuple(dict.fromkeys(each.lower().replace("-", "_") for each in options.get("allow", ())))
     modes = ["new-hosts"] if "new-hosts" in options else [each.lower() for each in options.get("mode", ())]
