@@ -145,6 +145,12 @@ def test_clusters_own_store_is_checked_and_the_secrets_store_only_if_needed() ->
     assert polled == [[(None, "snapshots")], [("away", "snapshots")], [(None, "snapshots"), (None, "secrets")]]
 
 
+def test_secrets_store_is_checked_for_the_k3s_token_even_without_node_access() -> None:
+    services = services_with(cluster_spec(driver="k3s"))
+    holdfast("cluster", "check", "prod-1", services=services)
+    assert [side for _, _, side in services.store_probe.calls] == ["snapshots", "secrets"]
+
+
 def test_locks_are_refused_if_the_bucket_does_not_support_them() -> None:
     for lock, code in (({"mode": "governance", "days": 7}, 3), (None, 0)):
         services = services_with(cluster_spec(lock=lock))

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from holdfast.distributions import distribution_of
 from holdfast.engine.backups.own_snapshots import list_bucket_snapshots
 from holdfast.engine.catalogue.signing import signing_findings
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport, observe_cluster
@@ -62,9 +63,10 @@ def _snapshot_findings(services: Services, spec: ClusterSpec, endpoint: str) -> 
 
 
 def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tuple[Finding, ...]:
-    """Check the snapshots bucket, and the secrets bucket if nodes upload to it."""
+    """Check the snapshots bucket, and the secrets bucket if backups have a secrets bundle."""
     storage = spec.storage or services.default_storage
-    sides: tuple[Side, ...] = ("snapshots",) if isinstance(spec.transport, EtcdTransport) else ("snapshots", "secrets")
+    has_bundle = not isinstance(spec.transport, EtcdTransport) or distribution_of(spec.driver).bundle_needed
+    sides: tuple[Side, ...] = ("snapshots", "secrets") if has_bundle else ("snapshots",)
     probes = (services.store_probe.look(spec.id, storage, side, check_id) for side in sides)
     needs_lock = spec.lock is not None
     return tuple(finding for facts in probes for finding in store_findings(storage, facts, require_lock=needs_lock))
