@@ -157,5 +157,5 @@ def test_latest_restore_skips_backups_and_is_printed_before_it_is_aborted() -> N
     status = holdfast("restore", "status", "latest", "-o", "json", services=services)
     assert status.value["status"]["record"]["run_id"] == changes.RUN
     stopped = holdfast("restore", "abort", "latest", services=services)
-    assert f"latest is the run {changes.RUN}" in stopped.stderr
+    assert mentions(stopped.stderr, "latest", changes.RUN)
     assert f"run {changes.RUN} was aborted" in stopped.stdout

@@ -143,7 +143,7 @@ def test_repeatedly_failing_restore_is_reported_and_can_be_replaced(
     provisioner.error = "etcd snapshots are not consistent"
     error = rancher("restore", "prod-1", "--cluster-id", "prod-1", "-o", "json").error
     assert error["code"] == "rancher_phase_stuck"
-    assert "retrying after: etcd snapshots are not consistent" in error["message"]
+    assert "retrying after this error: etcd snapshots are not consistent" in error["message"]
     assert "Docker" in error["hint"]
     assert rancher("restore", "prod-1", OLD, "--cluster-id", "prod-1", "-o", "json").error["code"] == "rancher_at_work"
     assert rancher("save", "prod-1", "-o", "json").error["code"] == "rancher_at_work"

@@ -120,8 +120,8 @@ ENCRYPTED_KEY = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nbm8=\n-----END ENCRYPTED
         (json.dumps(PEMS | {"key": ENCRYPTED_KEY}), "openssl pkey"),
         (json.dumps(PEMS | {"key": an_ssh_key()}), "ssh-keygen -p"),
         (json.dumps(PEMS | {"key": "/etc/etcd/client.key"}), '"key" is a file path'),
-        (json.dumps(PEMS | {"key": issue_ca().issue_client().key}), "key does not belong"),
-        (json.dumps(PEMS | {"ca": PEMS["cert"], "cert": PEMS["ca"]}), "matches the certificate in ca"),
+        (json.dumps(PEMS | {"key": issue_ca().issue_client().key}), '"key" does not belong'),
+        (json.dumps(PEMS | {"ca": PEMS["cert"], "cert": PEMS["ca"]}), 'the one in "ca"'),
         (json.dumps({"ca": PEMS["ca"], "cert": PEMS["cert"]}), '"key": Field required'),
     ],
 )

@@ -24,3 +24,11 @@ def test_the_error_names_the_running_run_and_the_command_to_follow_it(*, on_reco
     assert refused.value.message == f"{holder} is in progress: {FIRST}"
     assert refused.value.hint == f"To follow it: holdfast run watch {FIRST}"
     assert refused.value.owner == FIRST
+
+
+def test_the_error_names_the_job_in_words() -> None:
+    services = services_with()
+    services.runs.open(run_record().model_copy(update={"job": "restore-objects"}))
+    take_lease(services, "prod-1", FIRST, timedelta(hours=2))
+    with pytest.raises(LeaseHeldError, match="an object restore of prod-1"):
+        take_lease(services, "prod-1", "another", timedelta(hours=2))

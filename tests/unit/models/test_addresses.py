@@ -70,8 +70,8 @@ def test_host_is_normalized(text: str, normalized: str) -> None:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("10.0.0.1:2222", "write port: 2222"),
-        ("[fd00::1]:2222", "write port: 2222"),
+        ("10.0.0.1:2222", "`port: 2222`"),
+        ("[fd00::1]:2222", "`port: 2222`"),
         ("ssh://10.0.0.1", "without ssh://"),
         ("core@10.0.0.1", "the user field"),
         ("$HOST", "placeholder"),

@@ -47,7 +47,7 @@ def resolve_run(
 
     resolved = resolve_run_id(session.services, typed, cluster, restores=skip_backups, mutating=mutating)
     if mutating and resolved[1] != typed:
-        echo(console(stderr=True), f"{typed} is the run {resolved[1]}")
+        echo(console(stderr=True), f'"{typed}" resolves to run {resolved[1]}')
     return resolved
 
 

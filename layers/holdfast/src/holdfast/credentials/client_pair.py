@@ -46,8 +46,8 @@ def leaf_first(name: str, fields: Mapping[str, object], secret_format: SecretFor
     leaf = next((each for each in certificates if each.public_key() == public_key), None)
     if leaf is None:
         ca = fields.get("ca")
-        detail = "; it matches the certificate in ca" if isinstance(ca, str) and _matches_ca(public_key, ca) else ""
-        raise secret_malformed(name, f"key does not belong to the certificate in cert{detail}", secret_format)
+        detail = '; it matches the one in "ca"' if isinstance(ca, str) and _matches_ca(public_key, ca) else ""
+        raise secret_malformed(name, f'"key" does not belong to the certificate in "cert"{detail}', secret_format)
     chain = [leaf]
     # The chain grows during the loop. Take every match: an issuer that was renewed with a new key has two certificates.
     for link in chain:

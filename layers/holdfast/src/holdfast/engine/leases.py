@@ -11,6 +11,7 @@ from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.cluster import ClusterSpec
+from holdfast.planning.text.step_labels import JOB_NAMES
 from holdfast.state.failures import LeaseHeldError
 
 # The prefix of the lease owner's name while a spec is being written (engine/registry/unfinished.py).
@@ -35,10 +36,11 @@ def _busy_error(services: Services, cluster_id: str, error: LeaseHeldError) -> L
     The message omits the lease's expiry time, which says nothing about when the run will end.
     """
     record = none_if_run_unknown(lambda: services.runs.get(cluster_id, error.owner))
-    job = record.job if record else "run"
+    job = JOB_NAMES[record.job] if record else "run"
+    article = "another" if record is None else "an" if job[0] in "aeiou" else "a"
     return LeaseHeldError(
         error.code,
-        f"{'another' if job == 'run' else 'a'} {job} of {cluster_id} is in progress: {error.owner}",
+        f"{article} {job} of {cluster_id} is in progress: {error.owner}",
         hint=f"To follow it: holdfast run watch {error.owner}",
         owner=error.owner,
         expires_at=error.expires_at,

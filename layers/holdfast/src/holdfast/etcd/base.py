@@ -33,8 +33,8 @@ class EtcdCluster(Protocol):
         """Query all endpoints concurrently for status, members and alarms. Works without quorum.
 
         Failed endpoints are listed in `failures`. If all endpoints fail with the same error code, raises that code. If
-        their codes differ, raises `etcd_no_endpoint_answers` with each reason. The only other error is RefusedError
-        `etcd_clusters_differ`, if the endpoints belong to different clusters.
+        their codes differ, raises `etcd_no_endpoint_answers` with each reason. Also raises
+        `etcd_client_certificate_expired`, and RefusedError `etcd_clusters_differ` for endpoints of different clusters.
         """
 
     def snapshot(self, endpoint: str) -> AbstractContextManager[Iterator[bytes]]:

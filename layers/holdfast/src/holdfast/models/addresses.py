@@ -103,7 +103,7 @@ def ssh_host(text: str, info: ValidationInfo) -> str:
     with_port = re.fullmatch(r"([^:]+):([0-9]+)", host)
     if match := bracketed or with_port:
         if match[2]:
-            raise ValueError(f"must not include a port: write port: {match[2]} as a separate field")
+            raise ValueError(f"must not include a port: write `port: {match[2]}` as a separate field")
         host = match[1]
     return validate_host(host)
 

@@ -182,10 +182,10 @@ class KubernetesTransport(Model):
     @model_validator(mode="after")
     def _check_via(self) -> Self:
         if (self.via == "port-forward") != (self.etcd_credentials is not None):
-            raise ValueError("etcd_credentials is required with via: port-forward, and not allowed otherwise")
+            raise ValueError("etcd_credentials is required with `via: port-forward`, and not allowed otherwise")
         if self.etcd_namespace is not None and self.via != "port-forward":
             raise ValueError(
-                "etcd_namespace requires via: port-forward, the only method that reaches hosted control planes"
+                "etcd_namespace requires `via: port-forward`, the only method that reaches hosted control planes"
             )
         return self
 

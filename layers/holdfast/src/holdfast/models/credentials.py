@@ -54,7 +54,7 @@ def _check_pair(cert: SecretStr, pem: SecretStr) -> None:
     except ValueError as error:
         raise ValueError("key is not a valid private key") from error
     if key.public_key() != leaf.public_key():
-        raise ValueError("key does not belong to the certificate in cert")
+        raise ValueError('"key" does not belong to the certificate in "cert"')
 
 
 def _check_token(token: SecretStr) -> SecretStr:

@@ -3,6 +3,7 @@
 from holdfast.models.run import Figures, Job, Outcome
 from holdfast.models.text import sanitize
 from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.text.step_labels import JOB_NAMES
 
 # SNS limits a subject to 100 characters of printable ASCII (API reference of Publish, parameter Subject).
 _MAX_SUBJECT_LENGTH = 100
@@ -47,14 +48,6 @@ def detail_type(outcome: Outcome) -> str:
     return f"Holdfast {_job(outcome).title()} {outcome.status.capitalize()}"
 
 
-JOB_NAMES: dict[Job, str] = {
-    "backup": "backup",
-    "restore": "restore",
-    "replace-member": "member replacement",
-    "restore-quorum": "quorum restore",
-    "restore-objects": "object restore",
-    "approve-csrs": "certificate approval",
-}
 _SUCCEEDED: dict[Job, str] = {
     "backup": "it was stored, read back and verified",
     "restore": "etcd, the API and the nodes were checked",

@@ -42,7 +42,7 @@ from holdfast.planning.text.status_text import (
     status_cells,
     tested_summary,
 )
-from holdfast.planning.text.step_labels import STATE_LABELS
+from holdfast.planning.text.step_labels import JOB_NAMES, STATE_LABELS
 
 # At most this many clusters are expanded initially. Beyond that, the overview table is more useful.
 _MAX_EXPANDED = 10
@@ -260,7 +260,7 @@ def _starts_expanded(status: ClusterStatus) -> bool:
 def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
     status = cluster.status
     findings = [_finding(finding) for finding in status.findings]
-    running = [(f"the {run.job} {run.run_id} {run.text}", run.hint) for run in status.runs]
+    running = [(f"the {JOB_NAMES[run.job]} {run.run_id} {run.text}", run.hint) for run in status.runs]
     findings += [_note(text, hint) for text, hint in running]
     blocker = obstacle(cluster)
     shown_texts = {*(finding.text for finding in status.findings), *(text for text, _ in running)}

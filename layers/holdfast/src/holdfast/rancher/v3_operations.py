@@ -75,7 +75,7 @@ def restore_progress(cluster: Object, operation: Operation) -> Progress:
     """Return a restore's progress. It has not started if the flag is unset and the node version is unchanged."""
     updated = _condition(cluster, "Updated")
     if requested_restore(cluster) is not None:
-        prefix = "Rancher is retrying after: " if text_at(updated, "status") == "False" else ""
+        prefix = "Rancher is retrying after this error: " if text_at(updated, "status") == "False" else ""
         return Progress(phase=RESTORING, state="running", words=(prefix + _message_of(updated))[:300])
     if node_version(cluster) > operation.number:
         return Progress(phase="Finished", state="succeeded")

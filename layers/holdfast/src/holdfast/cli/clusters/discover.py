@@ -172,7 +172,7 @@ def _row(cluster: "DiscoveredCluster") -> tuple[str, ...]:
 
     spec = cluster.spec
     kind = " ".join(each for each in (cluster.distribution, cluster.version, cluster.origin) if each)
-    adopted = "its own, " if spec and spec.schedule and spec.schedule.adopt else ""
+    adopted = "adopts snapshots, " if spec and spec.schedule and spec.schedule.adopt else ""
     backups = f"{adopted}{schedule_summary(spec)}; keeps {summarize_retention(spec.retention)}" if spec else "-"
     mismatch = "its secret contains a different token or Rancher address" if cluster.key == "other" else ""
     remark = "; ".join(each for each in (cluster.why, mismatch) if each)

@@ -22,7 +22,7 @@ _FORMATS = {
     "id": _ID_RULE,
     "name": "lower-case letters, digits, dots and hyphens",
     "namespace": "lower-case letters, digits and hyphens",
-    "host_keys": "SHA256: and 43 characters, as ssh-keygen -lf prints it",
+    "host_keys": '"SHA256:" followed by 43 characters, as ssh-keygen -lf prints it',
     "instance": _HINTS["instance"],
     "bucket": "3 to 63 lower-case letters, digits, dots and hyphens",
     "secrets_bucket": "3 to 63 lower-case letters, digits, dots and hyphens",

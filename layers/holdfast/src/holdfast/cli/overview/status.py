@@ -10,6 +10,7 @@ from holdfast.cli.errors import FAILED
 from holdfast.cli.ids import GroupOption, selected_clusters
 from holdfast.cli.output.render import print_result, table
 from holdfast.cli.overview.freshness import NO_CLUSTERS_MESSAGE, STYLES, finding_lines, last_restored_id
+from holdfast.planning.text.step_labels import JOB_NAMES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -54,7 +55,7 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
         for run in each.runs:
             if run.job != "backup":
                 yield ""
-                yield f"{each.cluster_id}: the {run.job} {run.run_id} {run.text}"
+                yield f"{each.cluster_id}: the {JOB_NAMES[run.job]} {run.run_id} {run.text}"
                 yield f"hint: {run.hint}"
 
 

@@ -18,10 +18,11 @@ from holdfast.engine.services import Services
 from holdfast.models.approval import ApprovalRequest
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Outcome, RunRecord
-from holdfast.notify.message import JOB_NAMES, body
+from holdfast.notify.message import body
 from holdfast.planning.access import parse_caller, person_of
 from holdfast.planning.restores.lost_nodes import describe_unreachable
 from holdfast.planning.text.figures import human_bytes, human_seconds, minute
+from holdfast.planning.text.step_labels import JOB_NAMES
 
 DENY, STEPS = "deny", "steps"
 _SYMBOLS: dict[State, str] = {

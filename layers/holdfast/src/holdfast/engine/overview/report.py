@@ -30,6 +30,7 @@ from holdfast.planning.lifecycle.backup_days import DAYS, backup_days
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.lost_nodes import describe_unreachable
 from holdfast.planning.schedules.schedule import schedule_request
+from holdfast.planning.text.step_labels import JOB_NAMES
 
 # A page with this many clusters is about 15 MB, which browsers still open within seconds.
 MAX_CLUSTERS = 2000
@@ -78,7 +79,10 @@ def _refusal(services: Services, spec: ClusterSpec, status: ClusterStatus) -> Er
     for run in status.runs:
         if run.job != "backup" and run.phase not in _PHASES_BEFORE_CHANGES:
             return ErrorInfo(
-                code="run_at_work", family="refused", message=f"the {run.job} {run.run_id} {run.text}", hint=run.hint
+                code="run_at_work",
+                family="refused",
+                message=f"the {JOB_NAMES[run.job]} {run.run_id} {run.text}",
+                hint=run.hint,
             )
     return restore_refusal(services, spec, status.backup_id) if status.backup_id else None
 

@@ -21,6 +21,7 @@ from holdfast.planning.schedules.firings import Cron, parse_expression
 from holdfast.planning.schedules.freshness import unknown_freshness
 from holdfast.planning.schedules.schedule import schedule_request
 from holdfast.planning.text.last_runs import CHANGE_FAILED, last_failures
+from holdfast.planning.text.step_labels import JOB_NAMES
 
 # Four days of runs, at one backup per hour.
 _RECENT_RUNS = 100
@@ -85,7 +86,7 @@ def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], t
         return backups, failures
     if change.is_running:
         return (_active_run(change.record, change.status_text, change.hint), *backups), failures
-    text = f"the {change.record.job} {change.record.run_id} {change.status_text}"
+    text = f"the {JOB_NAMES[change.record.job]} {change.record.run_id} {change.status_text}"
     backup_failures = (each for each in failures if each.code != CHANGE_FAILED)  # reported below
     return backups, (refuse(CHANGE_UNFINISHED, text, change.hint), *backup_failures)
 

@@ -130,7 +130,9 @@ class BoltFile:
 
     def _claim(self, page_id: int, overflow: int) -> None:
         end = page_id + overflow + 1
-        if page_id < 2 or end > self.meta.high_water:
+        if not 2 <= page_id < self.meta.high_water:
+            raise invalid_page(page_id, f"out of range: the database has {self.meta.high_water} pages")
+        if end > self.meta.high_water:
             raise invalid_page(page_id, f"{overflow} overflow pages extend past the end of the database")
         if any(self._visited[page_id:end]):
             raise invalid_page(page_id, "the page is used twice")

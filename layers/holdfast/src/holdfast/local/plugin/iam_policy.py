@@ -1,9 +1,10 @@
-"""Decide whether policies allow a call, with a subset of IAM's evaluation logic that fails closed. Does no I/O.
+"""Decide whether policies allow a call, with a subset of IAM's evaluation logic. Does no I/O.
 
 Source: https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_evaluation-logic.html and, for conditions,
 https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html
 Not supported: boundaries, SCPs, session policies, policy variables, NotPrincipal. A condition cannot be evaluated
 if its operator is unsupported or iam_gate.py never sets its key. It then counts as false in an Allow, true in a Deny.
+The exceptions are operators that hold for a missing key, as on AWS: negations, `IfExists`, `ForAllValues` and `Null`.
 """
 
 import re

@@ -114,7 +114,7 @@ def _label(facts: EtcdFacts, status: MemberStatus) -> str:
 def _describe_choice(facts: EtcdFacts, chosen: MemberStatus, *, single_endpoint: bool) -> str:
     if single_endpoint:
         return "the only member" if len(facts.members) <= 1 else "the only member that was queried"
-    role = "the leader (no follower is up to date)" if chosen.is_leader else "a follower"
+    role = "the leader (no follower is usable and up to date)" if chosen.is_leader else "a follower"
     lag = _lag(facts, chosen)
     return f"{role}, {_entries(lag)} behind the most advanced" if lag else f"{role}, up to date"
 

@@ -108,5 +108,5 @@ def _outputs(stack: StackState, release: str) -> Iterator[Finding]:
         yield warn(
             "release_differs",
             f"the stack is release {deployed or '(unknown)'}, but this CLI is {release}",
-            f"Deploy {release}" + (f", or install {deployed} here." if deployed else "."),
+            f"Deploy {release}" + (f", or install CLI {deployed}." if deployed else "."),
         )

@@ -42,7 +42,7 @@ def relative_weekday(weekday: str, *, crontab: bool = False) -> str | None:
     suffix = f"#{int(match['number'])}" if match["number"] else "L"
     if match["number"] and not 1 <= int(match["number"]) <= len(_ORDINALS):
         raise EVENTBRIDGE_FIELDS.weekday.error(
-            weekday, "has a count outside 1-5: a month has at most five of a weekday"
+            weekday, "has a count outside 1-5: a weekday occurs at most five times in a month"
         )
     if not crontab:
         if day == "0":

@@ -6,6 +6,7 @@ from holdfast.models.plan import Finding, refuse
 from holdfast.models.run import Outcome, RunRecord
 from holdfast.models.text import sanitize
 from holdfast.planning.text.figures import moment
+from holdfast.planning.text.step_labels import JOB_NAMES
 
 BACKUP_FAILED, CHANGE_FAILED = "backup_failed", "change_failed"
 _MAX_MESSAGE_LENGTH = 200
@@ -45,4 +46,4 @@ def _finding(code: str, outcome: Outcome) -> Finding:
     error = outcome.error
     detail = f": {sanitize(error.message, _MAX_MESSAGE_LENGTH)} [{error.display_code}]" if error else ""
     hint = (error.hint if error else "") or f"holdfast run show {outcome.run_id}"
-    return refuse(code, f"the last {outcome.job} failed at {moment(outcome.finished_at)}{detail}", hint)
+    return refuse(code, f"the last {JOB_NAMES[outcome.job]} failed at {moment(outcome.finished_at)}{detail}", hint)

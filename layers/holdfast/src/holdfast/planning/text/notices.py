@@ -114,7 +114,8 @@ def _alarm(text: str) -> Alarm | None:
 
 
 def _alarm_text(alarm: Alarm) -> str:
-    return "\n".join(line for line in (alarm.description, alarm.reason, f"Since {alarm.since}") if line)
+    since = f"Since {alarm.since}" if alarm.since else ""
+    return "\n".join(line for line in (alarm.description, alarm.reason, since) if line)
 
 
 def _escaped(text: str) -> str:

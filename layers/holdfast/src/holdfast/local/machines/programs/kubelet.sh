@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # runtime.sh sets pid, id and attempt; heartbeat.sh uses the api variables
 # A stand-in for the kubelet: runs each static pod's container while its manifest exists, and restarts it (three times
-# immediately, then once a second). etcd's root directory has only its mounts and binaries; the API server is our
+# immediately, then every 2 s). etcd's root directory has only its mounts and binaries; the API server is our
 # stand-in, and every other container only sleeps.
 # With --register-node, the kubelet writes its Node and Lease. It renews the Lease every two seconds after a start or a
 # failure, and later every ten seconds, like a real kubelet.
