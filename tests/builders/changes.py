@@ -7,7 +7,7 @@ from builders.runs import NOON, run_record
 from builders.services import MemoryServices
 from holdfast.engine.restore.approval import request_approval
 from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import APPROVAL, PLAN, put_bound, run_of
+from holdfast.engine.restore.run_state import APPROVAL, PLAN, put_with_hash, run_of
 from holdfast.models.approval import Approval
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRun, NodeCommand, RestorePlan, RestoreStep, StepRecord
@@ -72,7 +72,7 @@ def begin(services: MemoryServices, *, plan: RestorePlan | None = None, **change
     run = ChangeRun.model_validate(
         {"run_id": RUN, "execution": RUN, "cluster_id": "prod-1", "job": stored_plan.job, "started_at": NOON}
     )
-    put_bound(services, run, PLAN, stored_plan.model_dump_json().encode())
+    put_with_hash(services, run, PLAN, stored_plan.model_dump_json().encode())
     services.restore_executions.start(RUN, "{}")
     return stored_plan
 
@@ -84,7 +84,7 @@ def wait_for_approval(services: MemoryServices) -> None:
 
 def record_approval(services: MemoryServices, by: str = "arn:aws:iam::123456789012:user/ops") -> None:
     approval = Approval(cluster="prod-1", digest=restore_plan().digest, approved_by=by, approved_at=NOON)
-    put_bound(services, run_of(services.runs.get("prod-1", RUN)), APPROVAL, approval.model_dump_json().encode())
+    put_with_hash(services, run_of(services.runs.get("prod-1", RUN)), APPROVAL, approval.model_dump_json().encode())
     services.runs.ask("prod-1", RUN, None)
 
 

@@ -24,7 +24,7 @@ from doubles.oc.failures import ApiStatusError, OcError
 from doubles.openshift.operators import Operators, run_operators
 from doubles.openshift.seed import MACHINE_NAMESPACE, require_kind
 from holdfast.distributions.openshift.hosts import CRASH_LOOP_RESTARTS
-from holdfast.engine.restore.run_state import PLAN, put_bound, record_of
+from holdfast.engine.restore.run_state import PLAN, put_with_hash, record_of
 from holdfast.engine.restore.started import preview
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec, SshTransport
@@ -177,7 +177,7 @@ class ReplaceScene(RestoreScene):
         run = ChangeRun.model_validate(names | {"started_at": self.services.clock()})
         self.services.runs.open(record_of(run))
         text = self.cached_plan.model_dump_json().replace(self.cached_plan.run_id, name)
-        put_bound(self.services, run, PLAN, text.encode())
+        put_with_hash(self.services, run, PLAN, text.encode())
         execution_input = self.request().model_dump(mode="json", exclude_defaults=True)
         execution = ExecutionContext.model_validate(
             {"Name": name, "StartTime": run.started_at, "Input": execution_input}

@@ -21,7 +21,7 @@ from builders.restore_machine import ChangeMachine, Stopped
 from builders.s3_server import s3_server
 from builders.ssh_keys import client_key
 from holdfast.engine.backups.verification import load_report
-from holdfast.engine.restore.run_state import PLAN, load_plan, put_bound, record_of, run_of
+from holdfast.engine.restore.run_state import PLAN, load_plan, put_with_hash, record_of, run_of
 from holdfast.local.machines.kubeadm_files import MANIFESTS
 from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import ClusterSpec, NodeTransport, SshTransport
@@ -165,7 +165,7 @@ class RestoreScene:
         run = ChangeRun.model_validate(names | {"backup_id": request.backup, "started_at": self.services.clock()})
         text = plan.model_dump_json().replace(initial_cluster_token(plan.run_id), initial_cluster_token(name))
         self.services.runs.open(record_of(run, self.services.clusters.get(CLUSTER).model_dump_json()))
-        put_bound(self.services, run, PLAN, text.replace(plan.run_id, name).encode())
+        put_with_hash(self.services, run, PLAN, text.replace(plan.run_id, name).encode())
         execution_input = request.model_dump(mode="json", exclude_defaults=True)
         execution = ExecutionContext.model_validate(
             {"Name": name, "StartTime": run.started_at, "Input": execution_input}

@@ -39,7 +39,7 @@ from holdfast.chat.slack import SlackApi
 from holdfast.engine.chat.requests import handle_event
 from holdfast.engine.drills.lookup import wait_for_drill
 from holdfast.engine.restore.approval import request_approval
-from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
+from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
 from holdfast.models.access import AccessSpec
 from holdfast.models.chat import ChatEvent
 from holdfast.models.run import RunRecord
@@ -116,7 +116,7 @@ def create_waiting_run(product: Product, seed: str) -> str:
     services, run = product.services, f"{CLUSTER}-{now():%Y%m%dT%H%M%SZ}-m-{seed}"
     plan = restore_plan(cluster_id=CLUSTER, run_id=run, backup_id=BACKUP, requested_by="slack:T0HOME/U0ANNA")
     services.runs.open(run_record(run, cluster_id=CLUSTER, job="restore", execution=run, backup_id=BACKUP))
-    put_bound(services, run_of(services.runs.get(CLUSTER, run)), PLAN, plan.model_dump_json().encode())
+    put_with_hash(services, run_of(services.runs.get(CLUSTER, run)), PLAN, plan.model_dump_json().encode())
     request_approval(services, run_of(services.runs.get(CLUSTER, run)), "no-such-token")
     return f"{run} {plan.digest}"
 

@@ -47,7 +47,7 @@ from holdfast.engine.overview.fleet import follow_fleet, start_fleet
 from holdfast.engine.overview.freshness import check_freshness
 from holdfast.engine.restore.approval import approve, request_approval
 from holdfast.engine.restore.commands import start_change
-from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
+from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.installation.aws import AwsInstallation
 from holdfast.local.deploy import STACK
@@ -256,7 +256,7 @@ def create_waiting_run(product: Product, backup: str, requester: str) -> tuple[s
     run = f"{CLUSTER}-{now:%Y%m%dT%H%M%SZ}-m-{zlib.crc32(requester.encode()) & 0xFFFFFF:06x}"
     plan = restore_plan(cluster_id=CLUSTER, run_id=run, backup_id=backup, requested_by=requester)
     services.runs.open(run_record(run, cluster_id=CLUSTER, job="restore", execution=run, backup_id=backup))
-    put_bound(services, run_of(services.runs.get(CLUSTER, run)), PLAN, plan.model_dump_json().encode())
+    put_with_hash(services, run_of(services.runs.get(CLUSTER, run)), PLAN, plan.model_dump_json().encode())
     request_approval(services, run_of(services.runs.get(CLUSTER, run)), "no-such-token")
     return run, plan.digest
 

@@ -58,6 +58,6 @@ def test_daemons_stop_if_the_parent_process_is_killed(gateway: CephGateway, tmp_
 
 
 def test_daemon_that_fails_to_start_is_named_in_the_error(gateway: CephGateway, tmp_path: Path) -> None:
-    with pytest.raises(CephError, match="radosgw ended"), ceph_gateway(tmp_path / "c", options="rgw zone=nowhere"):
+    with pytest.raises(CephError, match="radosgw exited"), ceph_gateway(tmp_path / "c", options="rgw zone=nowhere"):
         raise AssertionError("it started in a zone that does not exist")
     assert daemons_of(tmp_path / "c") == []

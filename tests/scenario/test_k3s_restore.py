@@ -73,8 +73,8 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
 ) -> None:
     demo = K3sScene(k3s.cluster)
     demo.change_config_maps()
-    assert not demo.is_added_absent()
-    assert not demo.is_deleted_restored()
+    assert not demo.is_new_config_map_gone()
+    assert not demo.is_deleted_config_map_back()
     lost = set(demo.instances())
     with ConsoleView(Console(file=io.StringIO())) as view:
         demo.destroy(view)
@@ -85,8 +85,8 @@ def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(
     outcome = k3s.machine().execute(name, k3s.request(mode=demo.mode))
     assert outcome.status == "succeeded", outcome.error
     k3s.assert_restored()
-    assert demo.is_added_absent()
-    assert demo.is_deleted_restored()
+    assert demo.is_new_config_map_gone()
+    assert demo.is_deleted_config_map_back()
     assert "token" in demo.run_extra_checks()
     assert all(
         "cluster-cidr=10.52.0.0/16" in node.path("/run/server.settings").read_text() for node in k3s.cluster.nodes

@@ -94,7 +94,7 @@ def test_drills_are_listed_newest_first_and_a_renamed_record_is_rejected(scene: 
     assert drill(scene, "show", CLUSTER).error["code"] == "drill_record_unreadable"
 
 
-def test_an_added_release_is_run_until_it_changes_in_the_bucket(scene: DrillScene) -> None:
+def test_a_drill_refuses_an_etcd_binary_that_was_modified_in_the_bucket(scene: DrillScene) -> None:
     version, bucket = etcd_version(), scene.services.drill_tools
     assert f"tools add etcd {version}" in holdfast("drill", "tools", "list", services=scene.services).stdout
     tool = add_etcd(scene, f"v{version}", etcd_release(version)).value["tool"]

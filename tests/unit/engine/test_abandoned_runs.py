@@ -20,7 +20,7 @@ from builders.services import MemoryServices, services_with
 from holdfast.engine.registry.clusters import remove_cluster
 from holdfast.engine.registry.unfinished import registration_lease
 from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
+from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.restore import StepRecord
 from holdfast.storage.faulty import Fault, FaultyBucket
@@ -45,7 +45,7 @@ def another_failed(services: MemoryServices, name: str) -> None:
     record = run_record(name, job="restore", execution=name, started_at=later, spec=first.spec)
     services.runs.open(record)
     run = run_of(record)
-    put_bound(services, run, PLAN, restore_plan(run_id=name).model_dump_json().encode())
+    put_with_hash(services, run, PLAN, restore_plan(run_id=name).model_dump_json().encode())
     fields = {"step": "swap", "node": "n1", "attempt": 1, "at": later, "started_at": later, "status": "started"}
     Journal(services, run).append(StepRecord.model_validate(fields))
     services.runs.close(failed_outcome(run_id=name, job="restore", started_at=later, phase="Restore"))

@@ -82,7 +82,7 @@ ALL = [0, 1, 2, 3, 4]
         ([(0, "passed"), (2, "failed")], ["drill_older_failed"], [0], False),
     ],
 )
-def test_results_decide_findings_retention_the_alarm_and_the_headline(
+def test_drill_results_affect_findings_retention_metrics_and_the_fleet_page(
     drills: list[tuple[int, DrillResult]], codes: list[str], kept: list[int], proven: bool
 ) -> None:
     site = Site()

@@ -14,7 +14,7 @@ from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from holdfast.engine.overview import report as module
 from holdfast.engine.overview.report import fleet_report
-from holdfast.engine.restore.run_state import PLAN, put_bound, run_of
+from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import InvalidInputError
 from holdfast.models.report import ClusterReport
 from holdfast.planning.naming import SIGNATURE, backup_key
@@ -153,7 +153,7 @@ def test_denied_bucket_access_hides_no_cluster() -> None:
 def test_an_unreadable_plan_hides_nothing_else() -> None:
     site = fleet(1)
     run = run_of(site.runs.get("prod-1", changes.RUN))
-    put_bound(site, run, PLAN, b'{"of": "a later release"}')
+    put_with_hash(site, run, PLAN, b'{"of": "a later release"}')
     found = report_of(site, "prod-1")
     assert found.runs[0].steps == ()
     assert found.runs[0].steps_error

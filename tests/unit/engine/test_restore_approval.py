@@ -6,7 +6,7 @@ from builders.changes import RUN, begin, end, restore_plan, wait_for_approval
 from builders.runs import NOON
 from builders.services import MemoryServices, services_with
 from holdfast.engine.restore.approval import accept_approval, approve, request_approval
-from holdfast.engine.restore.run_state import APPROVAL, find_approval, put_bound, run_of
+from holdfast.engine.restore.run_state import APPROVAL, find_approval, put_with_hash, run_of
 from holdfast.errors import RefusedError
 from holdfast.models.approval import Approval
 from holdfast.models.restore import ChangeRun, RestorePlan
@@ -46,7 +46,7 @@ def test_a_superseded_execution_requests_no_approval() -> None:
 def store_stale_approval(services: MemoryServices) -> Approval:
     """Store an approval of the same plan, with the digest that another release computed."""
     old = approval_of("0" * 64, "earlier-approver")
-    put_bound(services, run_of(services.runs.get(CLUSTER, RUN)), APPROVAL, old.model_dump_json().encode())
+    put_with_hash(services, run_of(services.runs.get(CLUSTER, RUN)), APPROVAL, old.model_dump_json().encode())
     return old
 
 

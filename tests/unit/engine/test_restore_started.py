@@ -101,7 +101,7 @@ def test_the_plan_warns_if_the_emergency_backup_was_skipped() -> None:
     assert plan.emergency is None
     overridden = {finding.code: finding for finding in plan.findings}["no_emergency_snapshot"]
     assert (overridden.level, "node_snapshot_failed" in overridden.text) == ("warn", True)
-    assert ("first", "no emergency backup: none could be taken") in _header(plan)
+    assert ("fallback", "no emergency backup: none could be taken") in _header(plan)
     page = services.bucket.read(run_key(CLUSTER, RUN_NAME, "runbook.md")).decode()
     assert "took an emergency backup" not in page
     assert services.leases.holder(CLUSTER) is None

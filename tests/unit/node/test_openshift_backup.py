@@ -302,7 +302,7 @@ def test_bundle_is_not_uploaded_without_its_snapshot(
     assert "Contents" not in upload.client.list_objects_v2(Bucket=upload.bucket, Prefix="bundle")
 
 
-def test_two_steps_keep_a_pair_each_and_never_mix_them(host: VendorHost, upload: PendingUpload) -> None:
+def test_a_snapshot_is_never_paired_with_another_attempts_archive(host: VendorHost, upload: PendingUpload) -> None:
     """After a retry, the first attempt's archive must not be paired with the second attempt's snapshot."""
     first = host.backup(upload, step="step.1").run()
     host.etcd.put("/kubernetes.io/namespaces/new", b"x")

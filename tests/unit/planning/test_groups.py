@@ -5,7 +5,7 @@ import pytest
 from builders.specs import cluster_spec
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.planning.schedules.groups import group_members, refuse_second_leader, with_effective_schedules
+from holdfast.planning.schedules.groups import group_members, refuse_second_group_schedule, with_effective_schedules
 
 NIGHTLY = {"cron": "0 1 * * *", "group": True}
 
@@ -37,10 +37,10 @@ def test_members_inherit_the_schedule_of_the_group() -> None:
 
 def test_a_second_schedule_of_the_same_group_is_refused() -> None:
     with pytest.raises(RefusedError) as error:
-        refuse_second_leader(SITE, member("a-user", schedule=NIGHTLY))
+        refuse_second_group_schedule(SITE, member("a-user", schedule=NIGHTLY))
     assert error.value.code == "group_scheduled"
-    refuse_second_leader(SITE, ADMIN)
-    refuse_second_leader(SITE, member("other", group="site-b", schedule=NIGHTLY))
+    refuse_second_group_schedule(SITE, ADMIN)
+    refuse_second_group_schedule(SITE, member("other", group="site-b", schedule=NIGHTLY))
 
 
 @pytest.mark.parametrize("changes", [{"group": None}, {"schedule": NIGHTLY | {"adopt": True}}])

@@ -34,7 +34,7 @@ def remaining(entries: list[BackupEntry], spec: RetentionSpec) -> list[BackupEnt
 
 
 @given(history=histories, spec=specs)
-def test_the_floor_holds_for_each_kind(history: list[BackupEntry], spec: RetentionSpec) -> None:
+def test_the_newest_verified_backups_of_each_kind_are_kept(history: list[BackupEntry], spec: RetentionSpec) -> None:
     for kind in KINDS:
         verified = sorted(ids(each for each in history if each.state == "verified" and each.kind == kind))
         assert not removed(verdicts_for(history, spec)) & set(verified[-spec.keep_at_least :])

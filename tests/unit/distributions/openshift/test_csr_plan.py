@@ -105,4 +105,4 @@ def test_plan_and_runbook_give_manual_steps_and_promise_no_backup() -> None:
     shown = Console(file=text, width=200)
     for line in plan_view(plan):
         shown.print(line)
-    assert mentions(text.getvalue(), "first", "no backup", "not change")
+    assert mentions(text.getvalue(), "fallback", "no backup", "not change")

@@ -487,6 +487,8 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "LEASE": "LEASE_DURATION",
         "enter": "enter_phase",
         "name_of": "owning_execution",
+        "load_bound": "load_and_check_hash",
+        "put_bound": "put_with_hash",
     },
     "holdfast.engine.restore.step_states": {
         "Noted": "JournalEntry",
@@ -903,6 +905,7 @@ RENAMED: Mapping[str, Mapping[str, str]] = {
         "as_scheduled": "with_effective_schedules",
         "leads": "is_group_leader",
         "of_group": "group_members",
+        "refuse_second_leader": "refuse_second_group_schedule",
     },
     "holdfast.planning.schedules.schedule_findings": {"MANY": "BURST_THRESHOLD", "REDUCED": "LOW_QUOTA_THRESHOLD"},
     "holdfast.planning.text.chat_command": {

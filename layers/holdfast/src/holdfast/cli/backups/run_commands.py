@@ -82,7 +82,9 @@ def run_table(records: "list[RunRecord]") -> "RenderableType":
 
 
 def _kind(record: "RunRecord") -> str:
-    return "verification" if record.read_again else record.kind if record.job == "backup" else record.job
+    if record.read_again:
+        return "verification"
+    return record.kind if record.job == "backup" else record.job
 
 
 def _duration(outcome: "Outcome | None") -> str:

@@ -69,7 +69,7 @@ def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
         if plan.backup_id:
             hashed = "" if plan.hash_kv is None else f", HashKV {plan.hash_kv}"
             yield "database", f"revision {plan.revision}{hashed}, {sum(plan.counts.values())} keys"
-        yield "first", _emergency_backup_text(plan)
+        yield "fallback", _emergency_backup_text(plan)
     if plan.requested_by:
         yield "requested by", plan.requested_by
     if plan.allowed:

@@ -1,4 +1,4 @@
-"""Decide which kubelet certificate signing requests to approve, and what the next round does. Does no I/O.
+"""Decide which kubelet certificate signing requests to approve, and whether to check for more. Does no I/O.
 
 A kubelet's client certificate lets its holder act as the node and read the Secrets of the node's pods. A serving
 certificate lets its holder impersonate the kubelet. So a request is approved only if it:

@@ -13,7 +13,7 @@ from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransp
 from holdfast.models.schedule import Purpose, ScheduleRequest
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
-from holdfast.planning.schedules.groups import refuse_second_leader
+from holdfast.planning.schedules.groups import refuse_second_group_schedule
 from holdfast.planning.schedules.schedule import schedule_request, watch_request
 from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
@@ -46,7 +46,7 @@ def apply_cluster(services: Services, spec: ClusterSpec, *, replace: bool = Fals
     # Another cluster's unreadable spec must not block this one.
     others, _ = services.clusters.readable()
     _refuse_overlap(others, spec)
-    refuse_second_leader(others, spec)
+    refuse_second_group_schedule(others, spec)
     # Registering a new id takes no lease, so that a removed cluster can be registered again even if it has an
     # unfinished run. That run may need the spec in order to finish.
     target_changed = before is not None and not same_target(before, spec)

@@ -11,7 +11,7 @@ from holdfast.engine.restore.run_state import (
     ChangeStatus,
     find_approval,
     load_plan,
-    put_bound,
+    put_with_hash,
     require_ownership,
     run_of,
 )
@@ -162,7 +162,7 @@ def accept_approval(
         # Checked only once, so that a later change to the access file cannot interrupt a restore.
         if needs_second_person(services, accepted.approved_by):
             break_glass_reason(services, run, plan, accepted.approved_by, accepted.alone)
-        put_bound(services, run, APPROVAL, accepted.model_dump_json(indent=2).encode())
+        put_with_hash(services, run, APPROVAL, accepted.model_dump_json(indent=2).encode())
         services.runs.ask(run.cluster_id, run.run_id, None)
 
 

@@ -13,7 +13,7 @@ from holdfast.engine.backups.backup import put_manifest
 from holdfast.engine.backups.node_snapshot import URLS, poll_node_snapshot
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.restore.observe import transport_of
-from holdfast.engine.restore.run_state import EMERGENCY, load_bound, put_bound
+from holdfast.engine.restore.run_state import EMERGENCY, load_and_check_hash, put_with_hash
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
@@ -84,7 +84,7 @@ def emergency_plan(
 
 
 def begin(services: Services, run: ChangeRun, plans: EmergencyPlans) -> BackupState:
-    put_bound(services, run, EMERGENCY, plans.model_dump_json(indent=2).encode())
+    put_with_hash(services, run, EMERGENCY, plans.model_dump_json(indent=2).encode())
     return BackupState(
         run=BackupRun(
             run_id=run.run_id,
@@ -98,7 +98,7 @@ def begin(services: Services, run: ChangeRun, plans: EmergencyPlans) -> BackupSt
 
 def load(services: Services, run: ChangeRun) -> EmergencyPlans:
     """Load both plans. Raises RefusedError `plan_changed` if they were tampered with."""
-    return EmergencyPlans.model_validate_json(load_bound(services, run, EMERGENCY))
+    return EmergencyPlans.model_validate_json(load_and_check_hash(services, run, EMERGENCY))
 
 
 def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan, state: BackupState) -> BackupState:
@@ -109,7 +109,7 @@ def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan
     with closing(services.nodes(transport_of(spec))) as transport:
         state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state)
     if state.pending is None and state.snapshot is not None:
-        stored = load_bound(services, run, EMERGENCY)
+        stored = load_and_check_hash(services, run, EMERGENCY)
         put_manifest(services, plan, state, state.snapshot, plan_sha256=hashlib.sha256(stored).hexdigest())
     return state
 

@@ -34,14 +34,14 @@ PLAN, RUNBOOK, APPROVAL, EMERGENCY, REPORT = "plan.json", "runbook.md", "approva
 LEASE_DURATION = timedelta(minutes=20)
 
 
-def put_bound(services: Services, run: ChangeRun, name: str, body: bytes) -> None:
+def put_with_hash(services: Services, run: ChangeRun, name: str, body: bytes) -> None:
     """Store one of the run's objects. Record its hash first, because readers reject an object that has none."""
     services.runs.bind(run.cluster_id, run.run_id, name, hashlib.sha256(body).hexdigest())
     services.writer.put(run_key(run.cluster_id, run.run_id, name), body)
 
 
-def load_bound(services: Services, run: ChangeRun, name: str, record: RunRecord | None = None) -> bytes:
-    """Read an object that `put_bound` stored.
+def load_and_check_hash(services: Services, run: ChangeRun, name: str, record: RunRecord | None = None) -> bytes:
+    """Read an object that `put_with_hash` stored.
 
     Raises RefusedError `plan_changed` if it was modified, or PermanentError `object_not_found`.
     """
@@ -69,8 +69,8 @@ def _is_bound(services: Services, run: ChangeRun, name: str, body: bytes, record
 
 
 def load_plan(services: Services, run: ChangeRun, record: RunRecord | None = None) -> RestorePlan:
-    """Load the plan. Raises the same errors as `load_bound`."""
-    return RestorePlan.model_validate_json(load_bound(services, run, PLAN, record))
+    """Load the plan. Raises the same errors as `load_and_check_hash`."""
+    return RestorePlan.model_validate_json(load_and_check_hash(services, run, PLAN, record))
 
 
 def find_plan(services: Services, run: ChangeRun, record: RunRecord | None = None) -> RestorePlan | None:

@@ -14,7 +14,7 @@ from holdfast.engine.restore.run_state import (
     LEASE_DURATION,
     PLAN,
     RUNBOOK,
-    put_bound,
+    put_with_hash,
     record_of,
     require_ownership,
     resume_or_abort,
@@ -169,7 +169,7 @@ def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> Ch
 
 
 def _store_plan(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
-    put_bound(services, run, PLAN, plan.model_dump_json(indent=2).encode())
+    put_with_hash(services, run, PLAN, plan.model_dump_json(indent=2).encode())
     if plan.objects:
         return  # the manual equivalent is `holdfast object extract`
     text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(run.cluster_id)).encode()

@@ -70,10 +70,10 @@ class K3sScene(Scene):
             release = node.run("k3s", "--version").split("(")[0].strip()
             view.note(f"{node.name}: {release}; no server token, no configuration, no database")
 
-    def is_added_absent(self) -> bool:
+    def is_new_config_map_gone(self) -> bool:
         return self._count(ADDED) == 0
 
-    def is_deleted_restored(self) -> bool:
+    def is_deleted_config_map_back(self) -> bool:
         """Check only that the key exists; the members' hash covers its content."""
         return self._count(self.deleted) == 1
 

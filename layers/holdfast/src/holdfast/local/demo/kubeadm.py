@@ -77,10 +77,10 @@ class KubeadmScene(Scene):
         code = wait_for(self._error_code_if_down, "etcd to stop", SHUTDOWN_TIMEOUT_S)
         view.note(f"the cluster is down: etcd is unreachable ({code}), and no API server is ready")
 
-    def is_added_absent(self) -> bool:
+    def is_new_config_map_gone(self) -> bool:
         return ConfigMaps(self.nodes[-1]).read(*ADDED) is None
 
-    def is_deleted_restored(self) -> bool:
+    def is_deleted_config_map_back(self) -> bool:
         return ConfigMaps(self.nodes[-1]).read(*self.deleted) == self._deleted_data
 
     def _error_code_if_down(self) -> str:

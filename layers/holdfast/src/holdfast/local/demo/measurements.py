@@ -87,8 +87,8 @@ def recovery_of(
         hashes={node: client.hash_kv(endpoint, expected.revision) for node, endpoint in members.items()},
         keys_backup=report.database.live_keys,
         keys={node: client.key_count(endpoint, "", revision=expected.revision) for node, endpoint in members.items()},
-        gone=str(ADDED) if scene.is_added_absent() else "",
-        back=str(scene.deleted) if scene.is_deleted_restored() else "",
+        gone=str(ADDED) if scene.is_new_config_map_gone() else "",
+        back=str(scene.deleted) if scene.is_deleted_config_map_back() else "",
         followed_by=followed_by,
     )
     if recovery.differences:

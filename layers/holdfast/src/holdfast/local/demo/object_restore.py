@@ -30,7 +30,7 @@ def restore_deleted(view: DemoView, services: Services, folder: Folder, scene: S
     view.progress("approved by the demo; restoring")
     *_, last = follow_change(services, CLUSTER_ID, run_id, sleep=time.sleep)
     successful_outcome(last, folder)
-    if not scene.is_deleted_restored() or scene.is_added_absent():
+    if not scene.is_deleted_config_map_back() or scene.is_new_config_map_gone():
         raise DamagedError("demo_mismatch", f"the object restore did not restore exactly {scene.deleted}")
     results = results_of(change_status(services, CLUSTER_ID, run_id).records).values()
     view.note(", ".join(f"{each.label} {each.result}" for each in results if each.written) + f"; {ADDED} is untouched")

@@ -72,11 +72,11 @@ class Scene(ABC):
         """Announce and cause the disaster. Return once the cluster is down and its machines are ready for a restore."""
 
     @abstractmethod
-    def is_added_absent(self) -> bool:
+    def is_new_config_map_gone(self) -> bool:
         """Return whether `ADDED` is absent."""
 
     @abstractmethod
-    def is_deleted_restored(self) -> bool:
+    def is_deleted_config_map_back(self) -> bool:
         """Return whether `deleted` is back, unchanged."""
 
     def run_extra_checks(self) -> str:

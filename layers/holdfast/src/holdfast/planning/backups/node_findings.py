@@ -51,7 +51,7 @@ def check_member_nodes(
 
 
 def check_disks(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts, *, beside_data: bool = True) -> Iterator[Finding]:
-    """Check disk space. For `beside_data`, see `disk_space_problem` in node_requirements.py."""
+    """Check disk space. `beside_data` means that etcdctl first saves the snapshot on etcd's data disk."""
     largest = max((status.db_size for status in facts.statuses), default=0)
     return check_member_nodes(
         surveys,

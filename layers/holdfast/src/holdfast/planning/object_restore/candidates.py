@@ -92,7 +92,7 @@ def restore_order(candidate: Candidate) -> tuple[int, ParsedKey]:
 def _decode(value: StoredObject, key: ParsedKey, allow_unknown_fields: bool) -> Candidate:
     stored, unknown = value.decoded()
     if (stored["metadata"].get("namespace", ""), stored["metadata"]["name"]) != (key.namespace, key.name):
-        raise DamagedError("object_damaged", "the value belongs to another key")
+        raise DamagedError("object_damaged", "the object's name or namespace does not match its etcd key")
     unknown = [path for path in dict.fromkeys(unknown) if not path.startswith(("status.", "metadata."))]
     for path in unknown:
         _drop(stored, path)

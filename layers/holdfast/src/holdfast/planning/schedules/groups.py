@@ -25,7 +25,7 @@ def group_members(specs: Iterable[ClusterSpec], group: str) -> tuple[ClusterSpec
     return tuple(sorted(members, key=lambda spec: (not is_group_leader(spec), spec.id)))
 
 
-def refuse_second_leader(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> None:
+def refuse_second_group_schedule(specs: Iterable[ClusterSpec], spec: ClusterSpec) -> None:
     """Raise RefusedError `group_scheduled` if the group has another leader, which would duplicate its backups."""
     other = next(
         (each for each in specs if each.id != spec.id and each.group == spec.group and is_group_leader(each)), None
