@@ -111,7 +111,7 @@ def test_wrong_or_invalid_snapshot_is_discarded(node: RestoreNode, store: Object
         (HttpFault("GET", "object", "answer", EVERY_TIME, 503, "SlowDown"), "download_unreachable"),
         (HttpFault("GET", "object", "cut", EVERY_TIME), "download_unreachable"),
     ],
-    ids=lambda value: value if isinstance(value, str) else value.act,
+    ids=lambda value: value if isinstance(value, str) else value.action,
 )
 def test_each_store_error_has_its_own_code(
     dash: RestoreNode, store: ObjectStore, s3_url: str, raw: bytes, fault: HttpFault, code: str

@@ -217,7 +217,7 @@ def test_file_size_limit_is_reported_as_a_full_disk(node: SnapshotNode, upload: 
         (HttpFault("PUT", "partNumber=1", "reset", EVERY_TIME), "upload_unreachable"),
         (HttpFault("GET", "upload.txt", "answer", EVERY_TIME, 403, "AccessDenied"), "upload_denied"),
     ],
-    ids=lambda value: value if isinstance(value, str) else value.act,
+    ids=lambda value: value if isinstance(value, str) else value.action,
 )
 def test_each_store_error_has_its_own_code(
     dash: SnapshotNode, upload: PendingUpload, s3_url: str, fault: HttpFault, code: str

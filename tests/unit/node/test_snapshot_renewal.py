@@ -82,7 +82,7 @@ def test_invalid_renewed_list_is_ignored(
 @pytest.mark.parametrize(
     "fault",
     [HttpFault("GET", "again=1", "answer", 99, 403, "AccessDenied"), HttpFault("GET", "again=1", "reset", 99)],
-    ids=lambda fault: fault.act,
+    ids=lambda fault: fault.action,
 )
 def test_failure_to_renew_the_list_does_not_stop_the_upload(
     dash: SnapshotNode, bucket: str, s3_url: str, tmp_path: Path, fault: HttpFault
