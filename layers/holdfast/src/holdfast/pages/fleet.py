@@ -161,7 +161,7 @@ _COLUMNS = {
     "days": "Last 30 days",
     "expected": "Expected",
     "next_backup": "Next backup",
-    "runs_now": "Running now",
+    "runs_now": "Active run",
 }
 
 
