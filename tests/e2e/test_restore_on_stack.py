@@ -303,7 +303,7 @@ def test_restore_stopped_after_the_point_of_no_return_resumes_and_recovers_quoru
         assert stopped.error is not None
         assert (stopped.status, stopped.error.code) == ("failed", "run_aborted")
         assert f"holdfast restore resume {run}" in stopped.error.hint
-        assert restores.lease_is_free()
+        wait_for(restores.lease_is_free, "the release of the lease")  # the outcome is recorded first
         again = resume_change(restores.site.services, CLUSTER, run, sleep=time.sleep)
         result = restores.end_of(restores.arn(again.execution))
     assert result["status"] == "SUCCEEDED", result.get("cause")

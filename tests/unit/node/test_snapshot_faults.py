@@ -379,7 +379,12 @@ def test_signal_during_the_upload_leaves_no_files(node: SnapshotNode, upload: Pe
     with program.start() as process:
         wait_for(lambda: (program.folder / "work/part.1").exists(), "the first part")
         os.killpg(process.pid, signal.SIGTERM)
-        stdout, stderr = process.communicate(timeout=20)
+        try:
+            stdout, stderr = process.communicate(timeout=5)
+        except subprocess.TimeoutExpired:
+            # A child that was being forked can miss the signal and block the shell. On a node, step.sh then kills it.
+            os.killpg(process.pid, signal.SIGTERM)
+            stdout, stderr = process.communicate(timeout=20)
     result = ScriptResult(process.returncode, {}, stdout + stderr)
     assert process.returncode == 143
     assert is_clean(node, result)

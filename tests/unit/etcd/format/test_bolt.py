@@ -75,7 +75,7 @@ def test_freelist_is_checked_even_if_its_count_overflows_the_header() -> None:
     assert read_all(with_tree(writer, root, freelist)) == ITEMS[:1]
 
 
-@pytest.mark.parametrize(("listed", "reason"), [(2, "used twice"), (1, "past the end"), (999, "past the end")])
+@pytest.mark.parametrize(("listed", "reason"), [(2, "used twice"), (1, "out of range"), (999, "out of range")])
 def test_free_page_that_is_in_use_or_out_of_range_is_refused(listed: int, reason: str) -> None:
     writer = BoltWriter()
     root = writer.tree(ITEMS)
