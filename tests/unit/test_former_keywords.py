@@ -2,6 +2,7 @@
 
 import dataclasses
 import inspect
+import pickle
 from datetime import UTC, datetime
 from importlib import import_module
 from types import SimpleNamespace
@@ -47,6 +48,10 @@ def test_function_accepts_a_former_keyword() -> None:
         run_id = untyped(naming.scheduled_run_id)("prod-1", MIDNIGHT, when="watch")
     assert run_id == naming.scheduled_run_id("prod-1", MIDNIGHT, schedule_key="watch")
     assert run_id != naming.scheduled_run_id("prod-1", MIDNIGHT)
+
+
+def test_wrapped_function_can_be_pickled() -> None:
+    assert pickle.loads(pickle.dumps(naming.scheduled_run_id)) is naming.scheduled_run_id  # noqa: S301 - our own data
 
 
 def test_method_accepts_a_former_keyword() -> None:

@@ -189,3 +189,10 @@ def test_endpoint_imports_only_the_standard_library() -> None:
     code = f"import sys; sys.path.insert(0, {str(SOURCE)!r}); import holdfast.chat.endpoint; print(len(sys.modules))"
     result = subprocess.run([sys.executable, "-I", "-S", "-c", code], check=True, capture_output=True, text=True)
     assert int(result.stdout) > 50
+
+
+def test_endpoint_does_not_import_inspect() -> None:
+    """It is slow to import, and Slack waits only three seconds."""
+    code = f"import sys; sys.path.insert(0, {str(SOURCE)!r}); import holdfast.chat.endpoint; print(*sys.modules)"
+    result = subprocess.run([sys.executable, "-I", "-S", "-c", code], check=True, capture_output=True, text=True)
+    assert "inspect" not in result.stdout.split()

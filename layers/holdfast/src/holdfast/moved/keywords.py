@@ -3,31 +3,49 @@
 import warnings
 from collections.abc import Callable, Mapping
 from functools import update_wrapper
-from types import ModuleType
-from typing import Any
+from types import MethodType, ModuleType
+from typing import TYPE_CHECKING, Any
 
 from holdfast.moved.parameters import PARAMETERS
 
+if TYPE_CHECKING:
+    from inspect import Signature
 
-def accept_former_keywords[R](function: Callable[..., R], renamed: Mapping[str, str]) -> Callable[..., R]:
-    """Wrap the function so that it also accepts the old names in `renamed`.
 
-    The wrapper's signature shows the old names, because earlier releases published them as part of the API.
+class _FormerKeywords:
+    """Wraps a function so that it also accepts the old names in `renamed`.
+
+    This is a class, not a closure, so that the signature is computed only on request. That needs `inspect`, which
+    would slow down the start of the Slack endpoint.
     """
-    import inspect  # slow to import, and most processes never get here
 
-    def call(*args: Any, **kwargs: Any) -> R:
-        for old in renamed.keys() & kwargs.keys():
-            warnings.warn(f"{function.__qualname__}: {old} is {renamed[old]} now", DeprecationWarning, stacklevel=2)
+    def __init__(self, function: Callable[..., Any], renamed: Mapping[str, str]) -> None:
+        update_wrapper(self, function)
+        self._function, self._renamed = function, renamed
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        for old in self._renamed.keys() & kwargs.keys():
+            new = self._renamed[old]
+            warnings.warn(f"{self._function.__qualname__}: {old} is {new} now", DeprecationWarning, stacklevel=2)
             # The old name wins, because `dataclasses.replace` also passes the current value under the new one.
-            kwargs[renamed[old]] = kwargs.pop(old)
-        return function(*args, **kwargs)
+            kwargs[new] = kwargs.pop(old)
+        return self._function(*args, **kwargs)
 
-    update_wrapper(call, function)
-    signature, former = inspect.signature(function), {new: old for old, new in renamed.items()}
-    parameters = [each.replace(name=former.get(name, name)) for name, each in signature.parameters.items()]
-    call.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
-    return call
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        return self if instance is None else MethodType(self, instance)
+
+    def __reduce__(self) -> str:
+        """Pickle and copy by name, as functions are."""
+        return self._function.__qualname__
+
+    @property
+    def __signature__(self) -> "Signature":
+        """The signature with the old names, because earlier releases published them as part of the API."""
+        import inspect
+
+        signature, former = inspect.signature(self._function), {new: old for old, new in self._renamed.items()}
+        parameters = [each.replace(name=former.get(name, name)) for name, each in signature.parameters.items()]
+        return signature.replace(parameters=parameters)
 
 
 def wrap_keywords(module: ModuleType) -> None:
@@ -38,6 +56,6 @@ def wrap_keywords(module: ModuleType) -> None:
         target = vars(holder)[attribute]
         if isinstance(target, type):
             for method in ("__new__", "_replace") if issubclass(target, tuple) else ("__init__",):
-                setattr(target, method, accept_former_keywords(getattr(target, method), renamed))
+                setattr(target, method, _FormerKeywords(getattr(target, method), renamed))
         else:
-            setattr(holder, attribute, accept_former_keywords(target, renamed))
+            setattr(holder, attribute, _FormerKeywords(target, renamed))
