@@ -36,11 +36,13 @@ def _busy_error(services: Services, cluster_id: str, error: LeaseHeldError) -> L
     The message omits the lease's expiry time, which says nothing about when the run will end.
     """
     record = none_if_run_unknown(lambda: services.runs.get(cluster_id, error.owner))
-    job = JOB_NAMES[record.job] if record else "run"
-    article = "another" if record is None else "an" if job[0] in "aeiou" else "a"
+    holder = "another run"
+    if record is not None:
+        job = JOB_NAMES[record.job]
+        holder = f"an {job}" if job[0] in "aeiou" else f"a {job}"
     return LeaseHeldError(
         error.code,
-        f"{article} {job} of {cluster_id} is in progress: {error.owner}",
+        f"{holder} of {cluster_id} is in progress: {error.owner}",
         hint=f"To follow it: holdfast run watch {error.owner}",
         owner=error.owner,
         expires_at=error.expires_at,

@@ -84,7 +84,8 @@ def use(
     """Use a context for all later commands."""
     from holdfast.cli.files.context_file import use_context
 
-    if (name is None and not none) or (name is not None and none):
+    has_name = name is not None
+    if has_name == none:  # both or neither
         context.fail("pass either a context or --none")
     _edit_file(lambda text: use_context(text, name or ""))
     text = f"context {name} is now in use" if name else "no context is in use"

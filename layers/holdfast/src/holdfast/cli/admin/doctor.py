@@ -11,6 +11,7 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import print_result, spinner, table
 from holdfast.errors import HoldfastError
+from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -57,8 +58,7 @@ def _view(report: "DoctorReport") -> "Iterator[RenderableType]":
 
     if report.status:
         release = f", release {report.release}" if report.release else ""
-        plural = "" if report.clusters == 1 else "s"
-        clusters = "" if report.clusters is None else f", {report.clusters} cluster{plural}"
+        clusters = "" if report.clusters is None else f", {plural(report.clusters, 'cluster')}"
         yield f"stack {report.stack} in {report.account}, {report.region}: {report.status}{release}{clusters}"
         yield ""
     if report.findings:

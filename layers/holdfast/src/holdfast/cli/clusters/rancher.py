@@ -72,6 +72,12 @@ class _Selection:
         """Return a `holdfast rancher` command for the same cluster."""
         return shlex.join(("holdfast", "rancher", verb, self.name, *self.options))
 
+    def backup_command(self, *, wait: bool = False) -> str:
+        """Return the command that saves the cluster's data. With `--rancher`, Holdfast may not know the cluster."""
+        if self.options:
+            return self.command("save")
+        return f"holdfast backup run {self.name}" + (" --wait" if wait else "")
+
 
 def _now() -> datetime:
     """Return the current time. Avoids the services' clock, so that a Rancher restore works without AWS."""
@@ -274,8 +280,7 @@ def _plan_view(selection: _Selection, snapshot: "RancherSnapshot", config: Resto
     if snapshot.warning:
         yield f"warning: {snapshot.warning}. Check the file first: {snapshot.file}"
     yield "Rancher stops Kubernetes on every node. Data written since the snapshot is lost."
-    save = selection.command("save") if selection.options else f"holdfast backup run {selection.name} --wait"
-    yield f"To save the current data first, if the cluster still responds: {save}"
+    yield f"To save the current data first, if the cluster still responds: {selection.backup_command(wait=True)}"
     yield ""
 
 
@@ -291,8 +296,7 @@ def _follow(session: Session, selection: _Selection, operation: "Operation") -> 
         typer.echo(f"Rancher continues; to follow it again: {selection.command('watch')}", err=True)
         raise
     summary = f"the {_describe(operation)} of {selection.name} {progress.state} after {format_elapsed(started, _now())}"
-    save = selection.command("save") if selection.options else f"holdfast backup run {selection.name}"
-    next_step = f". To back up the restored cluster: {save}"
+    next_step = f". To back up the restored cluster: {selection.backup_command()}"
     print_result(
         {"cluster": selection.cluster, "work": operation, "progress": progress},
         lambda: [
