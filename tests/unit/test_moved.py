@@ -6,6 +6,7 @@ import re
 import sys
 import warnings
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -69,5 +70,7 @@ def test_every_renamed_name_resolves_to_its_replacement() -> None:
             with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
                 if owner and not hasattr(holder, new):  # a field, which exists only on instances
                     assert re.search(rf"^    {new}: |self\.{new}\b", inspect.getsource(holder), re.MULTILINE), old
+                    instance = SimpleNamespace(**{new: object()})
+                    assert vars(holder)[name].__get__(instance, holder) is getattr(instance, new), old
                 else:
                     assert getattr(holder, name) == getattr(holder, new), f"{location}:{old}"

@@ -146,7 +146,7 @@ def test_restore_can_be_abandoned_by_a_partial_id() -> None:
     assert holdfast("cluster", "remove", "prod-1", services=services).code == 3
     result = holdfast("cluster", "remove", "prod-1", "--abandon", RUN[-6:], services=services)
     assert result.code == 0, result.stderr
-    assert f"to run {RUN}" in result.stderr
+    assert f'"{RUN[-6:]}" resolves to run {RUN}' in result.stderr
 
 
 @pytest.mark.parametrize(

@@ -119,7 +119,7 @@ def test_clusters_own_snapshots_can_be_adopted(scene: RancherScene) -> None:
     scene.add("c-m-1", "prod-1", settings=SETTINGS)
     scene.add("c-m-2", "lab", settings={"etcd": {"disableSnapshots": True}})
     result = scene.discover("--adopt", "--yes")
-    assert "adopts snapshots" in result.stdout
+    assert "adopts snapshots, 0 */6 * * * UTC" in result.stdout
     schedules = {each.id: each.schedule for each in scene.services.clusters.list()}
     assert {name: found and found.adopt for name, found in schedules.items()} == {"prod-1": True, "lab": False}
 

@@ -8,7 +8,6 @@ import pytest
 from builders import changes
 from builders.backup_store import BackupStore, backup_store
 from builders.command_line import CliResult, holdfast
-from builders.messages import mentions
 from builders.runs import NOON, run_record
 from builders.specs import cluster_spec
 from holdfast.engine.catalogue.catalog_index import mark_damaged
@@ -43,7 +42,7 @@ def test_backup_is_selected_by_prefix_last_six_digits_or_latest(site: BackupStor
     assert held(site, first[-6:]).value["held"] == first
     latest = held(site, "latest")
     assert latest.value["held"] == third
-    assert mentions(latest.stderr, "latest", third, "prod-1")
+    assert latest.stderr == f'"latest" resolves to backup {third} of prod-1\n'
     assert "of prod-1 is" not in held(site, first).stderr
 
 
@@ -157,5 +156,5 @@ def test_latest_restore_skips_backups_and_is_printed_before_it_is_aborted() -> N
     status = holdfast("restore", "status", "latest", "-o", "json", services=services)
     assert status.value["status"]["record"]["run_id"] == changes.RUN
     stopped = holdfast("restore", "abort", "latest", services=services)
-    assert mentions(stopped.stderr, "latest", changes.RUN)
+    assert f'"latest" resolves to run {changes.RUN}' in stopped.stderr
     assert f"run {changes.RUN} was aborted" in stopped.stdout

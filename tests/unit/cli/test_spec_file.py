@@ -224,7 +224,7 @@ def test_valid_file_of_each_transport_is_parsed(text: str) -> None:
             SSH,
             FINGERPRINT,
             "MD5:16:27:ac",
-            '10:19: transport.nodes.0.host_keys.0: must be "SHA256:"',
+            '10:19: transport.nodes.0.host_keys.0: must be "SHA256:" followed by 43 characters, as ssh-keygen',
         ),
         (SSH, "10.0.0.1", "http://10.0.0.1", "9:13: transport.nodes.0.host: ... host name ... without"),
         (SSH, "n2", "n1", "8:5: transport.nodes: two nodes have the same name"),

@@ -78,7 +78,7 @@ def test_every_operation_rejects_an_untrusted_certificate(
     with pytest.raises(PermanentError) as error:
         OPERATIONS[operation](opened(storage(endpoint=tls_store.url, bucket=bucket, ca=ca)))
     assert error.value.code == "storage_tls"
-    assert "set `ca`" in error.value.hint
+    assert "`ca` in the storage" in error.value.hint
     assert not tls_store.requests
 
 
@@ -173,7 +173,7 @@ def test_policy_that_requires_encryption_headers_gets_a_hint(s3_url: str, bucket
             with pytest.raises(PermanentError) as error:
                 call()
             assert error.value.code == "storage_access_denied"
-            assert "`encryption`" in error.value.hint
+            assert "set `encryption` in the storage" in error.value.hint
 
 
 def test_put_url_signs_the_headers_that_it_requires(s3_url: str, bucket: str) -> None:
@@ -252,7 +252,7 @@ def test_bucket_in_another_region_is_reported_with_its_region(
             with pytest.raises(PermanentError, match=named) as error:
                 call()
             assert error.value.code == "storage_wrong_region"
-            assert "`region`" in error.value.hint
+            assert "set `region` in the storage" in error.value.hint
 
 
 def test_denied_listing_is_an_error_not_an_empty_bucket(s3_url: str, bucket: str) -> None:
