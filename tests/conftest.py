@@ -11,6 +11,7 @@ import pytest
 from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
+from builders.disk_space import FixtureCleanup, StopWhenFull
 from builders.progress import Progress
 from builders.s3_server import client_of, new_bucket, s3_server
 
@@ -77,6 +78,9 @@ def pytest_xdist_auto_num_workers() -> int:
 
 def pytest_sessionstart(session: pytest.Session) -> None:
     plugins = session.config.pluginmanager
+    plugins.register(FixtureCleanup())
+    if not hasattr(session.config, "workerinput"):
+        plugins.register(StopWhenFull())
     if plugins.has_plugin("dsession") and (terminal := plugins.get_plugin("terminalreporter")):
         plugins.register(Progress(terminal))
 
