@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.runbooks.runbook import RunbookText
-from holdfast.planning.runbooks.runbook_blocks import blocks, shell_code_block
+from holdfast.planning.runbooks.runbook_blocks import blocks, revision_bump_block
 
 # Keep the new data too: the operator may still need either copy.
 _SWAP_BACK = """back='
@@ -68,6 +68,6 @@ class PodsRunbookText(RunbookText):
             "`bump` has a value, replace it with the output of this command, so that no revision is reused. The step "
             "then reports that number as `bumped`."
         )
-        yield shell_code_block("(\necho $(($(date +%s) * 10000))\n)")
+        yield revision_bump_block()
         yield "After step `stop-etcd`, rename the data that the earlier restore kept in the volumes:"
         yield from blocks(plan.step("swap").commands, _RENAME_KEPT_DATA)

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 
 from holdfast import node
 from holdfast.models.restore import NodeCommand, RestoreStep
+from holdfast.planning.restores.restore_plan import REVISIONS_PER_S
 from holdfast.planning.runbooks.markdown import fenced
 
 # Where the operator copies the functions, snapshot and bundle on a node. The drivers' manual scripts hard-code
@@ -14,6 +15,11 @@ MANUAL_DIR = "/root/holdfast"
 
 def shell_code_block(text: str) -> str:
     return fenced(text, "sh")
+
+
+def revision_bump_block() -> str:
+    """Return a block that prints a revision bump that exceeds every revision of an earlier restore."""
+    return shell_code_block(f"(\necho $(($(date +%s) * {REVISIONS_PER_S}))\n)")
 
 
 def command_group(lines: Iterable[str]) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from holdfast.models.restore import RestorePlan, RestoreStep
-from holdfast.planning.runbooks.runbook_blocks import blocks, shell_code_block, undo_blocks_of
+from holdfast.planning.runbooks.runbook_blocks import blocks, revision_bump_block, undo_blocks_of
 
 # Keep the new data too: the operator may still need either copy.
 SWAP_BACK = """keep_dir
@@ -99,7 +99,7 @@ def restoring_again(plan: RestorePlan) -> Iterator[str]:
         "for new ones. If `bump` has a value, replace it everywhere with the output of the next block, so that "
         "no revision is reused. Step `rebuild` should then print that number as `bumped`."
     )
-    yield shell_code_block("(\necho $(($(date +%s) * 10000))\n)")
+    yield revision_bump_block()
     yield "Then rename the data that the earlier restore set aside, on every node that has data:"
     swapped = [command for step in plan.steps if step.script in ("swap", "put_aside") for command in step.commands]
     yield from blocks(swapped, _RENAME_KEPT_DATA)
