@@ -28,6 +28,7 @@ from holdfast.engine.drills.records import find_record, list_drills
 from holdfast.errors import RefusedError, TransientError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import BytesSource
+from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.drill import DrillRecord
 from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT
 
@@ -245,6 +246,29 @@ def test_a_killed_etcd_is_retried_and_only_the_last_attempt_is_recorded(scene: D
         scene.run(on_step=oom_killer, will_retry=True)
     assert verdict(scene.run(on_step=oom_killer)) == ("inconclusive", "verified", "drill_killed")
     assert len(list(list_drills(scene.services.reader, CLUSTER))) == 1
+
+
+@pytest.mark.parametrize(
+    ("conflicts", "expected"),
+    [(2, ("passed", "restored", None)), (3, ("inconclusive", "verified", "drill_port_taken"))],
+)
+def test_etcd_is_started_on_other_ports_if_one_is_taken(
+    scene: DrillScene, tmp_path: Path, conflicts: int, expected: tuple[str, str, str | None]
+) -> None:
+    (tmp_path / "etcdutl").symlink_to(etcd_binary("etcdutl"))
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        (tmp_path / "etcd").write_text(
+            f"""#!/bin/sh
+            [ "$1" = --version ] || echo >>{tmp_path}/starts
+            [ "$1" = --version ] || [ "$(wc -l <{tmp_path}/starts)" -gt {conflicts} ] ||
+                set -- "$@" --listen-peer-urls=https://127.0.0.1:{taken.getsockname()[1]}
+            exec {etcd_binary("etcd")} "$@"
+            """
+        )
+        (tmp_path / "etcd").chmod(0o700)
+        record = scene.run(search_path=(tmp_path,))
+    assert verdict(record) == expected
+    assert len((tmp_path / "starts").read_text().splitlines()) == 3
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")

@@ -1,11 +1,11 @@
 """A testbed of child processes that listen on loopback. Linux only."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from holdfast.errors import DamagedError
+from holdfast.errors import DamagedError, TransientError
 from holdfast.testbed.apiserver import ApiServerClient, configure_apiserver
 from holdfast.testbed.base import Teardown
 from holdfast.testbed.certificate import write_certificate
@@ -15,6 +15,7 @@ from holdfast.testbed.workspace import Workspace
 
 # Matches "etcd Version: 3.5.21", "etcdutl version: 3.5.21" and "Kubernetes v1.34.3".
 _VERSION = re.compile(r"^(?:etcd\w* [Vv]ersion: |Kubernetes v)(\d+\.\d+\.\d+)", re.MULTILINE)
+_PORT_ATTEMPTS = 3
 
 
 class LocalTestbed:
@@ -47,22 +48,28 @@ class LocalTestbed:
         return flags
 
     def start_etcd(self, program: Path) -> EtcdClient:
+        def start() -> EtcdClient:
+            self._etcd_port, peer_port = free_ports(2)
+            process = self._start(program, etcd_flags(self._etcd_port, peer_port))
+            client = EtcdClient(process, self._etcd_port, self.directory, self._deadline)
+            self._cleanup.callback(client.close)
+            client.wait_until_ready()
+            return client
+
         write_certificate(self.directory)
-        self._etcd_port, peer_port = free_ports(2)
-        process = self._start(program, etcd_flags(self._etcd_port, peer_port))
-        client = EtcdClient(process, self._etcd_port, self.directory, self._deadline)
-        self._cleanup.callback(client.close)
-        client.wait_until_ready()
-        return client
+        return _retry_if_port_taken(start)
 
     def start_apiserver(self, program: Path, *, prefix: str, encryption_config: bytes | None) -> ApiServerClient:
-        (port,) = free_ports(1)
-        flags = configure_apiserver(
-            self.directory, port=port, etcd_port=self._etcd_port, prefix=prefix, encryption_config=encryption_config
-        )
-        client = ApiServerClient(self._start(program, flags), port, self.directory, self._deadline)
-        client.wait_until_ready()
-        return client
+        def start() -> ApiServerClient:
+            (port,) = free_ports(1)
+            flags = configure_apiserver(
+                self.directory, port=port, etcd_port=self._etcd_port, prefix=prefix, encryption_config=encryption_config
+            )
+            client = ApiServerClient(self._start(program, flags), port, self.directory, self._deadline)
+            client.wait_until_ready()
+            return client
+
+        return _retry_if_port_taken(start)
 
     def close(self) -> Teardown:
         try:
@@ -83,3 +90,14 @@ class LocalTestbed:
         if code is None:
             raise self._deadline.error()
         return code
+
+
+def _retry_if_port_taken[T](start: Callable[[], T]) -> T:
+    """Start a server. Until the server binds the port that `start` chose, any outgoing connection can take it."""
+    for _ in range(_PORT_ATTEMPTS - 1):
+        try:
+            return start()
+        except TransientError as error:
+            if error.code != "drill_port_taken":
+                raise
+    return start()
