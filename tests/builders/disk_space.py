@@ -2,7 +2,6 @@
 
 import shutil
 from collections.abc import Generator
-from functools import partial
 from pathlib import Path
 from tempfile import gettempdir
 
@@ -12,35 +11,41 @@ _MIN_FREE_BYTES = 100_000_000
 
 
 class FixtureCleanup:
-    """Remove a shared fixture's folders after its teardown, unless a test failed while it was in use.
+    """Remove a fixture's folders after its teardown, unless a test or that teardown failed while they were in use.
 
     `tmp_path_retention_policy` does this for `tmp_path`, but keeps other temporary folders until the run ends.
     """
 
     def __init__(self) -> None:
         self._owned: set[Path] = set()
+        # The folders of each fixture that has ended, with the number of failures before it started.
+        self._ended: list[tuple[set[Path], int]] = []
 
     @pytest.hookimpl(wrapper=True)
     def pytest_fixture_setup(
         self, fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest
     ) -> Generator[None, object, object]:
-        if fixturedef.scope == "function" or "tmp_path_factory" not in fixturedef.argnames:
+        if fixturedef.argname == "tmp_path" or "tmp_path_factory" not in fixturedef.argnames:
             return (yield)
         base: Path = request.getfixturevalue("tmp_path_factory").getbasetemp()
-        before, folders = set(base.iterdir()), set[Path]()
-        # Finalizers run in reverse order, so this one runs after the fixture's own teardown.
-        request.addfinalizer(partial(self._remove, folders, request.session, request.session.testsfailed))
+        before, earlier_failures = set(base.iterdir()), request.session.testsfailed
         value = yield
         # The fixture may have requested another, longer-lived one, which already owns its folders.
-        folders |= {path for path in set(base.iterdir()) - before - self._owned if not path.is_symlink()}
+        folders = {path for path in set(base.iterdir()) - before - self._owned if not path.is_symlink()}
         self._owned |= folders
+        request.addfinalizer(lambda: self._ended.append((folders, earlier_failures)))
         return value
 
-    def _remove(self, folders: set[Path], session: pytest.Session, earlier_failures: int) -> None:
-        if session.testsfailed == earlier_failures:
-            self._owned -= folders
-            for folder in folders:
-                shutil.rmtree(folder, ignore_errors=True)
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
+        result = yield
+        while self._ended:
+            folders, earlier_failures = self._ended.pop()
+            if item.session.testsfailed == earlier_failures:
+                self._owned -= folders
+                for folder in folders:
+                    shutil.rmtree(folder, ignore_errors=True)
+        return result
 
 
 class StopWhenFull:

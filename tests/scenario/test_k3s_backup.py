@@ -87,12 +87,9 @@ def test_backup_includes_the_server_token_and_is_compared_with_the_members(tmp_p
         assert all("Not Found" in each.error for each in comparison.members), comparison
 
 
-def test_rke2_is_backed_up_with_a_custom_data_directory(
-    tmp_path_factory: pytest.TempPathFactory,
-) -> None:
+def test_rke2_is_backed_up_with_a_custom_data_directory(tmp_path: Path) -> None:
     """Releases before April 2024 do not print what they saved."""
-    folder = tmp_path_factory.mktemp("rke2")
-    with k3s_scene(folder, 1, product="rke2", data="/srv/rke2", form="rancher", release="v1.27.9+rke2r1") as made:
+    with k3s_scene(tmp_path, 1, product="rke2", data="/srv/rke2", form="rancher", release="v1.27.9+rke2r1") as made:
         assert_backup_is_complete(made)
 
 

@@ -3,6 +3,8 @@
 Faults are injected as in test_openshift_restore_faults.py, at the steps that only these restores have.
 """
 
+from pathlib import Path
+
 import pytest
 
 from builders.openshift_scene import ADDED_PREFIX, BACKED_UP_PREFIX, OpenShiftScene, data_inodes, openshift_scene
@@ -19,10 +21,8 @@ IRREVERSIBLE_STEPS = ("quorum-restore", "etcd-alone")
 
 
 @pytest.mark.exhaustive
-def test_single_host_is_restored_although_the_function_is_killed_at_every_step(
-    tmp_path_factory: pytest.TempPathFactory,
-) -> None:
-    with openshift_scene(tmp_path_factory.mktemp("single"), members=1) as scene:
+def test_single_host_is_restored_although_the_function_is_killed_at_every_step(tmp_path: Path) -> None:
+    with openshift_scene(tmp_path, members=1) as scene:
         scene.change()
         steps = [step.name for step in scene.plan().steps if step.commands]
         # There are no other hosts to stop and no quorum guard to turn off.
@@ -51,10 +51,8 @@ def fault(scene: OpenShiftScene, way: FaultKind, step: str) -> Fault:
     return Fault(way, step, unreachable_node="n1", late_node="n1", early_node="n1", disconnect=scene.disconnect)
 
 
-def test_quorum_is_restored_with_all_data_of_the_surviving_host(
-    tmp_path_factory: pytest.TempPathFactory,
-) -> None:
-    with openshift_scene(tmp_path_factory.mktemp("quorum")) as scene:
+def test_quorum_is_restored_with_all_data_of_the_surviving_host(tmp_path: Path) -> None:
+    with openshift_scene(tmp_path) as scene:
         scene.change()
         first, lost = scene.cluster.nodes[0], scene.cluster.nodes[1:]
         wait_for(lambda: count(scene, ADDED_PREFIX) == 3, "all data on the first host")

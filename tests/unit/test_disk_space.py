@@ -43,10 +43,15 @@ def test_folder_is_removed_after_its_own_fixture_ends(pytester: pytest.Pytester)
     assert "left: store0" in result.outlines
 
 
-def test_only_the_folder_of_a_failed_test_is_kept(pytester: pytest.Pytester) -> None:
-    files = {"test_a": "def test_a(node): assert False", "test_b": "def test_b(node): assert node.is_dir()"}
+@pytest.mark.parametrize(
+    ("body", "outcomes"),
+    [("assert False", {"passed": 2, "failed": 1}), ("(node / 'log').mkdir()", {"passed": 3, "errors": 1})],
+    ids=["test", "teardown"],
+)
+def test_only_the_folder_of_a_failure_is_kept(pytester: pytest.Pytester, body: str, outcomes: dict[str, int]) -> None:
+    files = {"test_a": f"def test_a(node): {body}", "test_b": "def test_b(node): assert node.is_dir()"}
     result = run(pytester, FixtureCleanup(), **files, test_c=LIST_FOLDERS)
-    result.assert_outcomes(passed=2, failed=1)
+    result.assert_outcomes(**outcomes)
     assert "left: node0 store0" in result.outlines
 
 
