@@ -14,6 +14,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 import uuid
 from dataclasses import dataclass, field
@@ -216,7 +217,10 @@ def main() -> None:
     )
     if "no-api" not in flags:
         reporter.start()
-    while True:
+    # Finish the current sync first: a container that was started but not recorded would be lost, unlike with CRI-O.
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    while not stopping.is_set():
         if kubelet.sync():
             reporter.changed.set()
         time.sleep(POLL_S)

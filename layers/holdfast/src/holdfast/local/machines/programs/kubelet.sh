@@ -102,8 +102,10 @@ api_cert=/var/lib/kubelet/pki/kubelet-client-current.pem api_key=$api_cert
 rm -f /run/kubelet.ticks && mkfifo /run/kubelet.ticks
 bash -c 'exec 3<> <(:); while echo; do read -r -t 0.4 -u 3; done' >/run/kubelet.ticks &
 exec 3</run/kubelet.ticks
-tick=0
-while read -r _ <&3; do
+tick=0 stopping=0
+# Finish the current round first: a container that was started but not recorded would be lost.
+trap 'stopping=1' TERM
+while [ $stopping = 0 ] && read -r _ <&3; do
 	gone="" tick=$(((tick + 1) % 5))
 	for copy in /run/pods/*; do
 		base=${copy##*/}
