@@ -194,6 +194,6 @@ def openshift_scene(
             scene.settle()
             scene.take_backup()
             yield scene
-            assert operators.failures == []
+            assert not operators.failures, "\n".join(operators.failures)
         finally:
             services.ssh_nodes.disconnect()

@@ -118,6 +118,9 @@ class Api:
             if cached and isinstance(error.__cause__, ConnectionError):  # closed since the last request
                 return self._request_bytes(method, path, body, headers)
             raise
+        except (OSError, http.client.HTTPException) as error:  # the server stopped in the middle of its response
+            connection.close()
+            raise _unreachable(error, self._address) from error
         except BaseException:
             connection.close()
             raise
@@ -127,18 +130,14 @@ class Api:
     def _request(
         self, connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: dict[str, str]
     ) -> http.client.HTTPResponse:
-        address = f"{self._access.host}:{self._access.port}"
         if self._access.token:
             headers = {**headers, "Authorization": f"Bearer {self._access.token}"}
         try:
             self._send(connection, method, path, body, headers)
             response = connection.getresponse()
             error_body = response.read() if response.status >= http.HTTPStatus.BAD_REQUEST else None
-        except ConnectionRefusedError as error:
-            message = f"The connection to the server {address} was refused - did you specify the right host or port?"
-            raise UnreachableError(message) from error
         except (OSError, http.client.HTTPException) as error:
-            raise UnreachableError(f"Unable to connect to the server: {_describe_error(error, address)}") from error
+            raise _unreachable(error, self._address) from error
         if error_body is not None:
             raise _parse_error(response.status, error_body)
         return response
@@ -152,9 +151,21 @@ class Api:
             connection.putheader(name, value)
         connection.endheaders(body or None)
 
+    @property
+    def _address(self) -> str:
+        return f"{self._access.host}:{self._access.port}"
+
     def _connection(self, timeout_s: float | None) -> http.client.HTTPSConnection:
         access = self._access
         return http.client.HTTPSConnection(access.host, access.port, timeout=timeout_s, context=access.context)
+
+
+def _unreachable(error: Exception, address: str) -> UnreachableError:
+    if isinstance(error, ConnectionRefusedError):
+        return UnreachableError(
+            f"The connection to the server {address} was refused - did you specify the right host or port?"
+        )
+    return UnreachableError(f"Unable to connect to the server: {_describe_error(error, address)}")
 
 
 def _describe_error(error: Exception, address: str) -> str:

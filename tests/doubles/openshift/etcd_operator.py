@@ -113,8 +113,7 @@ class EtcdOperator(StaticPodOperator):
 
     def _is_waiting(self, name: str) -> bool:
         """Return whether the host has a revisioned etcd pod, which waits to be added as a member."""
-        path = self.cluster.node(name).path("/etc/kubernetes/manifests/etcd-pod.yaml")
-        return path.exists() and '"revision"' in path.read_text()
+        return '"revision"' in self.cluster.node(name).manifest("etcd")
 
     def _report_members(self, api: Api, facts: EtcdFacts) -> None:
         voters, healthy = [each for each in facts.members if not each.is_learner], self._healthy()

@@ -90,6 +90,13 @@ class OpenShiftMachine(Machine):
         for name, text in vendor_scripts(self.release.generation).items():
             self.write(f"/usr/local/bin/{name}", text, mode=0o755)
 
+    def manifest(self, component: str) -> str:
+        """Return the static pod's manifest, or "" if there is none. A restore can move it away at any time."""
+        try:
+            return self.path(f"{MANIFESTS}/{component}-pod.yaml").read_text()
+        except FileNotFoundError:
+            return ""
+
     def write_manifest(self, component: str, text: str) -> None:
         """Write the manifest atomically, as an installer does."""
         temporary = self.write(f"/etc/kubernetes/{component}.new", text, mode=0o600)

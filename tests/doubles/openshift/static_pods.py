@@ -7,7 +7,7 @@ import time
 from doubles.oc.client import Api
 from doubles.oc.failures import ApiStatusError
 from doubles.openshift.cluster import OpenShiftCluster
-from doubles.openshift.layout import MANIFESTS, revision_files
+from doubles.openshift.layout import revision_files
 from doubles.openshift.operator_support import Knobs, ensure, is_ready, master_readiness, set_operator, set_status
 from doubles.openshift.seed import OPERATOR_RESOURCES, Object, condition, require_kind
 
@@ -98,8 +98,7 @@ class StaticPodOperator:
         _, wanted = revision_files(
             cluster.release, cluster.signers, self.component, number, node.host, cluster.hosts, reason
         )
-        path = node.path(f"{MANIFESTS}/{self.component}-pod.yaml")
-        return path.exists() and path.read_text() == wanted
+        return node.manifest(self.component) == wanted
 
     def _is_serving(self, api: Api, name: str, number: int) -> bool:
         try:
