@@ -11,8 +11,9 @@ import json
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict
+from typing import Any
 
-from rich.console import Console
+from rich.console import Console, Group
 from rich.table import Table
 
 from bench import fleet_night as night
@@ -32,9 +33,9 @@ _HEADINGS = {
     "retries": "retries",
     "failed_backups": "failed",
     "false_alarms": "alarms",
-    "minutes_until_all_sealed": "sealed, min",
+    "minutes_until_all_sealed": "minutes",
     "dollars_per_backup": "$ each",
-    "restore_held_up_s": "restore, s",
+    "restore_held_up_s": "delay",
 }
 
 
@@ -101,7 +102,7 @@ def main() -> int:
     if arguments.output == "json":
         print(json.dumps(results, indent=2))
     else:
-        Console().print(_table(results))
+        Console().print(_report(results))
     return 0
 
 
@@ -112,14 +113,18 @@ def _count(text: str) -> int:
     return number
 
 
-def _table(results: dict[str, object]) -> Table:
-    table = Table(*_HEADINGS.values(), "missed", title="all schedules at midnight, simulated")
-    table.caption = "allowed: the account's Lambda concurrency; restore: delay caused by throttling"
-    rows: list[dict[str, object]] = results["rows"]  # type: ignore[assignment]
-    for row in rows:
-        cells = ["-" if row[name] is None else str(row[name]) for name in _HEADINGS]
-        table.add_row(*cells, "\n".join(row["missed"]) or "none")  # type: ignore[arg-type]
-    return table
+def _report(results: dict[str, Any]) -> Group:
+    title = "all schedules at midnight, simulated"
+    table = Table(*_HEADINGS.values(), title=title, box=None, padding=(0, 1, 0, 0))
+    notes = [
+        "\nallowed: the account's Lambda concurrency; minutes: until all backups are sealed",
+        "delay: seconds that throttling adds to a restore",
+    ]
+    for row in results["rows"]:
+        table.add_row(*("-" if row[name] is None else str(row[name]) for name in _HEADINGS))
+        where = f"{row['clusters']} clusters, {row['functions_allowed']} allowed"
+        notes += [f"goal missed ({where}): {goal}" for goal in row["missed"]]
+    return Group(table, *notes)
 
 
 if __name__ == "__main__":

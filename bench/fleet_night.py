@@ -25,19 +25,19 @@ class Database:
 
 
 # Measured with bench.backup on Ceph (see bench/README.md, "A backup directly from etcd").
-DATABASES = (Database(113, 0.7, 1.39, 0.38), Database(408, 0.25, 3.62, 1.44), Database(2016, 0.05, 15.56, 12.4))
-# The duration of a call other than Snapshot or Verify, on one CPU. bench.node_path measured 3.7 s for 8 calls.
-CALL_S = 0.46
-# The import time in a new environment, on one CPU.
-NEW_ENVIRONMENT_S = 2.0
+DATABASES = (Database(114, 0.7, 1.43, 0.62), Database(408, 0.25, 3.83, 2.83), Database(2016, 0.05, 15.56, 12.4))
+# The duration of a call other than Snapshot or Verify, on one CPU. bench.node_path measured 4.0 s for 5 calls.
+CALL_S = 0.8
+# The import time in a new environment, on one CPU (bench.starts).
+NEW_ENVIRONMENT_S = 0.92
 # State transition time, during which another execution can take the function's concurrency slot.
 STATE_S = 0.05
 # Each duration is multiplied by a random number in this range.
 VARIATION = (0.8, 1.5)
 # The duration of one cluster's freshness check (bench.catalogue, Ceph), and the interval in seconds.
 FRESHNESS_CHECK_S, FRESHNESS_INTERVAL_S = 0.0076, 900
-# The duration of each of a restore's four phases (bench.restore: 98.7 s from the approval to the end).
-RESTORE_PHASE_S = 24.7
+# The duration of each of a restore's four phases (bench.restore: 108.6 s from the approval to the end).
+RESTORE_PHASE_S = 27.2
 # Rate-limited APIs that a phase may call.
 APIS_BY_PHASE = {"Seal": ("Sign",)}
 # The requests of one backup. They count only toward its cost, not toward quotas.
