@@ -41,6 +41,8 @@ systemctl is-enabled kubelet
 RESET_NODE = """systemctl disable --now kubelet
 rm -rf /etc/kubernetes/* /var/lib/etcd/member /var/lib/kubelet/pki /var/lib/kubelet/*.yaml /var/lib/kubelet/*.env
 mkdir -p /etc/kubernetes/manifests
+# containerd creates this folder if it starts the scheduler while the file is missing.
+mkdir -p /etc/kubernetes/scheduler.conf
 ctr -n k8s.io tasks ls -q | while read -r task; do ctr -n k8s.io tasks kill -s KILL $task || true; done
 """
 

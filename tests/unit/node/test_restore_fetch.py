@@ -379,5 +379,16 @@ def test_directory_is_not_replaced_by_a_file_from_the_bundle(dash: RestoreNode, 
     bundle = Bundle(dash)
     url, values = bundle.make(store)
     (bundle.etc / "admin.conf").mkdir(parents=True)
+    (bundle.etc / "admin.conf/notes").write_text("mine")
     dash.run_ok("fetch_bundle", url, **values)
     assert dash.run("swap_files").code == "restore_layout_unsupported"
+    assert (bundle.etc / "admin.conf/notes").read_text() == "mine"
+
+
+def test_empty_directory_left_by_the_container_runtime_is_replaced(node: RestoreNode, store: ObjectStore) -> None:
+    bundle = Bundle(node)
+    url, values = bundle.make(store)
+    (bundle.etc / "admin.conf").mkdir(parents=True)
+    node.run_ok("fetch_bundle", url, **values)
+    node.run_ok("swap_files")
+    assert (bundle.etc / "admin.conf").is_file()

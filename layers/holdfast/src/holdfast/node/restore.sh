@@ -125,7 +125,9 @@ put_file() { # FROM TO [OLD]: copy FROM to TO; keep the original as OLD, or reco
 	next=${2%/*}/.holdfast.new
 	rm -f "$next"
 	! same_file "$1" "$2" || return 0
-	[ -L "$2" ] || [ ! -d "$2" ] || give_up restore_layout_unsupported "$2 is a folder on the node but a file in the bundle"
+	# A container runtime creates an empty folder if a file that it has to mount is missing.
+	[ -L "$2" ] || [ ! -d "$2" ] || rmdir "$2" 2>/dev/null ||
+		give_up restore_layout_unsupported "$2 is a folder on the node but a file in the bundle"
 	output=$({
 		if [ $# -eq 2 ] || [ -e "$3" ] || [ -L "$3" ]; then
 			:

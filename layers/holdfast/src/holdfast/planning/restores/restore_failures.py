@@ -50,7 +50,7 @@ _PERMANENT: dict[str, str] = {
     "restore_disk_full": "Free up disk space on the node.",
     "restore_etcd_still_runs": "Find that process with `fuser` and stop it.",
     "restore_layout_unsupported": (
-        "Restore this node manually, as its data cannot be swapped by renaming: docs/runbooks/restore-by-hand.md"
+        "Fix the node's layout, or restore the node manually (docs/runbooks/restore-by-hand.md)."
     ),
     "restore_manifest_missing": "Restore the manifest from the secrets bundle.",
     "restore_manifest_twice": "Remove one of the manifest's two copies: something recreated it during the restore.",
