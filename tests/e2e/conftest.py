@@ -63,12 +63,9 @@ def product(tmp_path_factory: pytest.TempPathFactory, site_lifetime: contextlib.
 
 
 @pytest.fixture(scope="package")
-def site(
-    tmp_path_factory: pytest.TempPathFactory, records: Records, site_lifetime: contextlib.ExitStack
-) -> Iterator[Site]:
+def site(tmp_path_factory: pytest.TempPathFactory, records: Records, site_lifetime: contextlib.ExitStack) -> Site:
     """Deploy the product's template with kubeadm nodes and with permission to use external stores."""
-    with site_lifetime:
-        yield site_lifetime.enter_context(nodes_on_stack(tmp_path_factory.mktemp("nodes"), records))
+    return site_lifetime.enter_context(nodes_on_stack(tmp_path_factory.mktemp("nodes"), records))
 
 
 @pytest.fixture
