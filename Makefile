@@ -134,7 +134,7 @@ programs: system
 	@.ci/newest_etcd.sh .tools/etcd || echo "NOT TESTED on the newest etcd, for the reason above" >&2
 	@.ci/docker.sh .tools/docker || echo "NOT TESTED with a real Docker, for the reason above" >&2
 	@.ci/minio.sh .tools/minio || echo "NOT TESTED with a real MinIO, for the reason above" >&2
-	@$(KUBERNETES) || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
+	@.ci/kubernetes.sh .tools/kubernetes || echo "NOT TESTED on a real Kubernetes, for the reason above" >&2
 
 # npm installs next to package.json, so use a copy to keep the checkout clean.
 $(AXE): tests/page/package.json tests/page/package-lock.json | system
