@@ -1,30 +1,125 @@
-"""Masking the values of Secrets."""
+"""Masking the secret material in objects."""
 
 import base64
+import json
+from copy import deepcopy
+from typing import Any
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from holdfast.objects.masking import MASK, masked
+from builders.stored_objects import api_objects
+from holdfast.objects.masking import MASK, holds_secrets, masked
+
+CANARY = "canary-4c1d"
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
-@pytest.mark.parametrize(
-    ("annotation", "shown"),
-    [
-        ("rotated in May", "rotated in May"),
-        ('{"data": {"code": "czNjcmV0"}}', MASK),
-        ("H4sIAAAAAAAA/6tWSkksSQQAAAD//w==", MASK),
-        ("code: czNjcmV0", MASK),
-        ("it was s3cret before", MASK),
-    ],
-)
-def test_an_annotation_with_a_value_or_a_copy_is_masked(annotation: str, shown: str) -> None:
+def resource(api_version: str, kind: str, **fields: Any) -> dict[str, Any]:
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}} | fields
+
+
+def annotated(obj: dict[str, Any], annotations: dict[str, str]) -> dict[str, Any]:
+    return obj | {"metadata": obj["metadata"] | {"annotations": annotations}}
+
+
+def route(**tls: str) -> dict[str, Any]:
+    return resource("route.openshift.io/v1", "Route", spec={"host": "shop.example", "tls": tls})
+
+
+def build_config(**spec: Any) -> dict[str, Any]:
+    return resource("build.openshift.io/v1", "BuildConfig", spec=spec)
+
+
+def template(**fields: Any) -> dict[str, Any]:
+    return resource("template.openshift.io/v1", "Template", **fields)
+
+
+SECRET = resource("v1", "Secret", stringData={"code": CANARY})
+WITH_SECRETS = {
+    "secret": SECRET,
+    "route": route(key=CANARY),
+    "undecoded field of a route": route(**{"99": CANARY}),
+    "earlier key of a route": annotated(route(), {LAST_APPLIED: json.dumps(route(key=CANARY))}),
+    "truncated copy of a route": annotated(route(), {"copy": json.dumps(route(key=CANARY))[:-1]}),
+    "compressed copy of a route": annotated(route(), {"copy": f"H4sI{CANARY}"}),
+    "oauth client": resource("oauth.openshift.io/v1", "OAuthClient", secret=CANARY, additionalSecrets=[CANARY]),
+    "old oauth token": resource(
+        "oauth.openshift.io/v1", "OAuthAccessToken", metadata={"name": CANARY, "selfLink": f"/tokens/{CANARY}"}
+    ),
+    "refresh token": resource(
+        "oauth.openshift.io/v1", "OAuthAccessToken", metadata={"name": "sha256~a"}, refreshToken=CANARY
+    ),
+    "webhook": build_config(triggers=[{"type": "GitHub", "github": {"secret": CANARY}}]),
+    "git password": build_config(source={"git": {"uri": f"https://ci:{CANARY}@git.example/shop"}}),
+    "template with a secret": template(objects=[SECRET]),
+    "template with a route without its group": template(objects=[route(key=CANARY) | {"apiVersion": "v1"}]),
+    "template parameter": template(parameters=[{"name": "DB_PASSWORD", "value": CANARY}]),
+    "custom resource with a secret": resource("work.example/v1", "Work", spec={"manifests": [SECRET]}),
+    "rancher token": resource("management.cattle.io/v3", "Token", token=CANARY),
+    "rancher user": resource("management.cattle.io/v3", "User", password=CANARY),
+    "rancher node template": resource("management.cattle.io/v3", "NodeTemplate", amazonec2Config={"secretKey": CANARY}),
+    "rancher registration": resource(
+        "management.cattle.io/v3", "ClusterRegistrationToken", status={"token": CANARY, "nodeCommand": f"run {CANARY}"}
+    ),
+    "undecoded kind": resource("a.example/v1", "Vault", **{"2": CANARY}),
+}
+
+
+@pytest.mark.parametrize("name", WITH_SECRETS)
+def test_secret_material_is_masked_together_with_its_copies(name: str) -> None:
+    obj = deepcopy(WITH_SECRETS[name])
+    obj["metadata"].setdefault("annotations", {"note": f"it was {CANARY}"})
+    before = deepcopy(obj)
+    assert holds_secrets(obj)
+    assert CANARY not in json.dumps(masked(obj))
+    assert obj == before
+
+
+def test_only_the_secret_fields_of_a_route_are_masked() -> None:
+    timeout = {"haproxy.router.openshift.io/timeout": "5s"}
+    assert masked(annotated(route(key=CANARY, certificate="public"), timeout)) == annotated(
+        route(key=MASK, certificate="public"), timeout
+    )
+
+
+def test_a_secret_keeps_its_keys_and_harmless_annotations() -> None:
     data = {"code": base64.b64encode(b"s3cret").decode(), "empty": ""}
-    secret = {"apiVersion": "v1", "kind": "Secret", "type": "Opaque", "data": data}
-    found = masked(secret | {"metadata": {"name": "a", "annotations": {"note": annotation}}, "9": "czNjcmV0"})
-    assert found["metadata"] == {"name": "a", "annotations": {"note": shown}}
+    annotations = {"kubernetes.io/service-account.name": "builder", "openshift.io/token-secret.value": CANARY}
+    secret = resource("v1", "Secret", type="Opaque", data=data, **{"9": "czNjcmV0"})
+    found = masked(annotated(secret, annotations))
+    assert found["metadata"] == {"name": "a", "annotations": annotations | {"openshift.io/token-secret.value": MASK}}
     assert (found["type"], found["data"], found["9"]) == ("Opaque", {"code": MASK, "empty": MASK}, MASK)
 
 
-def test_other_kinds_are_unchanged() -> None:
-    config = {"apiVersion": "v1", "kind": "ConfigMap", "data": {"code": "7"}, "metadata": {"annotations": {"a": "{}"}}}
-    assert masked(config) is config
+def test_a_secret_without_data_may_still_have_earlier_values() -> None:
+    assert masked(annotated(resource("v1", "Secret"), {"old": CANARY}))["metadata"]["annotations"] == {"old": MASK}
+
+
+@pytest.mark.parametrize("key_format", [PrivateFormat.PKCS8, PrivateFormat.TraditionalOpenSSL, PrivateFormat.OpenSSH])
+def test_a_private_key_is_masked_in_any_kind(key_format: PrivateFormat) -> None:
+    """RKE1 keeps its cluster's keys as JSON in a ConfigMap."""
+    pem = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, key_format, NoEncryption()).decode()
+    config = resource("v1", "ConfigMap", data={"key": pem, "state": json.dumps({"keyPEM": pem}), "port": "80"})
+    assert masked(config)["data"] == {"key": MASK, "state": MASK, "port": "80"}
+
+
+@pytest.mark.parametrize(
+    "obj",
+    [
+        annotated(resource("v1", "ConfigMap", data={"80": "7", "hint": "-----BEGIN PRIVATE KEY-----..."}), {"a": "{}"}),
+        annotated(route(termination="edge"), {LAST_APPLIED: json.dumps(route(termination="edge"))}),
+        build_config(source={"secrets": [{"secret": {"name": "npm"}}], "git": {"uri": "ssh://git@git.example:22/a"}}),
+        template(parameters=[{"name": "PASSWORD", "generate": "expression"}, {"name": "SIZE", "value": "1Gi"}, 7]),
+        resource("oauth.openshift.io/v1", "OAuthAccessToken", metadata={"name": "sha256~a"}),
+        resource("a.example/v1", "Secret", spec={"ref": {"apiVersion": "v1", "kind": "Secret", "name": "a"}}),
+    ],
+)
+def test_an_object_without_secret_material_is_unchanged(obj: dict[str, Any]) -> None:
+    assert masked(obj) is obj
+    assert not holds_secrets(obj)
+
+
+def test_in_a_real_cluster_only_secrets_are_masked() -> None:
+    assert {each["kind"] for each in api_objects().values() if holds_secrets(each)} == {"Secret"}

@@ -9,7 +9,7 @@
     kinds, selector    object selection: kubectl's names for kinds, and label selectors
     encryption  keys of an EncryptionConfiguration, and decryption
     timeline    the versions of a key over many backups
-    masking     hiding the values of Secrets
+    masking     hiding the values of Secrets, and the credentials in other kinds
     difference  changed fields between two versions of an object, and their managers
 
 Every kind uses the same metadata message, so objects of unknown kinds can be listed and compared too.

@@ -1,47 +1,169 @@
-"""Mask the values of Secrets, keeping their keys."""
+"""Mask the secret material in an object, keeping its structure.
 
-import base64
+    a Secret              every value, also if another object embeds the Secret
+    `_SECRET_FIELDS`      the credentials that OpenShift and Rancher keep in other kinds
+    any kind              private keys in PEM format, and top-level fields that could not be decoded
+
+Tools copy current and earlier values into annotations. So if an object holds any of these, its annotations are masked
+too, unless they are known to be harmless.
+"""
+
+import hashlib
 import re
-from collections.abc import Iterator
-from contextlib import suppress
 from typing import Any
 
+from holdfast.errors import DamagedError
+from holdfast.objects.decoder import read_json
+
 MASK = "***"
-# Matches an annotation that holds a copy of the object, as JSON or base64-encoded gzip. One example is kubectl's
-# last-applied-configuration.
-_COPY = re.compile(r"\s*[{\[]|H4sI")
+
+_SECRET_HEADER = ("apiVersion", "kind", "type", "immutable")
+_OAUTH_TOKEN_KINDS = ("OAuthAccessToken", "OAuthAuthorizeToken", "UserOAuthAccessToken")
+_RANCHER_FIELDS = (
+    r"(?i:.*(password|passphrase|token|secret|(secret|private|api|service|sp|ssh)_?key|credential|kubeconfig))"
+)
+# By API group and kind ("" for all kinds): the names of the fields whose text is secret, at any depth.
+# (Source: the Go types of openshift/api and rancher/rancher.)
+_SECRET_FIELDS = {
+    ("build.openshift.io", ""): "secret",
+    ("oauth.openshift.io", ""): "secret|additionalSecrets|authorizeToken|refreshToken|codeChallenge|state",
+    ("route.openshift.io", "Route"): "key",
+    ("cluster.cattle.io", "ClusterAuthToken"): "hash",
+    ("ext.cattle.io", "Token"): "value|hash|bearerToken",
+    ("management.cattle.io", "ClusterRegistrationToken"): "token|manifestUrl|.*[cC]ommand",
+    ("management.cattle.io", ""): _RANCHER_FIELDS,
+    ("project.cattle.io", ""): _RANCHER_FIELDS,
+}
+_SECRET_PARAMETER = re.compile(r"PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL", re.IGNORECASE)
+_PRIVATE_KEY = re.compile(r"PRIVATE KEY(?: BLOCK)?-----(?:\s|\\{1,8}[rn]){1,80}(?:[A-Za-z0-9+/]{40}|Proc-Type|Version)")
+_URL_PASSWORD = re.compile(r"\w+://[^/@:\s]*:[^/@\s]+@")
+_HARMLESS_ANNOTATION = re.compile(
+    r"""
+      argocd\.argoproj\.io/(sync-options|sync-wave|tracking-id)
+    | auth\.openshift\.io/certificate-(hostnames|issuer|not-after|not-before)
+    | cert-manager\.io/(alt-names|certificate-name|common-name|ip-sans|issuer-(group|kind|name)|uri-sans)
+    | (haproxy\.)?router\.openshift\.io/(balance|hsts_header|ip_(allow|white)list|rewrite-target|timeout)
+    | helm\.sh/(hook|hook-delete-policy|hook-weight|resource-policy)
+    | kubernetes\.io/service-account\.(name|uid)
+    | meta\.helm\.sh/release-(name|namespace)
+    | openshift\.io/(generated-by|host\.generated|owning-component|token-secret\.name)
+    | service\.(alpha|beta)\.openshift\.io/(expiry|originating-service-(name|uid))
+    """,
+    re.VERBOSE,
+)
+_GZIP_IN_BASE64 = "H4sI"
+
+
+def holds_secrets(obj: dict[str, Any]) -> bool:
+    """Return whether the object may be shown in full only to a caller who may reveal Secrets."""
+    return masked(obj) is not obj
 
 
 def masked(obj: dict[str, Any]) -> dict[str, Any]:
-    """Replace a Secret's values with `MASK`.
+    """Return a copy with `MASK` in place of secret material, or the object itself if it has none."""
+    shown = _masked_object(obj)
+    annotations = obj.get("metadata", {}).get("annotations") or {}
+    if _is_secret(obj) or shown != obj or any(_is_secret_copy(text, obj) for text in annotations.values()):
+        return _with_masked_metadata(shown)
+    return obj
 
-    Annotations that contain a value or a copy of the object are masked too. Other kinds are returned unchanged.
+
+def masked_name(kind: str, name: str) -> str:
+    """Return the name to show for an object.
+
+    Before OpenShift 4.6, an OAuth token's name was the token itself. A short hash tells such names apart.
     """
-    if (obj["apiVersion"], obj["kind"]) != ("v1", "Secret"):
+    if kind not in _OAUTH_TOKEN_KINDS or name.startswith(("sha256~", MASK)):
+        return name
+    return MASK + hashlib.sha256(name.encode(errors="backslashreplace")).hexdigest()[:12]
+
+
+def _is_secret(obj: dict[str, Any]) -> bool:
+    return (obj.get("apiVersion", "v1"), obj.get("kind")) == ("v1", "Secret")
+
+
+def _group(obj: dict[str, Any]) -> str:
+    return str(obj.get("apiVersion")).rpartition("/")[0]
+
+
+def _secret_fields(obj: dict[str, Any]) -> re.Pattern[str] | None:
+    group, kind = _group(obj), str(obj.get("kind"))
+    if not group:  # Templates may still name OpenShift's kinds without their group.
+        group = {"BuildConfig": "build.openshift.io", "Route": "route.openshift.io"}.get(kind, "")
+    names = _SECRET_FIELDS.get((group, kind)) or _SECRET_FIELDS.get((group, ""))
+    # A number is the name of a field that could not be decoded.
+    return re.compile(rf"{names}|\d+") if names else None
+
+
+def _masked_object(obj: dict[str, Any]) -> dict[str, Any]:
+    """Mask an object, which may be embedded in another one and therefore have any shape."""
+    is_secret, fields = _is_secret(obj), _secret_fields(obj)
+    shown = {}
+    for name, value in obj.items():
+        if name == "metadata":
+            shown[name] = _masked_value(value, None)
+        elif name.isdecimal() or (is_secret and name not in _SECRET_HEADER):
+            shown[name] = dict.fromkeys(value, MASK) if isinstance(value, dict) else MASK
+        elif name == "parameters" and obj["kind"] == "Template" and isinstance(value, list):
+            shown[name] = [_masked_parameter(each) for each in value]
+        else:
+            shown[name] = _masked_field(name, value, fields)
+    match obj:
+        case {"kind": str(kind), "metadata": {"name": str(name)}} if masked_name(kind, name) != name:
+            shown["metadata"] |= {"name": masked_name(kind, name)}
+            shown["metadata"].pop("selfLink", None)
+    return shown
+
+
+def _masked_field(name: str, value: Any, fields: re.Pattern[str] | None) -> Any:
+    if fields and value and fields.fullmatch(name):
+        if isinstance(value, str):
+            return MASK
+        if isinstance(value, list):
+            return [_masked_field(name, each, fields) for each in value]
+    return _masked_value(value, fields)
+
+
+def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
+    match value:
+        case str() if _PRIVATE_KEY.search(value) or (fields and _URL_PASSWORD.match(value)):
+            return MASK
+        case list():
+            return [_masked_value(each, fields) for each in value]
+        case {"kind": str(), "metadata": dict()}:
+            shown = _masked_object(value)
+            return value if shown == value else _with_masked_metadata(shown)
+        case dict():
+            return {name: _masked_field(name, each, fields) for name, each in value.items()}
+    return value
+
+
+def _masked_parameter(parameter: Any) -> Any:
+    """Mask the default value of a Template's parameter, if the parameter looks like a credential."""
+    match parameter:
+        case {"name": str(name), "value": str(value)} if value and _SECRET_PARAMETER.search(name):
+            return parameter | {"value": MASK}
+    return _masked_value(parameter, None)
+
+
+def _with_masked_metadata(obj: dict[str, Any]) -> dict[str, Any]:
+    if not isinstance(obj.get("metadata"), dict):
         return obj
-    values = frozenset(_values(obj.get("data")))
-    return {name: _masked(name, value, values) for name, value in obj.items()}
+    metadata = {name: MASK if name.isdecimal() else value for name, value in obj["metadata"].items()}
+    if isinstance(annotations := metadata.get("annotations"), dict):
+        metadata["annotations"] = {
+            name: text if _HARMLESS_ANNOTATION.fullmatch(name) else MASK for name, text in annotations.items()
+        }
+    return obj | {"metadata": metadata}
 
 
-def _values(data: Any) -> Iterator[str]:
-    """Yield each of the Secret's values, both base64-encoded and decoded."""
-    for value in data.values() if isinstance(data, dict) else ():
-        if isinstance(value, str) and value:
-            yield value
-            with suppress(ValueError):  # it is not base64
-                yield base64.b64decode(value).decode()
-
-
-def _masked(name: str, value: Any, values: frozenset[str]) -> Any:
-    if name in ("apiVersion", "kind", "type", "immutable"):
-        return value
-    if name != "metadata":
-        return dict.fromkeys(value, MASK) if isinstance(value, dict) else MASK
-    annotations = value.get("annotations")
-    if not annotations:
-        return value
-    return value | {"annotations": {key: _masked_annotation(text, values) for key, text in annotations.items()}}
-
-
-def _masked_annotation(text: str, values: frozenset[str]) -> str:
-    return MASK if _COPY.match(text) or any(value in text for value in values) else text
+def _is_secret_copy(annotation: str | None, obj: dict[str, Any]) -> bool:
+    """Return whether an annotation may hold an earlier version of the object that still had secret material."""
+    text = (annotation or "").lstrip()
+    if text.startswith("{"):
+        try:
+            copy = {"apiVersion": obj["apiVersion"], "kind": obj["kind"]} | read_json(text.encode(errors="replace"), "")
+        except DamagedError:
+            return _secret_fields(obj) is not None
+        return bool(_masked_object(copy) != copy)
+    return text.startswith(_GZIP_IN_BASE64) and _secret_fields(obj) is not None
