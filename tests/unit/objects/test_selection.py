@@ -4,7 +4,7 @@ import pytest
 
 from holdfast.errors import InvalidInputError
 from holdfast.objects.etcd_key import parse_etcd_key
-from holdfast.objects.kinds import KindName
+from holdfast.objects.kinds import KindName, split_objects
 from holdfast.objects.selector import Selector
 
 
@@ -71,3 +71,22 @@ def test_a_selector_selects_what_kubectl_would(text: str, fits: bool) -> None:
 def test_invalid_selector_is_rejected(text: str) -> None:
     with pytest.raises(InvalidInputError, match="selector_invalid"):
         Selector(text)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "objects"),
+    [
+        ("", ""),
+        ("deploy/web cm/a deploy/web", "deploy/web cm/a"),
+        ("deploy web api", "deploy/web deploy/api"),
+        ("deploy,svc web", "deploy/web svc/web"),
+    ],
+)
+def test_objects_are_named_as_in_kubectl(arguments: str, objects: str) -> None:
+    assert ["/".join(each) for each in split_objects(arguments.split())] == objects.split()
+
+
+@pytest.mark.parametrize("arguments", ["web", "deploy/", "/web", "deploy cm/a", "cm/a b", "deploy,svc/web", "a/b/c"])
+def test_arguments_that_kubectl_rejects_are_rejected(arguments: str) -> None:
+    with pytest.raises(InvalidInputError, match="object_name_invalid"):
+        split_objects(arguments.split())

@@ -28,6 +28,24 @@ KindOption = Annotated[
     str | None,
     typer.Option("--kind", metavar="KIND", help="Kind or resource, such as Deployment or deploy (default: all)."),
 ]
+NamespacesOption = Annotated[
+    list[str] | None,
+    typer.Option("--namespace", "-n", metavar="NAME", help="Namespaces or patterns, such as shop,team-*; repeatable."),
+]
+AllNamespacesOption = Annotated[
+    bool, typer.Option("--all-namespaces", "-A", help="All namespaces and cluster-scoped objects; overrides -n.")
+]
+ExcludeNamespacesOption = Annotated[
+    list[str] | None,
+    typer.Option("--exclude-namespace", metavar="NAME", help="Namespaces or patterns to leave out; repeatable."),
+]
+KindsOption = Annotated[
+    list[str] | None,
+    typer.Option("--kind", metavar="KIND", help="Kinds as in kubectl, such as deploy,cm; repeatable."),
+]
+ExcludeKindsOption = Annotated[
+    list[str] | None, typer.Option("--exclude-kind", metavar="KIND", help="Kinds to leave out; repeatable.")
+]
 SelectorOption = Annotated[
     str, typer.Option("--selector", "-l", metavar="LABEL", help="Label selector, such as tier=web,!canary.")
 ]

@@ -7,7 +7,8 @@ One line per key, sorted by name, so that a lookup across all namespaces and kin
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple, Self
 from urllib.parse import unquote_to_bytes
@@ -20,6 +21,7 @@ from holdfast.planning.naming import OBJECT_INDEX, backup_key
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
 _UNSAFE = re.compile(rb"[\x00-\x1f%]")
+_CACHED_FOLDERS = 50_000
 
 
 class Entry(NamedTuple):
@@ -75,14 +77,24 @@ def open_index(reader: ObjectReader, manifest: Manifest) -> SortedFile | None:
     return index
 
 
-def read_entries(index: SortedFile, name: str | None = None, folder: str | None = None) -> Iterator[Entry]:
+def read_entries(
+    index: SortedFile,
+    name: str | None = None,
+    folder: str | Sequence[str] | None = None,
+    is_wanted: Callable[[bytes], bool] = lambda _: True,
+) -> Iterator[Entry]:
     """Yield the entries, optionally filtered by `name` and `folder`.
 
-    `folder` is the key segment that precedes the name, such as a namespace.
+    `folder` is the key segment that precedes the name, such as a namespace, or several of them. `is_wanted` filters by
+    the whole key up to the name.
     """
     prefix = escape(name.encode(errors="replace")) + b"\t" if name else b""
-    containing = b"/%s/\t" % escape(folder.encode(errors="replace")) if folder else b""
+    folders = [folder] if isinstance(folder, str) else folder or []
+    containing = [b"/%s/\t" % escape(each.encode(errors="replace")) for each in folders if each]
+    is_wanted_head = lru_cache(_CACHED_FOLDERS)(lambda head: is_wanted(unquote_to_bytes(head)))
     try:
-        yield from map(Entry.from_line, index.lines(prefix, containing))
-    except ValueError as error:
+        for line in index.lines(prefix, containing):
+            if is_wanted_head(line.split(b"\t", 2)[1]):
+                yield Entry.from_line(line)
+    except (ValueError, IndexError) as error:
         raise index.invalid("a line is malformed") from error

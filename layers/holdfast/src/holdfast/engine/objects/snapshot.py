@@ -1,8 +1,8 @@
 """Select and read the objects of a snapshot, whether it is a local file or a stored backup."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from functools import cached_property
 from shlex import quote
 from typing import TYPE_CHECKING
@@ -13,7 +13,7 @@ from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
 from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
-from holdfast.objects.kinds import KindName
+from holdfast.objects.kinds import KindName, KnownKind, kind_of, resolve_kind, split_list
 from holdfast.objects.selector import Selector
 from holdfast.objects.stored import ListingEntry, StoredObject, encryption_of
 from holdfast.planning.text.name_lists import summarize
@@ -26,31 +26,83 @@ _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 
 @dataclass(frozen=True)
 class Filter:
-    """A selection of objects; None matches anything. Encrypted objects match no label selector."""
+    """A selection of objects; None or an empty tuple matches anything. Encrypted objects match no label selector.
+
+    `namespaces` and `exclude_namespaces` are shell patterns. The namespace "" stands for cluster-scoped objects, which
+    no other pattern matches. Excluding a namespace also excludes its Namespace object.
+    """
 
     namespace: str | None = None
     kind: KindName | None = None
     labels: Selector | None = None
     name: str | None = None
+    namespaces: tuple[str, ...] = ()
+    kinds: tuple[KindName, ...] = ()
+    exclude_namespaces: tuple[str, ...] = ()
+    exclude_kinds: tuple[KindName, ...] = ()
 
     @classmethod
     def parse(cls, namespace: str | None = None, kind: str | None = None, selector: str = "") -> "Filter":
-        """Build a filter from user input. Raises InvalidInputError `selector_invalid`."""
+        """Build a filter without resolving the kind. Raises InvalidInputError `selector_invalid`."""
         return cls(namespace, KindName(kind) if kind else None, Selector(selector) if selector.strip() else None)
 
+    @classmethod
+    def resolve(
+        cls,
+        kind_name: Callable[[str], KindName],
+        namespaces: Sequence[str] = (),
+        kinds: Sequence[str] = (),
+        selector: str = "",
+        *,
+        exclude_namespaces: Sequence[str] = (),
+        exclude_kinds: Sequence[str] = (),
+    ) -> "Filter":
+        """Build a filter from user input, in which every element may be comma-separated.
+
+        Raises InvalidInputError `selector_invalid` or `kind_unknown`.
+        """
+        return cls(
+            labels=Selector(selector) if selector.strip() else None,
+            namespaces=(*split_list(namespaces), *([""] if "" in list(namespaces) else [])),
+            kinds=tuple(map(kind_name, split_list(kinds))),
+            exclude_namespaces=tuple(split_list(exclude_namespaces)),
+            exclude_kinds=tuple(map(kind_name, split_list(exclude_kinds))),
+        )
+
+    @property
+    def literal_namespaces(self) -> tuple[str, ...]:
+        """The selected namespaces if they are all given by name, otherwise nothing."""
+        namespaces = self.namespaces if self.namespace is None else (self.namespace,)
+        return namespaces if all(each and not set(each) & set("*?[") for each in namespaces) else ()
+
+    def matches_namespace(self, namespace: str) -> bool:
+        return (
+            self.namespace in (None, namespace)
+            and (not self.namespaces or _matches_any(namespace, self.namespaces))
+            and not _matches_any(namespace, self.exclude_namespaces)
+        )
+
+    def may_match_resource(self, resource: str) -> bool:
+        return (
+            (self.kind is None or self.kind.may_match(resource))
+            and (not self.kinds or any(each.may_match(resource) for each in self.kinds))
+            and not any(each.matches_key(resource) for each in self.exclude_kinds)
+        )
+
     def may_match(self, key: ParsedKey | None) -> bool:
-        """Return whether the key could match, in which case the value is worth reading."""
+        """Return whether the key could match. With resolved kinds, only the labels remain to be checked."""
         if key is None:
             return self == Filter()
         return (
-            self.namespace in (None, key.namespace)
-            and self.name in (None, key.name)
-            and (self.kind is None or self.kind.may_match(key.resource))
+            self.name in (None, key.name)
+            and self.may_match_resource(key.resource)
+            and self.matches_namespace(key.namespace)
+            and not (key.resource == "namespaces" and _matches_any(key.name, self.exclude_namespaces))
         )
 
     def matches(self, entry: ListingEntry) -> bool:
         return (
-            self.namespace in (None, entry.namespace)
+            self.may_match(ParsedKey(entry.resource, entry.namespace, self.name or entry.name))
             and (self.kind is None or self.kind.matches(entry.kind, entry.resource, entry.api_version))
             and (self.labels is None or (not entry.encryption and self.labels.matches(entry.labels)))
         )
@@ -58,6 +110,10 @@ class Filter:
     def is_hidden_by_encryption(self, entry: ListingEntry) -> bool:
         """Return whether the object fails to match only because its labels are encrypted."""
         return self.labels is not None and bool(entry.encryption) and replace(self, labels=None).matches(entry)
+
+
+def _matches_any(namespace: str, patterns: Sequence[str]) -> bool:
+    return any(fnmatchcase(namespace, each) for each in patterns) if namespace else "" in patterns
 
 
 @dataclass
@@ -73,11 +129,42 @@ class Snapshot:
     load_keys: "Callable[[], Keyring] | None" = None
     list_command: str = "holdfast snapshot list FILE"
 
+    def filter(
+        self,
+        namespaces: Sequence[str] = (),
+        kinds: Sequence[str] = (),
+        selector: str = "",
+        *,
+        exclude_namespaces: Sequence[str] = (),
+        exclude_kinds: Sequence[str] = (),
+    ) -> Filter:
+        """Return `Filter.resolve` with this snapshot's kinds."""
+        return Filter.resolve(
+            self.kind_name,
+            namespaces,
+            kinds,
+            selector,
+            exclude_namespaces=exclude_namespaces,
+            exclude_kinds=exclude_kinds,
+        )
+
+    def kind_name(self, text: str) -> KindName:
+        """Resolve a kind against the built-in kinds and this snapshot's. Raises InvalidInputError `kind_unknown`."""
+        return resolve_kind(text, lambda: self.defined_kinds, lambda: self.stored_kinds)
+
     def entries(self, wanted: Filter) -> Iterator[Entry]:
         """Yield the keys that may match, in the order of `sort_key`."""
-        entries = read_entries(self.index, wanted.name, wanted.namespace) if self.index else scan(self.source)
-        matches = (entry for entry in entries if wanted.may_match(parse_etcd_key(entry.key)))
-        return matches if self.index else map(Entry.from_line, sort_lines(map(Entry.to_line, matches)))
+        if self.index is None:
+            matches = (entry for entry in scan(self.source) if wanted.may_match(parse_etcd_key(entry.key)))
+            return map(Entry.from_line, sort_lines(map(Entry.to_line, matches)))
+        any_name = replace(wanted, name=None)
+
+        def is_wanted(folder: bytes) -> bool:
+            key = parse_etcd_key(folder + b"name")
+            return key is None or any_name.may_match(key._replace(name=""))
+
+        entries = read_entries(self.index, wanted.name, wanted.literal_namespaces, is_wanted)
+        return (entry for entry in entries if wanted.may_match(parse_etcd_key(entry.key)))
 
     def objects(self, wanted: Filter) -> Iterator[StoredObject]:
         """Yield the values whose keys may match, in no particular order. The caller applies `Filter.matches`."""
@@ -116,9 +203,10 @@ class Snapshot:
     def get(self, kind: str, name: str, namespace: str | None) -> StoredObject:
         """Return the only object of that kind and name.
 
-        Raises PermanentError `object_unknown`, InvalidInputError `object_ambiguous` or DamagedError `object_damaged`.
+        Raises PermanentError `object_unknown`, InvalidInputError `kind_unknown` or `object_ambiguous`, or DamagedError
+        `object_damaged`.
         """
-        wanted = Filter(namespace, KindName(kind), name=name)
+        wanted = Filter(namespace, self.kind_name(kind), name=name)
         first: StoredObject | None = None
         places: list[str] = []
         for stored in self.objects(wanted):
@@ -141,13 +229,45 @@ class Snapshot:
 
         This is needed for encrypted objects, whose kind cannot be read from their value.
         """
-        kinds: dict[str, str] = {}
-        for stored in self.objects(Filter("", KindName(_DEFINITIONS))):
-            if stored.parsed_key and stored.parsed_key.resource == _DEFINITIONS:
-                with suppress(DamagedError):  # listings report the damage
-                    kinds[stored.parsed_key.name] = stored.defined_kind()
+        return {each.resource: each.kind for each in self.defined_kinds}
+
+    @cached_property
+    def defined_kinds(self) -> Sequence[KnownKind]:
+        """The kinds that the snapshot's CustomResourceDefinitions define."""
+        definitions = self.objects(Filter("", KindName(_DEFINITIONS, frozenset([_DEFINITIONS]))))
+        return [_defined_kind(stored.parsed_key.name, stored) for stored in definitions if stored.parsed_key]
+
+    @cached_property
+    def stored_kinds(self) -> Sequence[KnownKind]:
+        """The kinds that have objects but are neither built in nor defined, such as an aggregated API server's."""
+        samples: dict[str, Entry] = {}
+        for entry in read_entries(self.index) if self.index else scan(self.source):
+            key = parse_etcd_key(entry.key)
+            if key and kind_of(key.resource) == key.resource and key.resource not in self.custom_kinds:
+                samples.setdefault(key.resource, entry)
+        kinds = []
+        for resource, entry in samples.items():
+            try:
+                listed = StoredObject(entry.key, entry.revision, self.value(entry)).listing_entry()
+            except DamagedError:  # listings report the damage
+                listed = None
+            kinds.append(KnownKind(listed.kind if listed else resource, resource))
         return kinds
 
     @cached_property
     def _keyring(self) -> "Keyring | None":
         return self.load_keys() if self.load_keys else None
+
+
+def _defined_kind(resource: str, definition: StoredObject) -> KnownKind:
+    """Return the kind that a CustomResourceDefinition defines. If that is unreadable, only its name is known."""
+    try:
+        kind, names = definition.defined_kind(), definition.decoded()[0]["spec"]["names"]
+    except PermanentError:  # listings report the damage
+        return KnownKind(resource, resource)
+    aliases = _strings([names.get("singular")]) + _strings(names.get("shortNames"))
+    return KnownKind(kind, resource, aliases, _strings(names.get("categories")))
+
+
+def _strings(values: object) -> tuple[str, ...]:
+    return tuple(each for each in values if isinstance(each, str)) if isinstance(values, list) else ()

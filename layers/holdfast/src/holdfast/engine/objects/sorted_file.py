@@ -9,7 +9,7 @@ import heapq
 import json
 import struct
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from itertools import accumulate, batched, chain
 from pathlib import Path
@@ -122,8 +122,9 @@ class SortedFile:
         if self._offsets[-1] != start:
             raise self.invalid("its directory does not match its size")
 
-    def lines(self, prefix: bytes = b"", containing: bytes = b"") -> Iterator[bytes]:
-        """Yield the lines that start with `prefix` and contain `containing`, in order."""
+    def lines(self, prefix: bytes = b"", containing: bytes | Sequence[bytes] = b"") -> Iterator[bytes]:
+        """Yield the lines that start with `prefix` and contain `containing`, or one of several, in order."""
+        needles = [each for each in ([containing] if isinstance(containing, bytes) else containing) if each]
         short_prefix = prefix[:_FIRST_LINE_BYTES]
         first = max(bisect_left(self._first_lines, short_prefix) - 1, 0)
         end = bisect_left(self._first_lines, True, key=lambda line: line[: len(short_prefix)] > short_prefix)
@@ -132,9 +133,8 @@ class SortedFile:
             data = self._read(base, self._offsets[numbers[-1] + 1])
             for number in numbers:
                 block = self._decompress(data[self._offsets[number] - base : self._offsets[number + 1] - base])
-                if containing in block:
-                    lines = block.splitlines(keepends=True)
-                    yield from (line for line in lines if line.startswith(prefix) and containing in line)
+                lines = _lines_containing(block, needles) if needles else block.splitlines(keepends=True)
+                yield from (line for line in lines if line.startswith(prefix)) if prefix else lines
 
     def invalid(self, reason: str) -> PermanentError:
         hint = f"Rebuild the index (the backup is unaffected): holdfast backup index {self._key.partition('/')[0]}"
@@ -152,6 +152,17 @@ class SortedFile:
             return zstandard.ZstdDecompressor().decompress(frame)
         except zstandard.ZstdError as error:
             raise self.invalid("a block is damaged") from error
+
+
+def _lines_containing(block: bytes, needles: Sequence[bytes]) -> list[bytes]:
+    """Search the block as a whole, which is much faster than searching each of its lines."""
+    spans = set()
+    for needle in needles:
+        end = 0
+        while (found := block.find(needle, end)) >= 0:
+            end = block.find(b"\n", found) + 1 or len(block)
+            spans.add((block.rfind(b"\n", 0, found) + 1, end))
+    return [block[start:end] for start, end in sorted(spans)]
 
 
 def open_sorted(reader: ObjectReader, key: str) -> SortedFile | None:
