@@ -165,6 +165,14 @@ def test_object_counts_must_match_the_backup() -> None:
         check_agreement("same-counts", step, {"n1": counted | {"other": 3}}, restore_plan)
 
 
+def test_below_another_prefix_the_total_is_compared() -> None:
+    restore_plan = plan(bumps=False).model_copy(update={"counts": {"other keys": 13}})
+    step, counted = restore_plan.step("count-keys"), {"other": 11, "resources": {"pods": 2}}
+    check_agreement("same-counts", step, {"n1": counted}, restore_plan)
+    with pytest.raises(PermanentError, match="12 of 13"):
+        check_agreement("same-counts", step, {"n1": counted | {"other": 10}}, restore_plan)
+
+
 def test_without_counts_nothing_is_compared() -> None:
     restore_plan = plan(bumps=False).model_copy(update={"counts": {}})
     check_agreement("same-counts", restore_plan.step("count-keys"), {"n1": {"resources": {"pods": 1}}}, restore_plan)

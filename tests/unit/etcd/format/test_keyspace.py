@@ -50,6 +50,15 @@ def test_key_with_an_unknown_prefix_counts_as_other(key: bytes) -> None:
     assert (found.other_keys, found.resources, found.prefixes) == (1, {}, ())
 
 
+@pytest.mark.parametrize("prefix", ["", "/tenant-a", "/clusters/blue/registry", "/k8s.example", "/all/blue.example"])
+def test_any_prefix_that_holds_a_namespace_is_recognized(prefix: str) -> None:
+    paths = ["pods/namespaces/web", "namespaces/shop", "services/specs/shop/web", "quay.example/tides/spring"]
+    keys = [f"{prefix}/{path}".encode() for path in paths] + [b"compact_rev_key", b"/vault/sys/secrets/a/b"]
+    found = summary(*(put(number, key, b"k8s\0") for number, key in enumerate(keys, start=2)))
+    assert (found.prefixes, found.other_keys) == ((prefix,), 2)
+    assert list(found.resources) == ["namespaces", "pods", "quay.example/tides", "services/specs"]
+
+
 def test_only_prefixes_in_use_are_listed() -> None:
     found = summary(put(2, b"/openshift.io/routes/a/b"), put(3, b"/kubernetes.io/pods/a/b"), put(4, b"x"))
     assert found.prefixes == ("/kubernetes.io", "/openshift.io")
@@ -100,9 +109,10 @@ def test_encryption_key_labels_are_listed_without_the_ciphertext() -> None:
     ]
     records = [put(number, b"/registry/secrets/a/%d" % number, value) for number, value in enumerate(values, start=2)]
     old = put(20, b"/registry/secrets/a/2", b"k8s:enc:identity-was:v9:old:\x00")
-    assert summary(*records).encryption_keys == ("aescbc:v1:key1", "kms:v2:vault")
+    assert summary(*records).encryption_keys == ("aescbc:v1:key1", "kms:v1:plug in", "kms:v2:vault")
     assert summary(*records, old, put(21, b"/registry/secrets/a/2")).encryption_keys == (
         "aescbc:v1:key1",
+        "kms:v1:plug in",
         "kms:v2:vault",
     )
 

@@ -6,8 +6,8 @@ A key is live unless its first (newest) record is a tombstone. The resource name
     /registry/services/specs/default/web             services/specs    (a legacy two-part resource name)
     /registry/monitoring.coreos.com/rules/a/b        monitoring.coreos.com/rules    (a dot marks an API group)
 
-The same applies under /kubernetes.io and /openshift.io. All other keys are counted in `other_keys`, as are the keys of
-any resource beyond the first MAX_NAMES.
+The same applies under /kubernetes.io, /openshift.io, and any other prefix that holds a Namespace. All other keys are
+counted in `other_keys`, as are the keys of any resource beyond the first MAX_NAMES.
 
 A restore with `--bump-revision` leaves a record without a value. etcd treats it as a live key named ""
 that no client can read or delete, and that compactions keep. We hash this record but do not count it. The restore also
@@ -16,20 +16,20 @@ marks its revision as compacted, so a record without a value above the compact r
 """
 
 import re
+from collections.abc import Iterator
 
 from holdfast.etcd.format.bolt import Leaf
 from holdfast.etcd.format.crc import BackwardCrc32c
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES, invalid_record, is_revision_key, read_key_value
 from holdfast.etcd.format.seen import SeenKeys
 from holdfast.models.database import ResourceCount
+from holdfast.objects.etcd_key import namespace_prefix, outermost, resource_folder
+from holdfast.objects.key_names import ENCRYPTED, key_label
 
 MAX_NAMES = 10_000  # caps the number of resource names and of encryption key names, to bound memory use
 _RESOURCE = re.compile(
     rb"(/registry|/kubernetes\.io|/openshift\.io)/((?:services|ranges|oauth|[^/]*\.[^/]*)/[^/]+|[^/]+)", re.DOTALL
 )
-_ENCRYPTED = b"k8s:enc:"
-# Kubernetes writes k8s:enc:<provider>:<version>:<key or plugin name>: before the ciphertext.
-_ENCRYPTION_KEY = re.compile(rb"k8s:enc:([a-z0-9]{1,32}:v[0-9]{1,2}:[!-9;-~]{1,253}):")
 
 type _Checksums = tuple[BackwardCrc32c, ...]
 
@@ -45,14 +45,17 @@ class KeySpace:
     """
 
     def __init__(self, compact_revision: int) -> None:
-        self.records = self.live_keys = self.other_keys = 0
+        self.records = self.live_keys = 0
         self.revision_bumped = False
         self.crc, self.live_crc = BackwardCrc32c(), BackwardCrc32c()
         self._compacted = max(compact_revision + 1, 0).to_bytes(8, "big")
         self._seen = SeenKeys()
         self._sizes: dict[bytes, list[int]] = {}
-        self._prefixes: set[bytes] = set()
-        self._encryption_keys: set[bytes] = set()
+        self._prefixes: set[str] = set()
+        # Whether a folder outside the default prefixes belongs to Kubernetes is known only after the last key.
+        self._other_sizes: dict[str, list[int]] = {}
+        self._other_prefixes: set[str] = set()
+        self._encryption_keys: set[str] = set()
 
     def add(self, leaf: Leaf) -> None:
         data, elements = leaf
@@ -90,35 +93,50 @@ class KeySpace:
     def _count(self, key: bytes, data: bytes, value_start: int, value_end: int) -> None:
         self.live_keys += 1
         if name := _RESOURCE.match(key):
-            sizes = self._sizes.get(name[0])
-            if sizes is None and len(self._sizes) < MAX_NAMES:
-                self._prefixes.add(name[1])
-                sizes = self._sizes[name[0]] = [0, 0]
-            if sizes is not None:
-                sizes[0] += 1
-                sizes[1] += value_end - value_start
-            else:
-                self.other_keys += 1
-        else:
-            self.other_keys += 1
-        if data.startswith(_ENCRYPTED, value_start):
-            label = _ENCRYPTION_KEY.match(data, value_start, value_end)
-            if label and len(self._encryption_keys) < MAX_NAMES:
-                self._encryption_keys.add(label[1])
+            if name[0] not in self._sizes:
+                self._prefixes.add(name[1].decode())
+            _add_size(self._sizes, name[0], value_end - value_start)
+        elif folder := resource_folder(key):
+            _add_size(self._other_sizes, folder, value_end - value_start)
+            if folder.endswith("/namespaces") and folder in self._other_sizes:
+                prefix = namespace_prefix(key, data[value_start:value_end])
+                self._other_prefixes.update(() if prefix is None else (prefix,))
+        if data.startswith(ENCRYPTED, value_start) and len(self._encryption_keys) < MAX_NAMES:
+            self._encryption_keys.update(filter(None, [key_label(data, value_start, value_end)]))
 
     @property
     def prefixes(self) -> tuple[str, ...]:
-        return tuple(sorted(prefix.decode() for prefix in self._prefixes))
+        return tuple(sorted({*self._prefixes, *outermost(self._other_prefixes)}))
+
+    @property
+    def other_keys(self) -> int:
+        return self.live_keys - sum(each.count for each in self.resources().values())
 
     @property
     def encryption_keys(self) -> tuple[str, ...]:
-        return tuple(sorted(label.decode() for label in self._encryption_keys))
+        return tuple(sorted(self._encryption_keys))
 
     def resources(self) -> dict[str, ResourceCount]:
         """Return the totals per resource, sorted by name and summed across prefixes."""
         totals: dict[str, tuple[int, int]] = {}
-        for path, (count, size) in self._sizes.items():
-            name = path.split(b"/", 2)[2].decode(errors="backslashreplace")
+        for name, (count, size) in self._named_sizes():
             before = totals.get(name, (0, 0))
             totals[name] = (before[0] + count, before[1] + size)
         return {name: ResourceCount(count=count, bytes=size) for name, (count, size) in sorted(totals.items())}
+
+    def _named_sizes(self) -> Iterator[tuple[str, list[int]]]:
+        for path, sizes in self._sizes.items():
+            yield path.split(b"/", 2)[2].decode(errors="backslashreplace"), sizes
+        prefixes = {f"{each}/" for each in outermost(self._other_prefixes)}
+        for folder, sizes in self._other_sizes.items():
+            parent = folder.rpartition("/")[0]
+            for prefix in prefixes & {f"{parent}/", f"{parent.rpartition('/')[0]}/"}:
+                yield folder.removeprefix(prefix), sizes
+
+
+def _add_size[Name](sizes: dict[Name, list[int]], name: Name, size: int) -> None:
+    if total := sizes.get(name):
+        total[0] += 1
+        total[1] += size
+    elif len(sizes) < MAX_NAMES:
+        sizes[name] = [1, size]

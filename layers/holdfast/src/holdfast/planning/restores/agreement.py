@@ -90,6 +90,8 @@ def _same_counts(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None
     for node, report in reports.items():
         counts = dict(KeyCounts.model_validate(report).resources)
         counts[OTHER_KEYS] = int(report.get("other", 0))
+        if plan.counts.keys() == {OTHER_KEYS}:  # the backup has another --etcd-prefix
+            counts = {OTHER_KEYS: sum(counts.values())}
         names = sorted(set(counts) | set(plan.counts))
         mismatched = [name for name in names if counts.get(name, 0) != plan.counts.get(name, 0)]
         if mismatched:

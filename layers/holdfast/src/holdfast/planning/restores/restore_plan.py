@@ -3,8 +3,10 @@
 from datetime import datetime
 
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.database import DatabaseSummary
 from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
+from holdfast.objects.etcd_key import DEFAULT_PREFIXES
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_nodes import restore_nodes
 from holdfast.planning.restores.restore_task import MemberRestorer, RestoreTask, TaskNode
@@ -81,7 +83,6 @@ def plan_from_backup(
     """Combine a distribution's steps with the backup's details. `bump` is how far the steps raise the revision."""
     manifest = backup.manifest
     summary = backup.verified.database if backup.verified else None
-    counts = {name: resource.count for name, resource in summary.resources.items()} if summary else {}
     return RestorePlan(
         job="restore",
         cluster_id=spec.id,
@@ -99,13 +100,20 @@ def plan_from_backup(
         revision=manifest.database.revision,
         hash_kv=summary.hash_kv.hash if summary and summary.hash_kv else None,
         compact_revision=summary.hash_kv.compact_revision if summary and summary.hash_kv else None,
-        counts=counts | ({OTHER_KEYS: summary.other_keys} if summary else {}),
+        counts=_expected_counts(summary) if summary else {},
         allowed=request.allow,
         findings=findings,
         steps=steps,
         raised=hash_after_restore(summary, bump) if summary and bump else None,
         backup_after=backup_after,
     )
+
+
+def _expected_counts(summary: DatabaseSummary) -> dict[str, int]:
+    """Return the key counts to compare after the restore. Nodes count by resource only below the default prefixes."""
+    if not set(summary.prefixes) <= set(DEFAULT_PREFIXES):
+        return {OTHER_KEYS: summary.live_keys}
+    return {name: resource.count for name, resource in summary.resources.items()} | {OTHER_KEYS: summary.other_keys}
 
 
 def _bump(observed: ObservedCluster, nodes: tuple[TaskNode, ...], revision: int, now: datetime) -> int:
