@@ -68,6 +68,13 @@ def test_members_are_shown_but_not_replaceable_with_transport_etcd() -> None:
     assert "ssh or ssm" in report["notes"][0]
 
 
+def test_a_survivor_that_cannot_list_the_members_is_one_of_three() -> None:
+    services = services_with()
+    facts = etcd_facts(status(1), failures=(failure(2), failure(3)))
+    services.member.facts_result = facts.model_copy(update={"members": ()})
+    assert mentions(holdfast("member", "status", "prod-1", services=services).stdout, "quorum: lost", "1 of 3")
+
+
 def test_replace_starts_a_run_that_waits_for_an_approval() -> None:
     services, _, _ = restorable_cluster()
     appears = [

@@ -9,10 +9,10 @@ from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.planner import Planner
-from holdfast.planning.restores.quorum import healthy_voters, tally
+from holdfast.planning.restores.quorum import Tally, healthy_voters, tally
 from holdfast.planning.restores.replace_findings import QuorumForecast, forecast_quorum
 
-_NO_MEMBER_LIST_NOTE = "the member list is unavailable: only responding members are counted"
+_NO_MEMBER_LIST_NOTE = "the member list is unavailable: each node or endpoint that should run etcd counts as a voter"
 _NO_NODE_TRANSPORT_NOTE = "replacing a member requires transport ssh or ssm"
 
 
@@ -37,9 +37,9 @@ def member_report(
     """
     has_node_transport = isinstance(spec.transport, SshTransport | SsmTransport)
     member_nodes = _member_nodes(planner, spec, observed)
-    counts = tally(observed.etcd) if observed.etcd else None
-    voters, healthy = (counts.voters, counts.healthy) if counts else (0, 0)
-    needed = counts.needed if counts and counts.voters else 0
+    counts = _count_voters(spec, observed)
+    voters, healthy = counts.voters, counts.healthy
+    needed = counts.needed if voters else 0
     return MemberReport(
         cluster_id=spec.id,
         members=tuple(_rows(observed, member_nodes)),
@@ -55,6 +55,17 @@ def member_report(
             *(() if has_node_transport else (_NO_NODE_TRANSPORT_NOTE,)),
         ),
     )
+
+
+def _count_voters(spec: ClusterSpec, observed: ObservedCluster) -> Tally:
+    """Count the voters. Without a member list, an unreachable node or endpoint counts as a voter that is down."""
+    etcd = observed.etcd
+    if etcd is None or not etcd.statuses:
+        return Tally(voters=0, healthy=0)
+    surveys = [observed.survey_of(node) for node in node_names(spec, observed)]
+    nodes = sum(survey is None or survey.etcd is not None for survey in surveys)
+    endpoints = len(etcd.statuses) + len({failure.endpoint for failure in observed.failures})
+    return tally(etcd.model_copy(update={"members": observed.member_list()}), member_nodes=nodes or endpoints)
 
 
 def _member_nodes(planner: Planner | None, spec: ClusterSpec, observed: ObservedCluster) -> dict[str, str]:
