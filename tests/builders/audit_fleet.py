@@ -12,6 +12,7 @@ from holdfast.engine.evidence.recording import record_alert
 from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
 from holdfast.errors import PermanentError
 from holdfast.models.run import Outcome
+from holdfast.storage.memory import MemoryBucket
 
 NIGHTLY = {"cron": "0 2 * * *"}
 _PROD: dict[str, Any] = {"retention": {"keep_last": 3}, "drill": {"target_seconds": 25}}
@@ -24,6 +25,7 @@ def at(text: str) -> datetime:
 
 def empty_fleet() -> MemoryServices:
     services = services_with()
+    services.bucket = MemoryBucket(clock=lambda: services.clock.now)
     services.clusters.remove("prod-1")
     return services
 

@@ -9,6 +9,8 @@ import pytest
 
 from builders.audit_fleet import NIGHTLY, apply_at, at, back_up, empty_fleet, one_quarter
 from builders.drills import drill_record
+from builders.machine import BackupMachine
+from builders.messages import mentions
 from builders.runs import succeeded
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
@@ -17,15 +19,18 @@ from holdfast.engine.catalogue.removal import remove_backup
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.evidence.recording import reconcile, record_configuration
 from holdfast.engine.evidence.report import build_report
+from holdfast.engine.objects.reveal import record_reveal
 from holdfast.engine.overview.freshness import check_freshness, report_changes
+from holdfast.engine.registry.clusters import remove_cluster
 from holdfast.errors import InvalidInputError, TransientError
 from holdfast.models.access import AccessSpec
 from holdfast.models.approval import Approval
 from holdfast.models.audit import ACCESS
 from holdfast.models.evidence import ClusterEvidence, Facts, InstallationFacts, Period
 from holdfast.models.restore import ChangeReport
+from holdfast.pages.evidence import evidence_page
 from holdfast.planning.evidence.period import parse_period
-from holdfast.planning.naming import run_key
+from holdfast.planning.naming import SNAPSHOT, backup_key, run_key
 from holdfast.planning.text.evidence import summary
 from holdfast.state.memory import MemoryClusters, MemoryRuns
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, slow_down
@@ -258,3 +263,65 @@ def test_a_backup_counts_as_restored_until_it_fails_a_drill(services: MemoryServ
         levels.append(facts.clusters[0].backups[0].level)
     assert levels == ["restored", "restored", "verified"]
     assert "Drills that skipped decryption: 1" in summary(facts)
+
+
+def page_of(services: MemoryServices) -> str:
+    return evidence_page(build_report(services, QUARTER))
+
+
+def test_an_object_restore_and_a_reveal_name_their_objects(services: MemoryServices) -> None:
+    backup = str(back_up(services, at("10-01 02:00")).backup_id)
+    report = ChangeReport(outcome=succeeded("console", job="restore-objects", started_at=at("10-02")))
+    services.writer.put("prod-1/runs/console/report.json", report.model_dump_json().encode())
+    services.writer.put("prod-1/runs/console/plan.json", b'{"objects": {"request": {"namespace": "shop"}}}')
+    for day in ("08-31 23:59", "10-02", "12-01"):
+        services.clock.now = at(day)
+        record_reveal(services, "prod-1", backup, "/registry/secrets/shop/<db>", caller="on-call")
+    facts = facts_until(services, "12-02")
+    (cluster,) = facts.clusters
+    assert [each.selection for each in cluster.restores] == ["-n shop"]
+    assert [(each.at.month, each.by, each.action) for each in cluster.reveals] == [(10, "on-call", "reveal")]
+    assert "Times that Secrets were revealed or decrypted: 1" in summary(facts)
+    assert mentions(page_of(services), ": -n shop", "/registry/secrets/shop/&lt;db&gt;")
+
+
+def test_times_without_a_registration_or_a_schedule_are_flagged_like_a_pause(services: MemoryServices) -> None:
+    services.clock.now = at("10-02")
+    remove_cluster(services, "prod-1")
+    apply_at(services, at("11-10"), schedule=None)
+    apply_at(services, at("11-20"), schedule=NIGHTLY)
+    lines = [*summary(facts_until(services, "12-01"))]
+    assert {"Clusters that were unregistered: 1", "Clusters that had no schedule: 1"} <= {*lines}
+    assert mentions(page_of(services), "<td>no schedule", "cluster not registered")
+    (cluster,) = build_report(services, parse_period("2026-10-10", "2026-10-20")).facts.clusters
+    assert [each.start.day for each in cluster.unregistered] == [2]
+
+
+def test_only_a_removal_that_could_have_been_recorded_is_a_problem(services: MemoryServices) -> None:
+    for day in ("09-20 02:00", "10-02 02:00"):
+        remove_backup(services, "prod-1", str(back_up(services, at(day)).backup_id))
+    facts = facts_until(services, "10-03")
+    assert [each.is_lost for each in facts.clusters[0].backups] == [False, True]
+    assert {"Backups removed before records began: 1", "Backups removed without a record: 1"} <= {*summary(facts)}
+    assert page_of(services).count('"problem">removed') == 1
+
+
+def test_a_backup_that_was_verified_weeks_later_is_late(services: MemoryServices) -> None:
+    backup = back_up(services, at("10-01 02:00"), fails_in="Verify").backup_id
+    services.clock.now = at("10-21")
+    BackupMachine(services, verify=backup).execute("prod-1", at("10-21"))
+    (cluster,) = build_report(services, parse_period("2026-10-01", "2026-10-01")).facts.clusters
+    assert [each.state for each in cluster.expected] == ["late"]
+
+
+def test_a_truncated_snapshot_is_damaged_even_before_a_check_records_it(services: MemoryServices) -> None:
+    backup = str(back_up(services, at("10-01 02:00")).backup_id)
+    services.bucket.put(backup_key("prod-1", backup, SNAPSHOT), b"short")
+    assert "Damaged backups: 1" in summary(facts_until(services, "10-01 12:00"))
+
+
+def test_the_facts_of_a_report_without_the_later_fields_keep_their_hash(services: MemoryServices) -> None:
+    back_up(services, at("10-01 02:00"))
+    text = facts_until(services, "10-02").model_dump_json()
+    later = ("verified_at", "failed_drill", "before_records", "reveals", "unregistered")
+    assert [name for name in later if f'"{name}"' in text] == []

@@ -9,6 +9,7 @@ from builders.backup_store import backup_store
 from builders.command_line import holdfast
 from builders.fake_nodes import nodes_spec
 from builders.fleet_history import DAYS, NIGHTLY, NOW, fleet
+from builders.messages import mentions
 from builders.runs import run_record
 from builders.services import MemoryServices
 from builders.specs import cluster_spec
@@ -16,7 +17,9 @@ from holdfast.engine.overview import report as module
 from holdfast.engine.overview.report import fleet_report
 from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
 from holdfast.errors import InvalidInputError
+from holdfast.models.object_restore import ObjectPlan, ObjectRequest
 from holdfast.models.report import ClusterReport
+from holdfast.pages.fleet import fleet_page
 from holdfast.planning.naming import SIGNATURE, backup_key
 from holdfast.planning.text.status_text import obstacle, restorable_summary
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
@@ -169,3 +172,14 @@ def test_too_many_clusters_for_one_page_are_refused_up_front(monkeypatch: pytest
         fleet_report(site)
     assert caught.value.code == "report_too_large"
     assert "at most 2 clusters, not 3" in caught.value.message
+
+
+def test_the_page_shows_the_last_object_restore_with_its_selection() -> None:
+    services = backup_store(nodes_spec(schedule=NIGHTLY)).services
+    assert "No restore is on record" in fleet_page(fleet_report(services))
+    objects = ObjectPlan(request=ObjectRequest(namespace="shop"), route="direct", contents_sha256="0" * 64, items=())
+    changes.begin(services, plan=changes.restore_plan(job="restore-objects", objects=objects))
+    changes.end(services)
+    page = fleet_page(fleet_report(services))
+    assert "No restore is on record" not in page
+    assert mentions(page, "Last object restore: succeeded", "-n shop")

@@ -12,11 +12,17 @@ from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex, StoredMo
 from holdfast.models.cluster import LockMode
 from holdfast.models.drill import DrillRecord
 from holdfast.models.run import Outcome
+from holdfast.models.text import SafeText
 
 ReportId = Annotated[str, StringConstraints(pattern=r"^[0-9]{8}T[0-9]{12}Z-e$")]
 # taken: verified in time. late: verified after the deadline. pending: the deadline has not passed yet.
 SlotState = Literal["taken", "late", "missing", "pending"]
 BackupLevel = Literal["damaged", "stored", "verified", "restored", "served"]
+
+
+def _is_empty(value: object) -> bool:
+    """Omit a later field while it is empty, so that the facts of an earlier report keep their hash."""
+    return not value
 
 
 class Period(StoredModel):
@@ -63,6 +69,16 @@ class BackupEvidence(StoredModel):
     locked_until: Utc | None = None
     held: bool = False
     copied: bool | None = None  # None if there is no replica bucket, or it cannot be listed
+    # Set only if the backup's own run does not show when it was verified.
+    verified_at: Utc | None = Field(default=None, exclude_if=_is_empty)
+    failed_drill: str = Field(default="", exclude_if=_is_empty)  # its last conclusive drill, if that drill failed
+    # It is unaccounted, but predates the audit trail: retention did not record its removals then.
+    before_records: bool = Field(default=False, exclude_if=_is_empty)
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether it is gone without a record, although its removal would have been recorded."""
+        return self.presence == "unaccounted" and not self.before_records
 
     @property
     def is_verified(self) -> bool:
@@ -82,6 +98,18 @@ class RestoreEvidence(StoredModel):
     requested_by: str = ""
     approval: Approval | None = None
     overrides: tuple[str, ...] = ()
+    # What an object restore selected, as arguments of `holdfast object restore`.
+    selection: SafeText = Field(default="", exclude_if=_is_empty)
+
+
+class Reveal(StoredModel):
+    """A record that someone revealed or decrypted objects of a backup."""
+
+    at: Utc
+    by: SafeText
+    action: SafeText
+    backup_id: SafeText
+    subject: SafeText
 
 
 class SettingChange(StoredModel):
@@ -139,6 +167,8 @@ class ClusterEvidence(StoredModel):
     removals: tuple[Removal, ...]
     restores: tuple[RestoreEvidence, ...]
     exceptions: tuple[AcceptedException, ...]
+    reveals: tuple[Reveal, ...] = Field(default=(), exclude_if=_is_empty)
+    unregistered: tuple[Period, ...] = Field(default=(), exclude_if=_is_empty)  # each from a removal of the cluster
 
 
 class InstallationFacts(StoredModel):

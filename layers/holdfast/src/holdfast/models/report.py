@@ -83,6 +83,7 @@ class RunReport(Model):
     steps: tuple[StepReport, ...] = ()
     steps_error: ErrorInfo | None = None  # why `steps` is empty
     error: ErrorInfo | None = None
+    selection: SafeText = ""  # what an object restore selected, as arguments of `holdfast object restore`
 
 
 class ClusterReport(Model):
@@ -94,6 +95,7 @@ class ClusterReport(Model):
     # Why a restore of the newest verified backup would be refused, or None. Covers only checks that contact no node.
     refusal: ErrorInfo | None = None
     last_restore: RunReport | None = None  # the newest finished restore among the runs that were read
+    last_object_restore: RunReport | None = None  # the same for object restores
     all_runs: bool = True  # whether all of the cluster's recorded runs are included
     days: tuple[Day, ...] = ()  # oldest first
     backups: tuple[BackupFigures, ...] = ()  # each day's last backup, oldest first

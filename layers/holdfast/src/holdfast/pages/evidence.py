@@ -7,9 +7,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from importlib.resources import files
 from itertools import groupby
+from operator import itemgetter
 from zoneinfo import ZoneInfo
 
-from holdfast.models.evidence import ClusterEvidence, EvidenceReport, ExpectedBackup, Facts
+from holdfast.models.evidence import BackupEvidence, ClusterEvidence, EvidenceReport, ExpectedBackup, Facts, Period
 from holdfast.pages.markup import Markup, Part, element, fragment
 from holdfast.planning.drills.results import decryption_caveat
 from holdfast.planning.text.evidence import percent, summary
@@ -84,12 +85,14 @@ def _scope(facts: Facts) -> Iterator[Markup]:
         for span in cluster.schedules:
             schedule = "paused" if span.paused else span.expression or _problem("none")
             yield max(span.start, facts.period.start), span.end, schedule, span.expression and span.timezone
+        for gap in cluster.unregistered:
+            yield max(gap.start, facts.period.start), gap.end, _problem("not registered"), None
 
     scope = "Only the selected clusters" if facts.selection else "All clusters registered at any time in the period"
     yield _note(f"{scope}. Persistent volumes are not part of an etcd backup.")
     yield _by_cluster(facts, "Distribution|Registered|Removed|Backed up in the period", rows)
     yield element("h3", "Schedules")
-    yield _by_cluster(facts, "From|Until|Schedule|Time zone", schedules)
+    yield _by_cluster(facts, "From|Until|Schedule|Time zone", lambda each: sorted(schedules(each), key=itemgetter(0)))
     if facts.unreadable:
         yield element("h3", _problem("Missing from this report"))
         yield _table("Unreadable record or store", ((each,) for each in facts.unreadable))
@@ -102,14 +105,15 @@ def _expected_backups(facts: Facts) -> Iterator[Markup]:
             total.expected,
             total.taken,
             total.late,
-            _problem(str(total.missing)) if total.missing else 0,
+            _problem_count(total.missing),
             percent(total),
         )
 
     yield _note(
         "One backup is expected at each scheduled time, according to the schedule then in force. A backup is on time"
         " if it was verified within an hour after its start window ended. It is late if it missed that deadline but"
-        " started before the next scheduled time. Coverage counts both on-time and late backups."
+        " started before the next scheduled time. Coverage counts both on-time and late backups. An adopted"
+        " snapshot counts only if it is newer than the previous scheduled time."
     )
     yield _by_cluster(facts, "Expected|On time|Late|Missing|Coverage", totals)
     yield element("h3", "Gaps")
@@ -139,7 +143,10 @@ def _gaps(cluster: ClusterEvidence) -> Iterator[Row]:
 def _verification(facts: Facts) -> Iterator[Markup]:
     def levels(cluster: ClusterEvidence) -> Iterator[Row]:
         counts = Counter[str](backup.level for backup in cluster.backups)
-        yield [counts[level] for level in _LEVELS]
+        yield (
+            *(_problem_count(counts[level]) if level == "damaged" else counts[level] for level in _LEVELS),
+            _problem_count(sum(bool(backup.failed_drill) for backup in cluster.backups)),
+        )
 
     def failures(cluster: ClusterEvidence) -> Iterator[Row]:
         for run in cluster.failed_runs:
@@ -150,7 +157,7 @@ def _verification(facts: Facts) -> Iterator[Markup]:
         " database page was read back. Restored: a separate etcd ran from the backup. Served: a Kubernetes API server"
         " ran on that etcd. Only the last two are restore tests."
     )
-    yield _by_cluster(facts, "|".join(_LEVELS).title(), levels)
+    yield _by_cluster(facts, "|".join(_LEVELS).title() + "|Failed their last drill", levels)
     yield element("h3", "Failed runs")
     yield _by_cluster(facts, "Started|Phase|Error", failures)
 
@@ -194,7 +201,8 @@ def _protection(facts: Facts) -> Iterator[Markup]:
         yield (
             presence["stored"],
             presence["removed"],
-            _problem(str(presence["unaccounted"])) if presence["unaccounted"] else 0,
+            sum(backup.before_records for backup in cluster.backups),
+            _problem_count(sum(backup.is_lost for backup in cluster.backups)),
             sum(backup.lock_mode is not None for backup in cluster.backups),
             sum(backup.held for backup in cluster.backups),
             sum(bool(backup.copied) for backup in cluster.backups),
@@ -208,9 +216,8 @@ def _protection(facts: Facts) -> Iterator[Markup]:
     account = f"account {stack.copy_account}" if stack.copy_account else "the same account"
     replica = f"bucket {stack.copy_bucket} in {stack.copy_region}, {account}" if stack.copy_bucket else "none recorded"
     yield _note(f"The period's backups, as found when this report was created. Replica: {replica}.")
-    yield _by_cluster(
-        facts, "Still stored|Removed|Removed without a record|Given a lock|On hold|In the replica", totals
-    )
+    removed = "Removed|Removed before records began|Removed without a record"
+    yield _by_cluster(facts, f"Still stored|{removed}|Given a lock|On hold|In the replica", totals)
     yield element("h3", "Encryption keys")
     yield _table("Clusters|Snapshots|Secrets", ((", ".join(ids), *keys) for keys, ids in by_keys.items()))
 
@@ -219,16 +226,20 @@ def _access(facts: Facts) -> Iterator[Markup]:
     def restores(cluster: ClusterEvidence) -> Iterator[Row]:
         for restore in cluster.restores:
             run, approval = restore.outcome, restore.approval
+            selection = f": {restore.selection or 'selection ' + _UNKNOWN}" if run.job == "restore-objects" else ""
             overrides = f"; overrides: {', '.join(restore.overrides)}" if restore.overrides else ""
             break_glass = f" (break-glass: {approval.alone})" if approval and approval.alone else ""
             yield (
                 run.started_at,
-                f"{run.job} {run.backup_id or ''}{overrides}",
+                f"{run.job} {run.backup_id or ''}{selection}{overrides}",
                 restore.requested_by or _UNKNOWN,
                 f"{approval.approved_by}, {_time(approval.approved_at)}{break_glass}" if approval else "not approved",
                 approval.digest if approval else None,
                 f"{run.status}: {run.error.display_code}" if run.error else run.status,
             )
+
+    def reveals(cluster: ClusterEvidence) -> Iterator[Row]:
+        return ((each.at, each.by, each.action, each.backup_id, each.subject) for each in cluster.reveals)
 
     yield _note(
         f"Restores require a second person: {facts.installation.four_eyes or _UNKNOWN}. Through the HTTP API and"
@@ -242,6 +253,8 @@ def _access(facts: Facts) -> Iterator[Markup]:
     yield _table("Name|Roles|Identities|From|Until", grants, empty="No roles were assigned.")
     yield element("h3", "Restores and other changes to clusters")
     yield _by_cluster(facts, "Started|Job|Requested by|Approved by|Plan digest|Result", restores)
+    yield element("h3", "Secrets that were revealed or decrypted")
+    yield _by_cluster(facts, "Time|By|Action|Backup|Objects", reveals)
 
 
 def _changes(facts: Facts) -> Iterator[Markup]:
@@ -254,14 +267,25 @@ def _changes(facts: Facts) -> Iterator[Markup]:
 
 
 def _exceptions(facts: Facts) -> Iterator[Markup]:
+    removed_by = {(each.subject, each.at): each.by for each in facts.changes if each.setting == "removed"}
+
+    def until(span: Period) -> Cell:
+        return span.end if span.end < facts.period.end else "end of the period"
+
     def rows(cluster: ClusterEvidence) -> Iterator[Row]:
         for span in cluster.schedules:
-            if span.paused:
-                until = span.end if span.end < facts.period.end else "end of the period"
-                yield span.start, until, "schedule paused", span.by or _UNKNOWN, span.start
+            if span.paused or not span.expression:
+                reason = "schedule paused" if span.paused else "no schedule"
+                yield span.start, until(span), reason, span.by or _UNKNOWN, span.start
+        for gap in cluster.unregistered:
+            by = removed_by.get((cluster.cluster_id, gap.start)) or _UNKNOWN
+            yield gap.start, until(gap), "cluster not registered", by, gap.start
         yield from ((each.start, each.end, each.reason, each.by, each.at) for each in cluster.exceptions)
 
-    yield _note("No backups are expected while a schedule is paused. An accepted gap still counts as a gap.")
+    yield _note(
+        "No backups are expected while a cluster is paused, has no schedule or is not registered, so coverage omits"
+        " those times. An accepted gap still counts as a gap."
+    )
     yield _by_cluster(facts, "From|Until|Reason|By|Recorded", rows)
 
 
@@ -306,11 +330,17 @@ def _appendix(facts: Facts) -> Iterator[Markup]:
 
 def _backup_rows(cluster: ClusterEvidence) -> Iterator[Row]:
     for backup in cluster.backups:
-        presence = _problem("removed without a record") if backup.presence == "unaccounted" else backup.presence
+        level = _problem(f"{backup.level}, failed its drill") if backup.failed_drill else backup.level
         yield (
-            *(backup.backup_id, human_bytes(backup.size), backup.level, "on hold" if backup.held else presence),
+            *(backup.backup_id, human_bytes(backup.size), level, _presence(backup)),
             *(backup.lock_mode, backup.locked_until, {True: "yes", False: "no", None: None}[backup.copied]),
         )
+
+
+def _presence(backup: BackupEvidence) -> Cell:
+    if backup.presence == "unaccounted":
+        return _problem("removed without a record") if backup.is_lost else "removed before records began"
+    return "on hold" if backup.held else backup.presence
 
 
 def _drill_rows(cluster: ClusterEvidence) -> Iterator[Row]:
@@ -349,6 +379,10 @@ def _note(text: str) -> Markup:
 
 def _problem(text: str) -> Markup:
     return element("strong", text, class_="problem")
+
+
+def _problem_count(count: int) -> Cell:
+    return _problem(f"{count:,}") if count else 0
 
 
 def _time(moment: datetime) -> str:

@@ -278,7 +278,7 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         restore_hint = () if cluster.refusal else (" To preview a restore: ", command)
         yield element("p", "Last verified backup: ", newest, " from ", backup_time, ".", *restore_hint)
     yield element("p", *_last_restored(status))
-    yield element("p", *_last_restore(cluster))
+    yield from _last_restores(cluster)
     cells = status_cells(status)
     schedule = f"Next backup: {cells.next_backup}. Expected: {cells.expected}. Driver: {cells.driver}."
     yield element("p", schedule, class_="hint")
@@ -319,16 +319,24 @@ def _last_restored(status: ClusterStatus) -> Iterator[Part]:
     yield from (element("time", moment(restored.at)), ".")
 
 
-def _last_restore(cluster: ClusterReport) -> Iterator[Part]:
-    run = cluster.last_restore
-    if run is None:
-        yield "No restore is on record." if cluster.all_runs else "The recent runs include no restore."
-        return
-    yield f"Last restore: {run.status}, "
+def _last_restores(cluster: ClusterReport) -> Iterator[Markup]:
+    if cluster.last_restore:
+        yield element("p", *_last_restore("restore", cluster.last_restore))
+    if cluster.last_object_restore:
+        yield element("p", *_last_restore("object restore", cluster.last_object_restore))
+    if not (cluster.last_restore or cluster.last_object_restore):
+        yield element("p", "No restore is on record." if cluster.all_runs else "The recent runs include no restore.")
+
+
+def _last_restore(job: str, run: RunReport) -> Iterator[Part]:
+    yield f"Last {job}: {run.status}, "
     yield element("time", moment(run.finished_at or run.started_at))
     if run.backup_id:
         yield ", from "
         yield element("code", run.backup_id)
+    if run.selection:
+        yield ": "
+        yield element("code", user_text(run.selection))
     yield "."
 
 

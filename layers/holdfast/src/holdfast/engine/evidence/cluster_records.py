@@ -1,6 +1,7 @@
 """Reading the records of one cluster. Only metadata is read: no snapshot and no secrets bundle."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
+from datetime import datetime
 from itertools import takewhile
 from typing import Any
 
@@ -14,21 +15,29 @@ from holdfast.errors import PermanentError, none_on
 from holdfast.models.approval import Approval
 from holdfast.models.audit import AcceptedException, Alert, AuditRecord, ManualRun, Removal
 from holdfast.models.backup import BackupEntry
-from holdfast.models.base import StoredModel
+from holdfast.models.base import StoredModel, Utc
 from holdfast.models.drill import DrillRecord
-from holdfast.models.evidence import BackupEvidence, Period, RestoreEvidence
+from holdfast.models.evidence import BackupEvidence, Period, RestoreEvidence, Reveal
+from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.run import Outcome
 from holdfast.planning.drills.record_key import record_key
+from holdfast.planning.evidence.population import verified_by_run
 from holdfast.planning.evidence.report import LEVELS, AuditContext, StoreRecords, TrailRecords
 from holdfast.planning.naming import (
     GZIPPED_SNAPSHOT,
     SNAPSHOT,
+    VERIFIED,
     backup_key,
     cluster_of_run,
     parse_backup_id,
+    reveal_key,
     run_key,
 )
+from holdfast.planning.object_restore.summary import cli_arguments
+from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import LockState, ObjectReader
+
+_REPORT = "report.json"
 
 
 class _RunReport(StoredModel):
@@ -43,14 +52,27 @@ class _RunReport(StoredModel):
         return value if isinstance(value, dict) and "outcome" in value else {"outcome": value}
 
 
+class _ObjectPlan(StoredModel):
+    request: ObjectRequest
+
+
+class _Verification(StoredModel):
+    backup_id: str
+    verified_at: Utc
+
+
 class _RestoreRequest(StoredModel):
     """The part of a restore's `plan.json` that every release can read."""
 
     requested_by: str = ""
     allowed: tuple[str, ...] = ()
+    objects: _ObjectPlan | None = None
 
 
-def read_trail(trail: ObjectReader, loader: Loader, audit: AuditContext, cluster_id: str) -> TrailRecords:
+def read_trail(
+    trail: ObjectReader, loader: Loader, audit: AuditContext, cluster_id: str, backups: Collection[str | None] = ()
+) -> TrailRecords:
+    """Read the records of the window, and the removals of `backups` whenever they happened."""
     window = audit.window
     first_id, last_id = f"{window.start:%Y%m%dT%H%M%S}", f"{window.end:%Y%m%dT%H%M%S}"
 
@@ -58,7 +80,9 @@ def read_trail(trail: ObjectReader, loader: Loader, audit: AuditContext, cluster
         return loader.load(trail, kind, [entry.key for entry in filter(wanted, entries(trail, kind, cluster_id))])
 
     return TrailRecords(
-        removals=load(Removal, lambda entry: entry.at in window or first_id <= entry.label < last_id),
+        removals=load(
+            Removal, lambda entry: entry.at in window or first_id <= entry.label < last_id or entry.label in backups
+        ),
         alerts=load(Alert, lambda entry: entry.at in window),
         manual_runs=load(ManualRun, lambda entry: entry.at in window),
         exceptions=load(AcceptedException),
@@ -69,12 +93,17 @@ def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_
     reader, window = services.reader, audit.window
     existing = [entry for entry in scan_objects(reader, cluster_id) if entry.state in LEVELS]
     copies = _replica_sizes(services, loader, cluster_id)
-    reports = loader.load(reader, _RunReport, _report_keys(reader, cluster_id, window))
+    uploaded = dict(_report_keys(reader, cluster_id, window))
+    reports = loader.load(reader, _RunReport, uploaded)
+    runs = [each.outcome for each in reports if each.outcome.job == "backup" and each.outcome.started_at in window]
     drills = takewhile(lambda entry: entry.requested_at >= window.start, list_drills(reader, cluster_id))
-    in_window = (entry for entry in existing if entry.taken_at in window)
+    of_runs = {run.backup_id for run in runs}  # an adopted snapshot may be older than the window
+    in_window = [entry for entry in existing if entry.taken_at in window or entry.backup_id in of_runs]
+    verified_at = _verification_times(reader, loader, in_window, runs)
+    backups = loader.pool.map(lambda entry: _backup_evidence(services, entry, copies), in_window)
     return StoreRecords(
-        backups=[*loader.pool.map(lambda entry: _backup_evidence(services, entry, copies), in_window)],
-        runs=[each.outcome for each in reports if each.outcome.job == "backup" and each.outcome.started_at in window],
+        backups=[each.model_copy(update={"verified_at": verified_at.get(each.backup_id)}) for each in backups],
+        runs=runs,
         restores=[
             _restore_evidence(reader, loader, each)
             for each in reports
@@ -82,25 +111,55 @@ def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_
         ],
         drills=loader.load(reader, DrillRecord, [record_key(each) for each in drills if each.requested_at in window]),
         existing=frozenset(entry.backup_id for entry in existing),
+        reveals=[
+            each
+            for each in loader.load(reader, Reveal, _reveal_keys(reader, cluster_id, window))
+            if each.at in audit.period
+        ],
+        misdated=frozenset(
+            run.run_id
+            for run in runs
+            if run.finished_at - CLOCK_SKEW > uploaded.get(run_key(cluster_id, run.run_id, _REPORT), run.finished_at)
+        ),
     )
 
 
-def _report_keys(reader: ObjectReader, cluster_id: str, window: Period) -> Iterator[str]:
-    """Yield the keys of the reports of runs that may be in the window.
+def _verification_times(
+    reader: ObjectReader, loader: Loader, backups: Sequence[BackupEntry], runs: Sequence[Outcome]
+) -> dict[str, datetime]:
+    """Return when each backup was first verified, unless its run's report shows that."""
+    known = {run.backup_id for run in runs if verified_by_run(run)}
+    keys = (backup_key(each.cluster_id, each.backup_id, VERIFIED) for each in backups if each.backup_id not in known)
+    return {each.backup_id: each.verified_at for each in loader.load(reader, _Verification, keys)}
+
+
+def _reveal_keys(reader: ObjectReader, cluster_id: str, window: Period) -> Iterator[str]:
+    first, last = (reveal_key(cluster_id, moment, "") for moment in (window.start, window.end))
+    return (info.key for info in reader.list(f"{cluster_id}/reveals/") if first <= info.key < last)
+
+
+def _report_keys(reader: ObjectReader, cluster_id: str, window: Period) -> Iterator[tuple[str, datetime]]:
+    """Yield the keys and upload times of the reports of runs that may be in the window.
 
     Runs started from the console or the API have no timestamp in their name, so they are always included.
     """
-    for folder in reader.folders(f"{cluster_id}/runs/"):
-        run_id = folder.split("/")[-2]
+    for info in reader.list(f"{cluster_id}/runs/"):
+        run_id = info.key.split("/")[2]
+        if info.key != run_key(cluster_id, run_id, _REPORT):
+            continue
         if cluster_of_run(run_id) != cluster_id or parse_backup_id(run_id[len(cluster_id) + 1 :])[0] in window:
-            yield run_key(cluster_id, run_id, "report.json")
+            yield info.key, info.modified
 
 
 def _restore_evidence(reader: ObjectReader, loader: Loader, report: _RunReport) -> RestoreEvidence:
     key = run_key(report.outcome.cluster_id, report.outcome.run_id, "plan.json")
     request = next(iter(loader.load(reader, _RestoreRequest, [key])), _RestoreRequest())
     return RestoreEvidence(
-        outcome=report.outcome, requested_by=request.requested_by, approval=report.approval, overrides=request.allowed
+        outcome=report.outcome,
+        requested_by=request.requested_by,
+        approval=report.approval,
+        overrides=request.allowed,
+        selection=cli_arguments(request.objects.request) if request.objects else "",
     )
 
 

@@ -102,4 +102,5 @@ def _collect_evidence(services: Services, loader: Loader, audit: AuditContext, c
         loader.unreadable.append(f"store of {cluster_id}: this version cannot read the cluster's settings")
     except PermanentError as error:
         loader.unreadable.append(f"store of {cluster_id}: {error.code}: {error.message}")
-    return cluster_evidence(audit, cluster_id, store, read_trail(services.audit_trail, loader, audit, cluster_id))
+    trail = read_trail(services.audit_trail, loader, audit, cluster_id, {run.backup_id for run in store.runs})
+    return cluster_evidence(audit, cluster_id, store, trail)

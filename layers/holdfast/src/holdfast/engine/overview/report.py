@@ -24,10 +24,13 @@ from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.report import BackupFigures, ClusterReport, FleetReport, PhaseReport, RunReport, StepReport
+from holdfast.models.restore import RestorePlan
 from holdfast.models.run import ErrorInfo, Figures, RunRecord, RunStatus
 from holdfast.models.status import ClusterStatus
+from holdfast.models.text import sanitize
 from holdfast.planning.lifecycle.backup_days import DAYS, backup_days
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.restores.lost_nodes import describe_unreachable
 from holdfast.planning.schedules.schedule import schedule_request
 from holdfast.planning.text.step_labels import JOB_NAMES
@@ -109,10 +112,20 @@ def _with_history(services: Services, spec: ClusterSpec, report: ClusterReport) 
             "backups": _figures(entries, records),
             "runs": tuple(_run_report(services, record) for record in records[:_SHOWN_RUNS]),
             "last_restore": _run_summary(last_restore, last_restore.status) if last_restore else None,
+            "last_object_restore": _last_object_restore(services, records),
             "all_runs": has_all_runs,
             "deletions_error" if isinstance(deletions, ErrorInfo) else "deletions": deletions,
         }
     )
+
+
+def _last_object_restore(services: Services, records: Iterable[RunRecord]) -> RunReport | None:
+    record = next((each for each in records if each.job == "restore-objects" and each.outcome), None)
+    if record is None:
+        return None
+    plan = _result_or_error(lambda: _plan(services, record))
+    selection = cli_arguments(plan.objects.request) if isinstance(plan, RestorePlan) and plan.objects else ""
+    return _run_summary(record, record.status).model_copy(update={"selection": sanitize(selection)})
 
 
 def _figures(entries: Iterable[BackupEntry], records: Iterable[RunRecord]) -> tuple[BackupFigures, ...]:
@@ -186,11 +199,14 @@ def _phase_report(observed: Observation, name: str) -> PhaseReport:
     return PhaseReport(name=name, state="done", took_s=durations.get(name))
 
 
-def _step_reports(services: Services, record: RunRecord) -> tuple[StepReport, ...]:
-    run = run_of(record)
+def _plan(services: Services, record: RunRecord) -> RestorePlan | None:
     pin_run_storage(services, record)
-    plan = plan_if_intact(services, run, record)
-    states = step_states(plan, Journal(services, run).marks) if plan else ()
+    return plan_if_intact(services, run_of(record), record)
+
+
+def _step_reports(services: Services, record: RunRecord) -> tuple[StepReport, ...]:
+    plan = _plan(services, record)
+    states = step_states(plan, Journal(services, run_of(record)).marks) if plan else ()
     return tuple(_step_report(state, record) for state in states)
 
 

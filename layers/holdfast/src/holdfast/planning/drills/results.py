@@ -55,6 +55,15 @@ def summarize(drills: Iterable[DrillEntry]) -> DrillResults:
     )
 
 
+def failed_drills(drills: Iterable[DrillEntry]) -> dict[str, str]:
+    """Map each backup whose last conclusive drill failed to that drill's id. `drills` must be sorted newest first."""
+    last: dict[str, DrillEntry] = {}
+    for drill in drills:
+        if drill.backup_id and drill.result != "inconclusive":
+            last.setdefault(drill.backup_id, drill)
+    return {backup: drill.drill_id for backup, drill in last.items() if drill.result == "failed"}
+
+
 def restored_backup(results: DrillResults, backups: Sequence[BackupEntry], now: datetime) -> RestoredBackup | None:
     """Return the newest backup that passed a drill, unless it has since been removed or damaged."""
     drill = results.restored

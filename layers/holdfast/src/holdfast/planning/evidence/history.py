@@ -27,6 +27,21 @@ class History:
         """Return the subject's records, oldest first."""
         return self._records.get(subject, [])
 
+    def predates(self, moment: datetime) -> bool:
+        """Return whether the audit trail had begun by that time."""
+        return any(records[0].at <= moment for records in self._records.values())
+
+    def unregistered(self, cluster_id: str, period: Period) -> Iterator[Period]:
+        """Yield the times from a removal of the cluster to its next registration, or to the end of the period.
+
+        A cluster that was removed before the period and never came back has none.
+        """
+        records = self.records(cluster_id)
+        for removal in (each for each in records if each.settings is None and each.at < period.end):
+            back = next((each.at for each in records if each.at > removal.at), None)
+            if (back or removal.at) > period.start:
+                yield Period(start=removal.at, end=min(back or period.end, period.end))
+
     def at(self, subject: str, moment: datetime) -> Configuration | None:
         """Return the record in force at that time."""
         records = self.records(subject)

@@ -1,13 +1,13 @@
 """Work out every backup that a schedule called for (the population, in audit terms), and whether it was taken.
 
 A firing is one scheduled time. It is covered by the first verified backup, scheduled or manual, that starts before the
-next firing.
+next firing. An adopted snapshot must also be newer than the previous firing.
 """
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from holdfast.models.audit import AcceptedException, Alert
@@ -15,12 +15,13 @@ from holdfast.models.evidence import BackupEvidence, Coverage, ExpectedBackup, P
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import backup_id_of_run, parse_backup_id, scheduled_run_id
 from holdfast.planning.schedules.firings import Rate, parse_expression
-from holdfast.planning.schedules.freshness import GRACE
+from holdfast.planning.schedules.freshness import CLOCK_SKEW, GRACE
 from holdfast.planning.text.figures import human_seconds
 
 # Times are approximate: ids are accurate to the second, and a rate schedule's firings are inferred from a single id.
 _TOLERANCE = timedelta(seconds=20)
 _OVERDUE_CODES = frozenset(("backup_stale", "never_backed_up"))
+_AFTER_VERIFY = ("Lock", "Retain", "Compare", "Finished")
 
 
 @dataclass(frozen=True)
@@ -35,21 +36,44 @@ class Attempt:
     backup_id: str | None  # None unless the backup is verified
     failure: str
     notified: bool  # a failure was published at `finished_at`
+    verified_at: datetime | None = None  # None if the backup is not verified, or the time is not recorded
+
+
+def verified_by_run(run: Outcome) -> bool:
+    """Return whether the run's report shows that it verified its own backup."""
+    if run.figures:
+        return bool(run.figures.verify_seconds or run.figures.live_keys)
+    return not run.read_again and run.error is not None and run.phase in _AFTER_VERIFY
 
 
 def attempts_of(
-    runs: Iterable[Outcome], backups: Iterable[BackupEvidence], started_by: Mapping[str, str]
+    runs: Iterable[Outcome],
+    backups: Iterable[BackupEvidence],
+    started_by: Mapping[str, str],
+    *,
+    misdated: Collection[str] = (),
 ) -> list[Attempt]:
-    """Join runs and backups, oldest first. `started_by` maps run ids to callers."""
-    unmatched = {backup.backup_id: backup for backup in backups}
+    """Join runs and backups, oldest first. `started_by` maps run ids to callers.
+
+    `misdated` has the ids of runs whose clock was ahead. Their backups are older than they seem, and cover nothing.
+    """
+    runs = sorted(runs, key=lambda each: each.started_at, reverse=True)
+    verified_again = {run.backup_id: run.finished_at for run in runs if run.read_again and not run.error}
+    unmatched = {
+        each.backup_id: each.model_copy(update={"verified_at": each.verified_at or verified_again.get(each.backup_id)})
+        for each in backups
+    }
     attempts = []
     # Newest first: several runs may have tried to adopt the same snapshot, and only the last can have succeeded.
-    for run in sorted(runs, key=lambda each: each.started_at, reverse=True):
+    for run in runs:
         if run.read_again:
             continue
         backup = unmatched.pop(run.backup_id or "", None)
         at, _ = parse_backup_id(backup_id_of_run(run.cluster_id, run.run_id, run.started_at, run.kind))
         recurring = run.kind == "recurring"
+        problem = _unusable_reason(backup)
+        if backup and (run.run_id in misdated or backup.taken_at > run.finished_at + CLOCK_SKEW):
+            problem = "the backup is dated later than its upload"
         attempts.append(
             Attempt(
                 at=at,
@@ -57,9 +81,10 @@ def attempts_of(
                 run_id=run.run_id,
                 scheduled=recurring and run.run_id != scheduled_run_id(run.cluster_id, at, "version-changed"),
                 by="schedule" if recurring else started_by.get(run.run_id, ""),
-                backup_id=backup.backup_id if backup and backup.is_verified else None,
-                failure=f"{run.error.code}: {run.error.message}" if run.error else _unusable_reason(backup),
+                backup_id=backup.backup_id if backup and not problem else None,
+                failure=f"{run.error.code}: {run.error.message}" if run.error else problem,
                 notified=run.error is not None,
+                verified_at=run.finished_at if verified_by_run(run) else backup.verified_at if backup else None,
             )
         )
     attempts += map(_attempt_from_backup, unmatched.values())
@@ -70,13 +95,14 @@ def _attempt_from_backup(backup: BackupEvidence) -> Attempt:
     scheduled = parse_backup_id(backup.backup_id)[1] == "recurring"
     return Attempt(
         at=backup.taken_at,
-        finished_at=backup.taken_at,
+        finished_at=backup.verified_at or backup.taken_at,
         run_id="",
         scheduled=scheduled,
         by="schedule" if scheduled else "",
         backup_id=backup.backup_id if backup.is_verified else None,
         failure=_unusable_reason(backup),
         notified=False,
+        verified_at=backup.verified_at,
     )
 
 
@@ -146,12 +172,15 @@ class Population:
 
     def _expected_backup(self, span: ScheduleSpan, due: datetime, until: datetime, now: datetime) -> ExpectedBackup:
         attempts = self._between(due - _TOLERANCE, until - _TOLERANCE)
-        success = next((each for each in attempts if each.backup_id), None)
+        attempts = [_reject_old_snapshot(each, span, due) for each in attempts]
+        usable = [each for each in attempts if each.backup_id]
         deadline = due + timedelta(minutes=span.flexible_minutes) + GRACE
+        on_time = [each for each in usable if each.verified_at and each.verified_at <= deadline]
+        success = next(iter(on_time or usable), None)
         failed = any(each.notified for each in attempts)
         state: SlotState = "pending" if now < deadline and not failed else "missing"
         if success:
-            state = "taken" if success.finished_at <= deadline else "late"
+            state = "taken" if on_time else "late"
         slot = ExpectedBackup(
             due_at=due,
             timezone=span.timezone,
@@ -164,6 +193,8 @@ class Population:
     def _explain_gap(self, gap: ExpectedBackup, attempts: Sequence[Attempt]) -> ExpectedBackup:
         index = _index(self._verified, gap.due_at - _TOLERANCE)
         previous = self._verified[index - 1] if index else None
+        if gap.state == "missing" and attempts:  # skip adopted snapshots that were too old
+            index = _index(self._verified, attempts[-1].at + timedelta.resolution)
         following = self._verified[index] if index < len(self._verified) else None
         notified_at = next((each.finished_at for each in attempts if each.notified), None)
         return gap.model_copy(
@@ -188,10 +219,25 @@ def _index(attempts: Sequence[Attempt], moment: datetime) -> int:
     return bisect_left(attempts, moment, key=lambda each: each.at)
 
 
+def _reject_old_snapshot(attempt: Attempt, span: ScheduleSpan, due: datetime) -> Attempt:
+    """Return the attempt as a failure if it adopted a snapshot that is older than the firing before `due`."""
+    taken_at = parse_backup_id(attempt.backup_id)[0] + _TOLERANCE if attempt.backup_id else due
+    if taken_at >= due:
+        return attempt
+    schedule = parse_expression(span.expression, span.timezone)
+    following = taken_at + schedule.interval if isinstance(schedule, Rate) else schedule.next_firing(taken_at)
+    if following is None or following >= due:
+        return attempt
+    text = f"the adopted snapshot {attempt.backup_id} is older than the previous scheduled time"
+    return replace(attempt, backup_id=None, failure=text)
+
+
 def _reason(gap: ExpectedBackup, attempts: Sequence[Attempt]) -> str:
     scheduled = next((each for each in attempts if each.scheduled), None)
     if scheduled is None:
         return "no scheduled run is recorded"
+    if scheduled.backup_id and scheduled.verified_at is None and not scheduled.failure:
+        return "the time of the verification is not recorded"
     delay = human_seconds((scheduled.finished_at - gap.due_at).total_seconds())
     return scheduled.failure or f"finished {delay} after it was due"
 

@@ -19,10 +19,12 @@ from holdfast.models.evidence import (
     Period,
     RestoreEvidence,
     RestoreTimes,
+    Reveal,
 )
 from holdfast.models.run import Outcome
+from holdfast.planning.drills.results import failed_drills
 from holdfast.planning.evidence.history import History
-from holdfast.planning.evidence.population import Population, attempts_of, coverage
+from holdfast.planning.evidence.population import Population, attempts_of, coverage, verified_by_run
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.firings import Cron
 
@@ -41,6 +43,8 @@ class StoreRecords:
     restores: Sequence[RestoreEvidence] = ()
     drills: Sequence[DrillRecord] = ()
     existing: frozenset[str] = frozenset()  # the ids of all stored backups, including those outside the period
+    reveals: Sequence[Reveal] = ()
+    misdated: frozenset[str] = frozenset()  # the ids of runs whose report reached the store before the time in it
 
 
 @dataclass(frozen=True)
@@ -71,8 +75,9 @@ def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, 
     period, history = audit.period, audit.history
     settings, schedules = history.last_settings(cluster_id, period.end), history.schedules(cluster_id, period)
     removals = [each for each in trail.removals if each.backup_id not in store.existing]
-    backups = [*_backups(store, removals)]
-    attempts = attempts_of(store.runs, backups, {each.run_id: each.by for each in trail.manual_runs})
+    backups = [*_backups(store, removals, history)]
+    started_by = {each.run_id: each.by for each in trail.manual_runs}
+    attempts = attempts_of(store.runs, backups, started_by, misdated=store.misdated)
     expected = tuple(Population(attempts, trail.alerts, trail.exceptions).expected(schedules, period, audit.now))
     drills = sorted((each for each in store.drills if each.requested_at in period), key=lambda each: each.drill_id)
     failed = (run for run in store.runs if run.error and run.started_at in period)
@@ -97,12 +102,15 @@ def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, 
         removals=tuple(each for each in removals if each.at in period),
         restores=tuple(sorted(store.restores, key=lambda each: each.outcome.started_at)),
         exceptions=tuple(each for each in trail.exceptions if each.start < period.end and each.end > period.start),
+        reveals=tuple(sorted(store.reveals, key=lambda each: each.at)),
+        unregistered=tuple(history.unregistered(cluster_id, period)),
     )
 
 
 def in_scope(cluster: ClusterEvidence) -> bool:
     """Return whether the cluster was registered in the period, or has other records from that period."""
-    return bool(cluster.schedules or cluster.backups or cluster.failed_runs or cluster.restores or cluster.drills)
+    records = (cluster.backups, cluster.failed_runs, cluster.restores, cluster.drills, cluster.reveals)
+    return bool(cluster.schedules or cluster.unregistered or any(records))
 
 
 def _registration(audit: AuditContext, cluster_id: str) -> tuple[datetime | None, datetime | None, datetime | None]:
@@ -117,16 +125,26 @@ def _registration(audit: AuditContext, cluster_id: str) -> tuple[datetime | None
     return None, removed_at, min(first.at, period.end) if first.at > period.start else None
 
 
-def _backups(store: StoreRecords, removals: Sequence[Removal]) -> Iterator[BackupEvidence]:
+def _backups(store: StoreRecords, removals: Sequence[Removal], history: History) -> Iterator[BackupEvidence]:
     """Yield every known backup, oldest first. Stored backups take precedence over removal records and run reports."""
     known = {
         each.backup_id: each
         for each in (*_backups_from_runs(store.runs), *_backups_from_removals(removals), *store.backups)
     }
     proven = _proven_levels(store.drills)
+    failed = failed_drills(sorted(store.drills, key=lambda each: each.drill_id, reverse=True))
+    sizes = {run.backup_id: run.figures.size for run in store.runs if run.figures}
+    started = {run.backup_id: run.started_at for run in store.runs if run.figures}
     for backup_id, backup in sorted(known.items()):
-        level = proven.get(backup_id)
-        yield backup.model_copy(update={"level": level}) if level and backup.is_verified else backup
+        level = proven.get(backup_id, backup.level) if backup.is_verified else backup.level
+        is_resized = backup.presence == "stored" and backup.size != sizes.get(backup_id, backup.size)
+        yield backup.model_copy(
+            update={
+                "level": "damaged" if is_resized else level,
+                "failed_drill": failed.get(backup_id, ""),
+                "before_records": backup.presence == "unaccounted" and not history.predates(started[backup_id]),
+            }
+        )
 
 
 def _proven_levels(drills: Sequence[DrillRecord]) -> dict[str | None, DrillLevel]:
@@ -147,7 +165,7 @@ def _backups_from_runs(runs: Sequence[Outcome]) -> Iterator[BackupEvidence]:
                 backup_id=run.backup_id,
                 taken_at=parse_backup_id(run.backup_id)[0],
                 size=run.figures.size,
-                level="verified" if run.figures.verify_seconds or run.figures.live_keys else "stored",
+                level="verified" if verified_by_run(run) else "stored",
                 presence="unaccounted",
             )
 

@@ -27,11 +27,17 @@ def summary(facts: Facts) -> Iterator[str]:
     yield f"Restore drills: {results}" + ("" if slowest is None else f" (slowest restore {human_seconds(slowest)})")
     findings = {
         "Clusters without a verified backup": sum(not each.backed_up for each in clusters),
+        "Damaged backups": sum(backup.level == "damaged" for backup in backups),
+        "Backups that failed their last drill": sum(bool(backup.failed_drill) for backup in backups),
         "Clusters without a passed drill": sum(each.restore_times is None for each in clusters),
         "Drills that skipped decryption": sum(drill.decryption_skipped for each in clusters for drill in each.drills),
         "Clusters that were paused": sum(any(span.paused for span in each.schedules) for each in clusters),
+        "Clusters that had no schedule": sum(any(not span.expression for span in each.schedules) for each in clusters),
+        "Clusters that were unregistered": sum(bool(each.unregistered) for each in clusters),
         "Clusters with an incomplete schedule history": sum(each.unknown_until is not None for each in clusters),
-        "Backups removed without a record": sum(backup.presence == "unaccounted" for backup in backups),
+        "Backups removed without a record": sum(backup.is_lost for backup in backups),
+        "Backups removed before records began": sum(backup.before_records for backup in backups),
+        "Times that Secrets were revealed or decrypted": sum(len(each.reveals) for each in clusters),
         "Unreadable records or stores": len(facts.unreadable),
     }
     yield from (f"{finding}: {count:,}" for finding, count in findings.items() if count)
