@@ -1,4 +1,4 @@
-"""Print the values of `-o json` as YAML, in a form that YAML 1.1 and 1.2 parsers read the same way."""
+"""Print the values of `-o json` as YAML, in a form that kubectl and YAML 1.1 and 1.2 parsers read the same way."""
 
 import re
 from typing import Any
@@ -7,8 +7,9 @@ import yaml
 
 from holdfast.cli.output.text import json_text
 
-# PyYAML quotes strings that are ambiguous in YAML 1.1, but 1.2 has more number forms: 1e5, 0o17.
-_NUMBER_PREFIX = re.compile(r"[-+.]?[0-9]")
+# PyYAML quotes only what it would itself read as another type. For kubectl, y and n are booleans too, and there are
+# more forms of numbers: 1e5, 0o17, -.5, +_1. (Source: go-yaml v2 `resolve.go`.)
+_AMBIGUOUS = re.compile(r"[-+._]*[0-9]|[yYnN]$")
 
 
 class _Dumper(yaml.SafeDumper):
@@ -17,7 +18,7 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _represent_str(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
-    style = "|" if "\n" in value else "'" if _NUMBER_PREFIX.match(value) else None
+    style = "|" if "\n" in value else "'" if _AMBIGUOUS.match(value) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", value, style=style)
 
 
