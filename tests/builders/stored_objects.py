@@ -38,3 +38,9 @@ def cbor_object() -> tuple[LiveKey, Any]:
     sample = json.loads((DATA / "kubeadm-134-cbor.json").read_text())
     key = LiveKey(sample["key"].encode(), sample["revision"], base64.b64decode(sample["value"]), None)
     return key, sample["object"]
+
+
+def openshift_objects() -> dict[str, tuple[bytes, Any]]:
+    """Return the protobuf values of OpenShift's own kinds and their JSON form, by etcd key."""
+    samples = map(json.loads, (DATA / "openshift-objects.jsonl").read_text().splitlines())
+    return {each["key"]: (base64.b64decode(each["value"]), each["object"]) for each in samples}

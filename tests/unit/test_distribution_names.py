@@ -32,7 +32,7 @@ EXCEPTIONS = {
     "rancher": "parses Rancher's names for distributions",
     "cli/clusters/discover.py": "the option that names an admin cluster",
     "etcd/format/keyspace.py": "the keys of OpenShift's own resources in etcd",
-    "objects/etcd_key.py": "the same, for the objects below these keys",
+    "objects": "the keys, names, schemas and secret fields of OpenShift's own kinds",
 }
 
 

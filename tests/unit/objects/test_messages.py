@@ -11,9 +11,9 @@ from holdfast.objects.messages import _SHARED, _TABLES, messages_of
 SCALARS = {"string", "int", "bool", "bytes", "time", "microtime", "quantity", "intstr", "json", "strings"}
 
 
-@pytest.mark.parametrize("group", _TABLES)
-def test_every_message_that_a_kind_refers_to_is_in_a_table(group: str) -> None:
-    messages = messages_of(group if "/" in group else f"{group}/v9")
+@pytest.mark.parametrize("api_version", _TABLES)
+def test_every_message_that_a_kind_refers_to_is_in_a_table(api_version: str) -> None:
+    messages = messages_of(api_version)
     pending = [name for table in messages._tables for name in table]
     seen: set[str] = set()
     while pending:
@@ -22,7 +22,7 @@ def test_every_message_that_a_kind_refers_to_is_in_a_table(group: str) -> None:
             continue
         seen.add(name)
         message = messages.get(name)
-        assert message, f"{name} is in no table"
+        assert message is not None, f"{name} is in no table"
         pending += [field.type for field in message.values() if field.type not in SCALARS]
 
 

@@ -1,17 +1,22 @@
 """Decoding etcd values, compared with what the API server of a real cluster returned."""
 
+import json
 import random
 import re
 
 import pytest
 
-from builders.stored_objects import DATA, api_objects, cbor_object, live_objects, stored_objects
+from builders.stored_objects import DATA, api_objects, cbor_object, live_objects, openshift_objects, stored_objects
 from holdfast.engine.backups.inspect import open_file
 from holdfast.errors import DamagedError
 from holdfast.etcd.format.live import live_keys
 from holdfast.objects.stored import StoredObject
 
 PROTOBUF = b"k8s\0"
+
+
+def field(number: int, content: bytes) -> bytes:
+    return bytes([number << 3 | 2, len(content)]) + content
 
 
 def test_every_object_is_listed_as_the_api_server_names_it() -> None:
@@ -59,6 +64,33 @@ def test_api_versions_that_were_removed_are_shown_in_full() -> None:
         ]
     assert {"batch/v1beta1", "discovery.k8s.io/v1beta1"} <= {found["apiVersion"] for found, _ in decoded}
     assert not any(unknown for _, unknown in decoded)
+
+
+@pytest.mark.parametrize("key", openshift_objects())
+def test_openshift_kinds_are_shown_as_their_go_types_print_them(key: str) -> None:
+    value, served = openshift_objects()[key]
+    served["metadata"]["resourceVersion"] = "7"
+    assert StoredObject(key.encode(), 7, value).decoded() == (served, [])
+
+
+@pytest.mark.parametrize(
+    ("version", "rules"),
+    [("v1", [{"resources": ["apps"]}]), ("v1alpha1", [{"apiGroups": ["apps"]}]), ("v2", None)],
+)
+def test_each_api_version_has_its_own_field_names(version: str, rules: list[dict[str, object]] | None) -> None:
+    type_meta = field(1, f"rbac.authorization.k8s.io/{version}".encode()) + field(2, b"ClusterRole")
+    role = field(1, field(1, b"r")) + field(2, field(1, b"get") + field(3, b"apps"))
+    value = PROTOBUF + field(1, type_meta) + field(2, role)
+    found, unknown = StoredObject(b"/registry/clusterroles/r", 7, value).decoded()
+    assert found.get("rules") == (rules and [{"verbs": ["get"]} | rules[0]])
+    assert unknown == ([] if rules else ["2"])
+
+
+def test_a_custom_resource_named_like_a_built_in_kind_is_shown_as_stored() -> None:
+    spec = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    obj = {"apiVersion": "apps.example/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": spec}
+    stored = StoredObject(b"/registry/apps.example/statefulsets/db", 7, json.dumps(obj).encode())
+    assert stored.decoded()[0]["spec"] == spec
 
 
 def test_an_unknown_kind_keeps_its_metadata_and_reports_the_rest() -> None:
@@ -134,6 +166,7 @@ def test_a_definition_of_the_wrong_shape_is_damaged() -> None:
 def test_mutated_value_is_decoded_or_reported_as_damaged() -> None:
     rng = random.Random(134)
     values = [each.value for each in live_objects()] + [cbor_object()[0].value] * 100
+    values += [value for value, _ in openshift_objects().values()] * 5
     refused = 0
     for value in rng.choices(values, k=1500):
         broken = bytearray(value[: rng.choice((len(value), rng.randrange(4, len(value))))])

@@ -47,6 +47,8 @@ class Decoder:
                 self._keep_unknown(decoded, number, value, path)
             elif not field.name:
                 decoded |= self.decode(field.type, _bytes(value, field), path=path, depth=depth)
+            elif field.is_wrapped:
+                self._set_wrapped(decoded, field, _bytes(value, field), f"{path}.{field.name}".lstrip("."), depth + 1)
             else:
                 self._set(decoded, field, value, f"{path}.{field.name}".lstrip("."), depth + 1)
         return decoded if only else _with_null_defaults(decoded, message)
@@ -65,6 +67,13 @@ class Decoder:
             content = self._value(field, value, path, depth)
             if field.keeps_empty or content not in (None, "", 0):
                 decoded[field.name] = content
+
+    def _set_wrapped(self, decoded: dict[str, Any], field: Field, data: bytes, path: str, depth: int) -> None:
+        decoded.setdefault(field.name, {} if field.collection == "{}" else [])
+        for number, item in fields(data):
+            if number != 1:
+                raise damaged(f"{path} has more than its items")
+            self._set(decoded, field, item, path, depth)
 
     def _entry(self, field: Field, data: bytes, path: str, depth: int) -> tuple[str, Any]:
         """Decode a map entry: field 1 is the key and field 2 is the value."""
@@ -90,7 +99,7 @@ class Decoder:
             case "quantity":
                 return _text(_unwrap(data, path), path)
             case "json":
-                return read_json(_unwrap(data, path), path)
+                return read_json(_unwrap(data, path) or b"null", path)
             case "strings":
                 return [_text(_bytes(each, field), path) for _, each in fields(data)]
             case "intstr":

@@ -11,6 +11,7 @@ that contain JSON), strings (a message that wraps an array of strings), or anoth
 
     name!    shown even when empty (in Go, a pointer or a field without `omitempty`)
     name?    like `name!`, and shown as null when absent from the encoded message
+    name*[]  an array (or `name*{}`, a map) inside a message of its own, so that empty differs from absent
     +Type    a message whose fields are inlined into the parent
 """
 
@@ -19,33 +20,58 @@ from functools import cache
 from importlib import import_module
 from typing import NamedTuple
 
-_FIELD = re.compile(r"(?P<name>\w+)(?P<mark>[!?]?)(?P<many>\[\]|\{\}|)(?::(?P<type>\w+))?|\+(?P<inline>\w+)")
+_FIELD = re.compile(
+    r"(?P<name>\w+)(?P<mark>[!?]?)(?P<wrapped>\*?)(?P<many>\[\]|\{\}|)(?::(?P<type>\w+))?|\+(?P<inline>\w+)"
+)
 
-# Each API group's tables, in addition to the shared ones. The first table that defines a message wins. A version is
-# listed only if its messages differ from those of other versions.
-_TABLES: dict[str, tuple[str, ...]] = {
-    "": (),
-    "admissionregistration.k8s.io": ("admission",),
-    "apps": ("workloads",),
-    "autoscaling": ("autoscaling",),
-    "autoscaling/v1": ("autoscaling_v1", "autoscaling"),
-    "batch": ("workloads",),
-    "certificates.k8s.io": ("requests",),
-    "coordination.k8s.io": ("policies",),
-    "discovery.k8s.io": ("discovery",),
-    "discovery.k8s.io/v1beta1": ("discovery_v1beta1", "discovery"),
-    "flowcontrol.apiserver.k8s.io": ("requests",),
-    "flowcontrol.apiserver.k8s.io/v1beta1": ("requests_v1beta1", "requests"),
-    "flowcontrol.apiserver.k8s.io/v1beta2": ("requests_v1beta1", "requests"),
-    "networking.k8s.io": ("networking",),
-    "networking.k8s.io/v1beta1": ("networking_v1beta1", "networking"),
-    "node.k8s.io": ("policies",),
-    "policy": ("policies",),
-    "rbac.authorization.k8s.io": ("access",),
-    "resource.k8s.io/v1": ("devices",),
-    "resource.k8s.io/v1beta2": ("devices",),
-    "scheduling.k8s.io": ("policies",),
-    "storage.k8s.io": ("policies",),
+# The tables of each API version, in addition to the shared ones. The first table that defines a message wins. Versions
+# of one group may use the same field number for different things, so a version that is not listed is not decoded.
+_VERSIONS: dict[str, dict[str, tuple[str, ...]]] = {
+    "": {"v1": ()},
+    "admissionregistration.k8s.io": {"v1 v1beta1 v1alpha1": ("admission",)},
+    "apps": {"v1 v1beta2 v1beta1": ("workloads",)},
+    "autoscaling": {"v2 v2beta2": ("autoscaling",), "v1": ("autoscaling_v1", "autoscaling")},
+    "batch": {"v1 v1beta1 v2alpha1": ("workloads",)},
+    "certificates.k8s.io": {"v1 v1beta1 v1alpha1": ("requests", "certificates")},
+    "coordination.k8s.io": {"v1 v1beta1 v1alpha2": ("policies",)},
+    "discovery.k8s.io": {"v1": ("discovery",), "v1beta1 v1alpha1": ("discovery_v1beta1", "discovery")},
+    "events.k8s.io": {"v1 v1beta1": ("events",)},
+    "extensions": {"v1beta1": ("extensions", "networking_v1beta1", "networking", "workloads")},
+    "flowcontrol.apiserver.k8s.io": {
+        "v1 v1beta3": ("requests",),
+        "v1beta2 v1beta1 v1alpha1": ("requests_v1beta1", "requests"),
+    },
+    "internal.apiserver.k8s.io": {"v1alpha1": ("migrations",)},
+    "networking.k8s.io": {"v1 v1alpha1": ("networking",), "v1beta1": ("networking_v1beta1", "networking")},
+    "node.k8s.io": {"v1 v1beta1": ("policies",)},
+    "policy": {"v1": ("policies",), "v1beta1": ("policies", "pod_security")},
+    "rbac.authorization.k8s.io": {"v1 v1beta1": ("access",), "v1alpha1": ("access_v1alpha1", "access")},
+    "resource.k8s.io": {
+        "v1 v1beta2": ("devices", "device_taints"),
+        "v1beta1": ("devices_v1beta1", "devices", "device_taints"),
+        "v1alpha3": ("device_taints",),
+    },
+    "scheduling.k8s.io": {
+        "v1 v1beta1": ("policies",),
+        "v1alpha2": ("pod_groups",),
+        "v1alpha1": ("pod_groups_v1alpha1", "pod_groups", "policies"),
+    },
+    "storage.k8s.io": {"v1 v1beta1 v1alpha1": ("policies",)},
+    "storagemigration.k8s.io": {"v1beta1": ("migrations",), "v1alpha1": ("migrations_v1alpha1", "migrations")},
+    "apps.openshift.io": {"v1": ("openshift_apps",)},
+    "build.openshift.io": {"v1": ("openshift_builds",)},
+    "image.openshift.io": {"v1": ("openshift_images",)},
+    "oauth.openshift.io": {"v1": ("openshift_users",)},
+    "route.openshift.io": {"v1": ("openshift_routes",)},
+    "security.openshift.io": {"v1": ()},
+    "template.openshift.io": {"v1": ("openshift_templates",)},
+    "user.openshift.io": {"v1": ("openshift_users",)},
+}
+_TABLES = {
+    f"{group}/{version}".lstrip("/"): tables
+    for group, by_versions in _VERSIONS.items()
+    for versions, tables in by_versions.items()
+    for version in versions.split()
 }
 _SHARED = ("core", "pods", "volumes", "meta")
 
@@ -58,6 +84,7 @@ class Field(NamedTuple):
     collection: str = ""
     keeps_empty: bool = False
     null_when_absent: bool = False
+    is_wrapped: bool = False
 
 
 type Message = dict[int, Field]
@@ -77,9 +104,9 @@ class Messages:
 def messages_of(api_version: str) -> Messages:
     """Return the schemas of an API version.
 
-    An unknown API group gets only the metadata schemas, because its kinds may have the same names as built-in ones.
+    An unknown API version gets only the metadata schemas, because its kinds may have the same names as known ones.
     """
-    tables = _TABLES.get(api_version, _TABLES.get(api_version.rpartition("/")[0]))
+    tables = _TABLES.get(api_version)
     return Messages(("meta",) if tables is None else (*tables, *_SHARED))
 
 
@@ -100,4 +127,6 @@ def _field(word: str) -> Field:
     if parts["inline"]:
         return Field("", parts["inline"])
     mark = parts["mark"]
-    return Field(parts["name"], parts["type"] or "string", parts["many"], mark != "", mark == "?")
+    return Field(
+        parts["name"], parts["type"] or "string", parts["many"], mark != "", mark == "?", parts["wrapped"] != ""
+    )

@@ -16,7 +16,7 @@ def as_served(obj: dict[str, Any]) -> dict[str, Any]:
     match obj:
         case {"apiVersion": "apiextensions.k8s.io/v1beta1", "kind": "CustomResourceDefinition", "spec": dict(spec)}:
             return obj | {"apiVersion": "apiextensions.k8s.io/v1", "spec": _v1_crd_spec(spec)}
-        case {"kind": "StatefulSet", "spec": {"volumeClaimTemplates": list(claims)} as spec}:
+        case {"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": {"volumeClaimTemplates": list(claims)} as spec}:
             typed = [{"apiVersion": "v1", "kind": "PersistentVolumeClaim"} | claim for claim in claims]
             return obj | {"spec": spec | {"volumeClaimTemplates": typed}}
     return obj

@@ -64,6 +64,16 @@ def encryption_of(value: bytes) -> str | None:
     return ":".join(part.decode() for part in match.groups()) if match else "unknown"
 
 
+def read_envelope(value: bytes) -> tuple[str, str, bytes]:
+    """Return the apiVersion, the kind and the object's own message of a protobuf value."""
+    parts = dict(fields(value[len(_PROTOBUF) :]))
+    raw_type_meta, raw = parts.get(1, b""), parts.get(2, b"")
+    if isinstance(raw_type_meta, int) or isinstance(raw, int) or parts.get(3):
+        raise damaged("invalid object envelope")
+    type_meta = {number: value for number, value in fields(raw_type_meta) if isinstance(value, bytes)}
+    return type_meta.get(1, b"").decode(errors="replace"), type_meta.get(2, b"").decode(errors="replace"), raw
+
+
 class StoredObject:
     """The value of one key. Reading it raises DamagedError `object_damaged` if it is malformed."""
 
@@ -150,12 +160,7 @@ class StoredObject:
 
     @cached_property
     def _envelope(self) -> tuple[str, str, bytes]:
-        parts = dict(fields(self._value[len(_PROTOBUF) :]))
-        raw_type_meta, raw = parts.get(1, b""), parts.get(2, b"")
-        if isinstance(raw_type_meta, int) or isinstance(raw, int) or parts.get(3):
-            raise damaged("invalid object envelope")
-        type_meta = {number: value for number, value in fields(raw_type_meta) if isinstance(value, bytes)}
-        return type_meta.get(1, b"").decode(errors="replace"), type_meta.get(2, b"").decode(errors="replace"), raw
+        return read_envelope(self._value)
 
     @cached_property
     def _document(self) -> dict[str, Any]:

@@ -72,4 +72,23 @@ ValidatingAdmissionPolicyBindingSpec
 
 ParamRef
     1 name  2 namespace  3 selector:LabelSelector  4 parameterNotFoundAction!
+
+MutatingAdmissionPolicy
+    1 metadata:ObjectMeta  2 spec:MutatingAdmissionPolicySpec
+
+MutatingAdmissionPolicySpec
+    1 paramKind:ParamKind  2 matchConstraints:MatchResources  3 variables[]:MatchCondition  4 mutations[]:Mutation
+    5 failurePolicy!  6 matchConditions[]:MatchCondition  7 reinvocationPolicy
+
+Mutation
+    2 patchType!  3 applyConfiguration:MutationExpression  4 jsonPatch:MutationExpression
+
+MutationExpression
+    1 expression
+
+MutatingAdmissionPolicyBinding
+    1 metadata:ObjectMeta  2 spec:MutatingAdmissionPolicyBindingSpec
+
+MutatingAdmissionPolicyBindingSpec
+    1 policyName  2 paramRef:ParamRef  3 matchResources:MatchResources
 """

@@ -113,13 +113,20 @@ EventSource
     1 component  2 host
 
 EventSeries
-    1 count:int  2 lastObservedTime!:microtime
+    1 count:int  2 lastObservedTime!:microtime  3 state
 
 Node
     1 metadata:ObjectMeta  2 spec:NodeSpec  3 status:NodeStatus
 
 NodeSpec
-    1 podCIDR  2 externalID  3 providerID  4 unschedulable:bool  5 taints[]:Taint  7 podCIDRs[]
+    1 podCIDR  2 externalID  3 providerID  4 unschedulable:bool  5 taints[]:Taint  6 configSource:NodeConfigSource
+    7 podCIDRs[]
+
+NodeConfigSource
+    2 configMap:ConfigMapNodeConfigSource
+
+ConfigMapNodeConfigSource
+    1 namespace!  2 name!  3 uid  4 resourceVersion  5 kubeletConfigKey!
 
 Taint
     1 key!  2 value  3 effect!  4 timeAdded!:time
@@ -127,8 +134,11 @@ Taint
 NodeStatus
     1 capacity{}:quantity  2 allocatable{}:quantity  3 phase  4 conditions[]:NodeCondition  5 addresses[]:NodeAddress
     6 daemonEndpoints:NodeDaemonEndpoints  7 nodeInfo:NodeSystemInfo  8 images[]:ContainerImage  9 volumesInUse[]
-    10 volumesAttached[]:AttachedVolume  12 runtimeHandlers[]:NodeRuntimeHandler  13 features:NodeFeatures
-    14 declaredFeatures[]
+    10 volumesAttached[]:AttachedVolume  11 config:NodeConfigStatus  12 runtimeHandlers[]:NodeRuntimeHandler
+    13 features:NodeFeatures  14 declaredFeatures[]
+
+NodeConfigStatus
+    1 assigned:NodeConfigSource  2 active:NodeConfigSource  3 lastKnownGood:NodeConfigSource  4 error
 
 NodeCondition
     1 type!  2 status!  3 lastHeartbeatTime!:time  4 lastTransitionTime!:time  5 reason  6 message
@@ -163,4 +173,7 @@ NodeRuntimeHandlerFeatures
 
 NodeFeatures
     1 supplementalGroupsPolicy!:bool
+
+RangeAllocation
+    1 metadata:ObjectMeta  2 range!  3 data?:bytes
 """

@@ -1,4 +1,4 @@
-"""Dynamic resource allocation: classes and claims. (Source: `k8s.io/api/resource`, v1beta2 and v1.)"""
+"""Dynamic resource allocation: classes, claims and slices. (Source: `k8s.io/api/resource`, v1beta2 and v1.)"""
 
 MESSAGES = """
 DeviceClass
@@ -6,12 +6,6 @@ DeviceClass
 
 DeviceClassSpec
     1 selectors[]:DeviceSelector  2 config[]:ClassConfig  4 extendedResourceName!
-
-DeviceSelector
-    1 cel:CelSelector
-
-CelSelector
-    1 expression!
 
 ClassConfig
     1 +DeviceConfig
@@ -81,4 +75,44 @@ DeviceStatus
 
 NetworkData
     1 interfaceName  2 ips[]  3 hardwareAddress
+
+ResourceSlice
+    1 metadata:ObjectMeta  2 spec:ResourceSliceSpec
+
+ResourceSliceSpec
+    1 driver!  2 pool:ResourcePool  3 nodeName!  4 nodeSelector:NodeSelector  5 allNodes!:bool  6 devices[]:Device
+    7 perDeviceNodeSelection!:bool  8 sharedCounters[]:CounterSet
+
+ResourcePool
+    1 name!  2 generation!:int  3 resourceSliceCount!:int
+
+Device
+    1 name!  2 attributes{}:DeviceAttribute  3 capacity{}:DeviceCapacity  4 consumesCounters[]:DeviceCounterConsumption
+    5 nodeName!  6 nodeSelector:NodeSelector  7 allNodes!:bool  8 taints[]:DeviceTaint  9 bindsToNode!:bool
+    10 bindingConditions[]  11 bindingFailureConditions[]  12 allowMultipleAllocations!:bool
+    13 nodeAllocatableResourceMappings{}:NodeAllocatableResourceMapping
+
+DeviceAttribute
+    2 int!:int  3 bool!:bool  4 string!  5 version!  6 ints[]:int  7 bools[]:bool  8 strings[]  9 versions[]
+
+DeviceCapacity
+    1 value!:quantity  2 requestPolicy:CapacityRequestPolicy
+
+CapacityRequestPolicy
+    1 default?:quantity  3 validValues[]:quantity  4 validRange:CapacityRequestPolicyRange
+
+CapacityRequestPolicyRange
+    1 min!:quantity  2 max!:quantity  3 step!:quantity
+
+DeviceCounterConsumption
+    1 counterSet!  2 counters{}:Counter
+
+Counter
+    1 value!:quantity
+
+NodeAllocatableResourceMapping
+    1 capacityKey!  2 allocationMultiplier!:quantity
+
+CounterSet
+    1 name!  2 counters{}:Counter
 """

@@ -24,4 +24,6 @@ LabelSelectorRequirement
 
 Condition
     1 type!  2 status!  3 observedGeneration:int  4 lastTransitionTime!:time  5 reason!  6 message!
+
+Empty
 """

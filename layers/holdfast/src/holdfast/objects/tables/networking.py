@@ -44,7 +44,10 @@ IngressClassParametersReference
     1 apiGroup!  2 kind!  3 name!  4 scope?  5 namespace!
 
 NetworkPolicy
-    1 metadata:ObjectMeta  2 spec:NetworkPolicySpec
+    1 metadata:ObjectMeta  2 spec:NetworkPolicySpec  3 status:NetworkPolicyStatus
+
+NetworkPolicyStatus
+    1 conditions[]:Condition
 
 NetworkPolicySpec
     1 podSelector:LabelSelector  2 ingress[]:NetworkPolicyRule  3 egress[]:NetworkPolicyEgressRule  4 policyTypes[]

@@ -22,6 +22,7 @@ PodSpec
     33 topologySpreadConstraints[]:TopologySpreadConstraint  34 ephemeralContainers[]:EphemeralContainer
     35 setHostnameAsFQDN!:bool  36 os:PodOS  37 hostUsers!:bool  38 schedulingGates[]:PodSchedulingGate
     39 resourceClaims[]:PodResourceClaim  40 resources:ResourceRequirements  41 hostnameOverride!
+    42 workloadRef:WorkloadReference  43 schedulingGroup:PodSchedulingGroup
 
 Container
     1 name!  2 image  3 command[]  4 args[]  5 workingDir  6 ports[]:ContainerPort  7 env[]:EnvVar
@@ -193,6 +194,12 @@ PodSchedulingGate
 PodResourceClaim
     1 name!  3 resourceClaimName!  4 resourceClaimTemplateName!
 
+WorkloadReference
+    1 name!  2 podGroup!  3 podGroupReplicaKey
+
+PodSchedulingGroup
+    1 podGroupName!
+
 TopologySpreadConstraint
     1 maxSkew!:int  2 topologyKey!  3 whenUnsatisfiable!  4 labelSelector:LabelSelector  5 minDomains!:int
     6 nodeAffinityPolicy!  7 nodeTaintsPolicy!  8 matchLabelKeys[]
@@ -202,6 +209,17 @@ PodStatus
     8 containerStatuses[]:ContainerStatus  9 qosClass  10 initContainerStatuses[]:ContainerStatus  11 nominatedNodeName
     12 podIPs[]:PodIP  13 ephemeralContainerStatuses[]:ContainerStatus  14 resize
     15 resourceClaimStatuses[]:PodResourceClaimStatus  16 hostIPs[]:PodIP  17 observedGeneration:int
+    18 extendedResourceClaimStatus:PodExtendedResourceClaimStatus  19 allocatedResources{}:quantity
+    20 resources:ResourceRequirements  21 nodeAllocatableResourceClaimStatuses[]:NodeAllocatableResourceClaimStatus
+
+PodExtendedResourceClaimStatus
+    1 requestMappings?[]:ContainerExtendedResourceRequest  2 resourceClaimName!
+
+ContainerExtendedResourceRequest
+    1 containerName!  2 resourceName!  3 requestName!
+
+NodeAllocatableResourceClaimStatus
+    1 resourceClaimName!  2 containers[]  3 resources?{}:quantity
 
 PodCondition
     1 type!  2 status!  3 lastProbeTime!:time  4 lastTransitionTime!:time  5 reason  6 message  7 observedGeneration:int
@@ -231,7 +249,13 @@ ContainerStateTerminated
     1 exitCode!:int  2 signal:int  3 reason  4 message  5 startedAt!:time  6 finishedAt!:time  7 containerID
 
 VolumeMountStatus
-    1 name!  2 mountPath!  3 readOnly:bool  4 recursiveReadOnly!
+    1 name!  2 mountPath!  3 readOnly:bool  4 recursiveReadOnly!  5 volumeStatus:VolumeStatus
+
+VolumeStatus
+    1 image:ImageVolumeStatus
+
+ImageVolumeStatus
+    1 imageRef
 
 ContainerUser
     1 linux:LinuxContainerUser
@@ -243,7 +267,7 @@ ResourceStatus
     1 name!  2 resources[]:ResourceHealth
 
 ResourceHealth
-    1 resourceID!  2 health
+    1 resourceID!  2 health  6 message!
 
 LocalObjectReference
     1 name

@@ -33,6 +33,12 @@ LeaseSpec
     1 holderIdentity!  2 leaseDurationSeconds!:int  3 acquireTime!:microtime  4 renewTime!:microtime
     5 leaseTransitions!:int  6 strategy!  7 preferredHolder!
 
+LeaseCandidate
+    1 metadata:ObjectMeta  2 spec:LeaseCandidateSpec
+
+LeaseCandidateSpec
+    1 leaseName!  2 pingTime!:microtime  3 renewTime!:microtime  4 binaryVersion!  5 emulationVersion  6 strategy
+
 StorageClass
     1 metadata:ObjectMeta  2 provisioner!  3 parameters{}  4 reclaimPolicy!  5 mountOptions[]
     6 allowVolumeExpansion!:bool  7 volumeBindingMode!  8 allowedTopologies[]:TopologySelectorTerm
@@ -68,6 +74,7 @@ CSIDriverSpec
     1 attachRequired!:bool  2 podInfoOnMount!:bool  3 volumeLifecycleModes[]  4 storageCapacity!:bool  5 fsGroupPolicy!
     6 tokenRequests[]:TokenRequest  7 requiresRepublish!:bool  8 seLinuxMount!:bool
     9 nodeAllocatableUpdatePeriodSeconds!:int  10 serviceAccountTokenInSecrets!:bool
+    11 preventPodSchedulingIfMissing!:bool
 
 TokenRequest
     1 audience!  2 expirationSeconds!:int

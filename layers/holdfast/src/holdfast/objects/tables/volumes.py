@@ -191,7 +191,7 @@ PersistentVolumeClaimSpec
 
 PersistentVolumeClaimStatus
     1 phase  2 accessModes[]  3 capacity{}:quantity  4 conditions[]:PersistentVolumeClaimCondition
-    5 allocatedResources{}:quantity  7 allocatedResourceStatuses{}  8 currentVolumeAttributesClassName!
+    5 allocatedResources{}:quantity  6 resizeStatus!  7 allocatedResourceStatuses{}  8 currentVolumeAttributesClassName!
     9 modifyVolumeStatus:ModifyVolumeStatus
 
 PersistentVolumeClaimCondition

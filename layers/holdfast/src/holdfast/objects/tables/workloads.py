@@ -6,7 +6,11 @@ Deployment
 
 DeploymentSpec
     1 replicas!:int  2 selector?:LabelSelector  3 template:PodTemplateSpec  4 strategy:DeploymentStrategy
-    5 minReadySeconds:int  6 revisionHistoryLimit!:int  7 paused:bool  9 progressDeadlineSeconds!:int
+    5 minReadySeconds:int  6 revisionHistoryLimit!:int  7 paused:bool  8 rollbackTo:RollbackConfig
+    9 progressDeadlineSeconds!:int
+
+RollbackConfig
+    1 revision:int
 
 DeploymentStrategy
     1 type  2 rollingUpdate:RollingUpdate
@@ -73,7 +77,7 @@ ReplicaSetStatus
     6 conditions[]:WorkloadCondition  7 terminatingReplicas!:int
 
 ControllerRevision
-    1 metadata:ObjectMeta  2 data:json  3 revision!:int
+    1 metadata:ObjectMeta  2 data!:json  3 revision!:int
 
 Job
     1 metadata:ObjectMeta  2 spec:JobSpec  3 status:JobStatus
