@@ -99,8 +99,9 @@ class Manifests(Model):
 
 
 class RevealRequest(RequestBody):
-    namespace: str = Field(min_length=1, max_length=253)
-    name: str = Field(min_length=1, max_length=253, description="The Secret's name.")
+    namespace: str = Field(default="", max_length=253, description="Namespace (default: all).")
+    name: str = Field(min_length=1, max_length=253, description="The object's name.")
+    kind: str = Field(default="secret", min_length=1, max_length=320, description="Kind or resource, as for kubectl.")
 
 
 @router.get("/clusters/<cluster>/objects", summary="Find the backups that contain an object", tags=_TAGS)
@@ -167,7 +168,7 @@ def compare_objects(
     return ChangePage.model_validate(diff, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
-@router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with Secrets masked", tags=_TAGS)
+@router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with secrets masked", tags=_TAGS)
 def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ObjectResponse:
     from holdfast.objects.masking import masked
 
@@ -202,14 +203,14 @@ def extract_objects(
     )
 
 
-@router.post(f"{_BACKUP_PATH}/reveals", summary="Show the values of a Secret, and record the access", tags=_TAGS)
+@router.post(f"{_BACKUP_PATH}/reveals", summary="Show an object unmasked, and record the access", tags=_TAGS)
 def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealRequest, JsonBody]) -> ObjectResponse:
     """Only admins who are named in the access file may call this route."""
     from holdfast.engine.objects.reveal import permit_reveal, record_reveal
 
     permit_reveal(current_request().services, current_request().caller)
     with _open(cluster, backup) as snapshot:
-        stored = snapshot.get("secret", body.name, body.namespace)
+        stored = snapshot.get(body.kind, body.name, body.namespace or None)
     content, unknown_fields = stored.decoded()
     record_reveal(
         current_request().services, cluster, backup, stored.key, caller=format_caller(current_request().caller)

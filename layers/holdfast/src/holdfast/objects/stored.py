@@ -20,6 +20,7 @@ from holdfast.objects.cbor import SELF_DESCRIBED, read_cbor
 from holdfast.objects.decoder import Decoder, read_json
 from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.kinds import kind_of
+from holdfast.objects.masking import masked_name
 from holdfast.objects.messages import messages_of
 from holdfast.objects.served import as_served
 from holdfast.objects.wire import damaged, fields
@@ -80,8 +81,11 @@ class StoredObject:
     def __init__(
         self, key: bytes, revision: int, value: bytes, *, decryption_error: PermanentError | None = None
     ) -> None:
-        self.key = key.decode(errors="backslashreplace")
+        self.key = key.decode(errors="backslashreplace")  # for messages and records
         self.parsed_key = parse_etcd_key(key)
+        if self.parsed_key:
+            resource, _, name = self.parsed_key
+            self.key = self.key.removesuffix(name) + masked_name(kind_of(resource), name)
         self._revision, self._value = revision, value
         self.encryption = encryption_of(value)
         self._decryption_error = decryption_error

@@ -39,7 +39,7 @@ def print_object(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool
             f"so it shows protobuf field numbers instead of names: {summarize(unknown_fields)}",
         )
     if shown != obj:
-        echo(notes, "note: the values of the Secret are masked; --reveal shows them")
+        echo(notes, "note: secret values are masked; --reveal shows them")
     if OUTPUT.get() is OutputFormat.json:
         sys.stdout.write(json_text(_sorted(shown), indent=2) + "\n")
     else:

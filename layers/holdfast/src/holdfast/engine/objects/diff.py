@@ -14,6 +14,7 @@ from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError
 from holdfast.objects.difference import Manager, changed_fields, managers
 from holdfast.objects.etcd_key import is_volatile
+from holdfast.objects.masking import masked_name
 from holdfast.objects.stored import ListingEntry, StoredObject
 
 SPOOL_BYTES = 16 * 1024 * 1024
@@ -35,6 +36,9 @@ class Change:
     name: str
     fields: tuple[str, ...] | None = ()
     by: tuple[Manager, ...] = ()
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "name", masked_name(self.kind, self.name))
 
 
 @dataclass

@@ -14,6 +14,7 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.objects import Deletion, FoundObject, ObjectSearch, ObjectVersion
 from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.kinds import KindName, kind_of
+from holdfast.objects.masking import masked_name
 from holdfast.objects.timeline import Point, spans
 from holdfast.storage.base import ObjectReader
 
@@ -83,6 +84,8 @@ def _matches(
         parsed = parse_etcd_key(key)
         if parsed is None or namespace not in (None, parsed.namespace) or not fnmatchcase(parsed.name, glob):
             continue
+        if masked_name(kind_of(parsed.resource), parsed.name) != parsed.name:
+            continue  # even with its name masked, a match would confirm a guess of the token's first characters
         if (kind is None or kind.matches_key(parsed.resource)) and (versions := _versions(history, points, backups)):
             yield FoundObject(
                 kind=kind_of(parsed.resource),

@@ -30,12 +30,15 @@ _MAX_DELETIONS, _MAX_EXAMPLES = 5, 3
 # Resources that controllers delete routinely, so their deletions are not reported.
 _SHORT_LIVED_RESOURCES = frozenset(
     (
+        "builds",
         "certificatesigningrequests",
         "controllerrevisions",
         "endpoints",
         "endpointslices",
         "ipaddresses",
         "jobs",
+        "oauthaccesstokens",
+        "oauthauthorizetokens",
         "pods",
         "replicasets",
         "volumeattachments",

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError
+from holdfast.objects.masking import masked_name
 from holdfast.objects.stored import ListingEntry, StoredObject
 
 
@@ -50,7 +51,8 @@ def list_objects(
         elif wanted.matches(listed):
             listing.counts[listed.kind] += 1
             if not count_only:
-                listing.objects.append(listed)
+                name = masked_name(listed.kind, listed.name)
+                listing.objects.append(listed if name == listed.name else replace(listed, name=name))
         elif wanted.is_hidden_by_encryption(listed):
             listing.hidden += 1
     listing.objects.sort(key=lambda listed: (listed.namespace, listed.kind, listed.name))
