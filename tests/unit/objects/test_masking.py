@@ -2,6 +2,7 @@
 
 import base64
 import json
+import random
 from copy import deepcopy
 from typing import Any
 
@@ -109,6 +110,7 @@ def test_a_private_key_is_masked_in_any_kind(key_format: PrivateFormat) -> None:
     "obj",
     [
         annotated(resource("v1", "ConfigMap", data={"80": "7", "hint": "-----BEGIN PRIVATE KEY-----..."}), {"a": "{}"}),
+        annotated(resource("v1", "Service"), {"cloud.google.com/app-protocols": '{"443": "HTTPS"}'}),
         annotated(route(termination="edge"), {LAST_APPLIED: json.dumps(route(termination="edge"))}),
         build_config(source={"secrets": [{"secret": {"name": "npm"}}], "git": {"uri": "ssh://git@git.example:22/a"}}),
         template(parameters=[{"name": "PASSWORD", "generate": "expression"}, {"name": "SIZE", "value": "1Gi"}, 7]),
@@ -123,3 +125,23 @@ def test_an_object_without_secret_material_is_unchanged(obj: dict[str, Any]) -> 
 
 def test_in_a_real_cluster_only_secrets_are_masked() -> None:
     assert {each["kind"] for each in api_objects().values() if holds_secrets(each)} == {"Secret"}
+
+
+def test_a_secret_is_masked_inside_objects_of_any_shape() -> None:
+    rng = random.Random(16)
+    names = ("kind", "apiVersion", "metadata", "annotations", "name", "parameters", "value", "key", "data", "7")
+    leaves = (None, 7, "", "v1", "Secret", "Template", "Route", "OAuthAccessToken", "{", '{"metadata": 7}', SECRET)
+
+    def shape(depth: int) -> Any:
+        if depth == 0 or rng.random() < 0.3:
+            return rng.choice(leaves)
+        if rng.random() < 0.2:
+            return [shape(depth - 1) for _ in range(rng.randrange(3))]
+        return {name: shape(depth - 1) for name in rng.sample(names, rng.randrange(6))}
+
+    for _ in range(1000):
+        obj = rng.choice(list(WITH_SECRETS.values())) | {"spec": shape(4), "parameters": shape(2)}
+        obj = annotated(obj, {"copy": json.dumps(shape(3))})
+        before = deepcopy(obj)
+        assert CANARY not in json.dumps(masked(obj)), obj
+        assert obj == before

@@ -20,7 +20,7 @@ MASK = "***"
 _SECRET_HEADER = ("apiVersion", "kind", "type", "immutable")
 _OAUTH_TOKEN_KINDS = ("OAuthAccessToken", "OAuthAuthorizeToken", "UserOAuthAccessToken")
 _RANCHER_FIELDS = (
-    r"(?i:.*(password|passphrase|token|secret|(secret|private|api|service|sp|ssh)_?key|credential|kubeconfig))"
+    r"(?i:.*(password|passphrase|token|secret|(secret|private|api|service|shared|sp|ssh)_?key|credential|kubeconfig))"
 )
 # By API group and kind ("" for all kinds): the names of the fields whose text is secret, at any depth.
 # (Source: the Go types of openshift/api and rancher/rancher.)
@@ -34,11 +34,11 @@ _SECRET_FIELDS = {
     ("management.cattle.io", ""): _RANCHER_FIELDS,
     ("project.cattle.io", ""): _RANCHER_FIELDS,
 }
-_SECRET_PARAMETER = re.compile(r"PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL", re.IGNORECASE)
-_PRIVATE_KEY = re.compile(r"PRIVATE KEY(?: BLOCK)?-----(?:\s|\\{1,8}[rn]){1,80}(?:[A-Za-z0-9+/]{40}|Proc-Type|Version)")
-_URL_PASSWORD = re.compile(r"\w+://[^/@:\s]*:[^/@\s]+@")
-_HARMLESS_ANNOTATION = re.compile(
-    r"""
+# The patterns are compiled on first use, because most commands import this module but mask nothing.
+_SECRET_PARAMETER = r"(?i)pass|pwd|secret|token|key|credential"  # noqa: S105 - names, not a password
+_PRIVATE_KEY = r"PRIVATE KEY(?: BLOCK)?-----(?:\s|\\{1,8}[rn]){1,80}(?:[A-Za-z0-9+/]{40}|Proc-Type|Version)"
+_URL_WITH_LOGIN = r"\w+://[^/@:\s]*:[^/@\s]+@"
+_HARMLESS_ANNOTATION = r"""(?x)
       argocd\.argoproj\.io/(sync-options|sync-wave|tracking-id)
     | auth\.openshift\.io/certificate-(hostnames|issuer|not-after|not-before)
     | cert-manager\.io/(alt-names|certificate-name|common-name|ip-sans|issuer-(group|kind|name)|uri-sans)
@@ -48,9 +48,7 @@ _HARMLESS_ANNOTATION = re.compile(
     | meta\.helm\.sh/release-(name|namespace)
     | openshift\.io/(generated-by|host\.generated|owning-component|token-secret\.name)
     | service\.(alpha|beta)\.openshift\.io/(expiry|originating-service-(name|uid))
-    """,
-    re.VERBOSE,
-)
+"""
 _GZIP_IN_BASE64 = "H4sI"
 
 
@@ -126,7 +124,7 @@ def _masked_field(name: str, value: Any, fields: re.Pattern[str] | None) -> Any:
 
 def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
     match value:
-        case str() if _PRIVATE_KEY.search(value) or (fields and _URL_PASSWORD.match(value)):
+        case str() if re.search(_PRIVATE_KEY, value) or (fields and re.match(_URL_WITH_LOGIN, value)):
             return MASK
         case list():
             return [_masked_value(each, fields) for each in value]
@@ -141,8 +139,8 @@ def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
 def _masked_parameter(parameter: Any) -> Any:
     """Mask the default value of a Template's parameter, if the parameter looks like a credential."""
     match parameter:
-        case {"name": str(name), "value": str(value)} if value and _SECRET_PARAMETER.search(name):
-            return parameter | {"value": MASK}
+        case {"name": str(name), "value": str(value)} if value and re.search(_SECRET_PARAMETER, name):
+            parameter = parameter | {"value": MASK}
     return _masked_value(parameter, None)
 
 
@@ -152,18 +150,18 @@ def _with_masked_metadata(obj: dict[str, Any]) -> dict[str, Any]:
     metadata = {name: MASK if name.isdecimal() else value for name, value in obj["metadata"].items()}
     if isinstance(annotations := metadata.get("annotations"), dict):
         metadata["annotations"] = {
-            name: text if _HARMLESS_ANNOTATION.fullmatch(name) else MASK for name, text in annotations.items()
+            name: text if re.fullmatch(_HARMLESS_ANNOTATION, name) else MASK for name, text in annotations.items()
         }
     return obj | {"metadata": metadata}
 
 
 def _is_secret_copy(annotation: str | None, obj: dict[str, Any]) -> bool:
     """Return whether an annotation may hold an earlier version of the object that still had secret material."""
-    text = (annotation or "").lstrip()
-    if text.startswith("{"):
-        try:
-            copy = {"apiVersion": obj["apiVersion"], "kind": obj["kind"]} | read_json(text.encode(errors="replace"), "")
-        except DamagedError:
-            return _secret_fields(obj) is not None
-        return bool(_masked_object(copy) != copy)
-    return text.startswith(_GZIP_IN_BASE64) and _secret_fields(obj) is not None
+    text, fields = (annotation or "").lstrip(), _secret_fields(obj)
+    if not text.startswith(("{", "[")):
+        return text.startswith(_GZIP_IN_BASE64) and fields is not None
+    try:
+        copy = read_json(text.encode(errors="replace"), "")
+    except DamagedError:
+        return fields is not None
+    return bool(_masked_value(copy, fields) != copy)
