@@ -57,6 +57,11 @@ WITH_SECRETS = {
     "template with a secret": template(objects=[SECRET]),
     "template with a route without its group": template(objects=[route(key=CANARY) | {"apiVersion": "v1"}]),
     "template parameter": template(parameters=[{"name": "DB_PASSWORD", "value": CANARY}]),
+    "parameter of a template instance": resource(
+        "template.openshift.io/v1",
+        "TemplateInstance",
+        spec={"template": {"metadata": {}, "parameters": [{"name": "API_TOKEN", "value": CANARY}]}},
+    ),
     "custom resource with a secret": resource("work.example/v1", "Work", spec={"manifests": [SECRET]}),
     "rancher token": resource("management.cattle.io/v3", "Token", token=CANARY),
     "rancher user": resource("management.cattle.io/v3", "User", password=CANARY),

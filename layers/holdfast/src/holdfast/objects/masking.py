@@ -28,6 +28,7 @@ _SECRET_FIELDS = {
     ("build.openshift.io", ""): "secret",
     ("oauth.openshift.io", ""): "secret|additionalSecrets|authorizeToken|refreshToken|codeChallenge|state",
     ("route.openshift.io", "Route"): "key",
+    ("template.openshift.io", ""): "parameters",
     ("cluster.cattle.io", "ClusterAuthToken"): "hash",
     ("ext.cattle.io", "Token"): "value|hash|bearerToken",
     ("management.cattle.io", "ClusterRegistrationToken"): "token|manifestUrl|.*[cC]ommand",
@@ -102,8 +103,6 @@ def _masked_object(obj: dict[str, Any]) -> dict[str, Any]:
             shown[name] = _masked_value(value, None)
         elif name.isdecimal() or (is_secret and name not in _SECRET_HEADER):
             shown[name] = dict.fromkeys(value, MASK) if isinstance(value, dict) else MASK
-        elif name == "parameters" and obj["kind"] == "Template" and isinstance(value, list):
-            shown[name] = [_masked_parameter(each) for each in value]
         else:
             shown[name] = _masked_field(name, value, fields)
     match obj:
@@ -118,7 +117,7 @@ def _masked_field(name: str, value: Any, fields: re.Pattern[str] | None) -> Any:
         if isinstance(value, str):
             return MASK
         if isinstance(value, list):
-            return [_masked_field(name, each, fields) for each in value]
+            return [_masked_field(name, _masked_parameter(each), fields) for each in value]
     return _masked_value(value, fields)
 
 
@@ -137,11 +136,11 @@ def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
 
 
 def _masked_parameter(parameter: Any) -> Any:
-    """Mask the default value of a Template's parameter, if the parameter looks like a credential."""
+    """Mask the value of a Template's parameter if its name suggests a credential. Return anything else unchanged."""
     match parameter:
         case {"name": str(name), "value": str(value)} if value and re.search(_SECRET_PARAMETER, name):
-            parameter = parameter | {"value": MASK}
-    return _masked_value(parameter, None)
+            return parameter | {"value": MASK}
+    return parameter
 
 
 def _with_masked_metadata(obj: dict[str, Any]) -> dict[str, Any]:
