@@ -1,4 +1,4 @@
-"""OpenShift's own kinds in a backup: they can be shown, compared and extracted, and their credentials stay masked."""
+"""OpenShift's own kinds in a backup: they can be shown, compared, extracted and restored, with credentials masked."""
 
 from pathlib import Path
 
@@ -9,6 +9,7 @@ from builders.bolt_writer import put
 from builders.command_line import CliResult, holdfast
 from builders.http_api import ANNA, HttpApi
 from builders.object_backups import back_up, config_map, reveal_records, snapshot_of
+from builders.object_restores import scene_with, stored_object
 from builders.services import services_with
 from builders.stored_objects import openshift_objects
 from holdfast.models.access import AccessSpec
@@ -74,3 +75,14 @@ def test_an_admin_can_reveal_any_kind_over_http() -> None:
     assert api.get(f"{backup}/object", **client).value["object"]["secret"] == "***"
     assert api.post(f"{backup}/reveals", client).value["object"]["secret"] == "canary-client"
     assert [each["subject"] for each in reveal_records(scene.services)] == ["/openshift.io/oauth/clients/console"]
+
+
+@pytest.mark.parametrize("key", [ROUTE, "/openshift.io/templates/shop/web", "/openshift.io/groups/ops"])
+def test_a_restore_recreates_the_object_with_its_credentials(key: str) -> None:
+    value, obj = openshift_objects()[key]
+    kind, namespace, name = obj["kind"], obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
+    served_kind = stored_object(obj["apiVersion"], kind, "other", namespace=namespace)
+    cluster = scene_with(served_kind, values={key: value})
+    assert cluster.restore(names=(f"{kind}/{name}",)).status == "succeeded"
+    restored = cluster.api.objects[kind, namespace, name]
+    assert all(restored[field] == obj[field] for field in obj.keys() - {"metadata", "status"})
