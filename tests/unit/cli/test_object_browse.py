@@ -139,8 +139,15 @@ def test_an_altered_or_forbidden_bundle_is_refused() -> None:
 def test_the_running_cluster_compares_like_a_backup_of_it() -> None:
     services, (same, other) = backups_of("a", "b")
     live_cluster(services, api_objects().values())
-    assert run(services, "diff", same, "live") == {"changes": [], "unreadable": []}
-    for selection in ((), ("-n", "lighthouse", "--kind", "secret"), ("-l", "tier")):
+    unchanged = run(services, "diff", same, "live")
+    assert (unchanged["changes"], unchanged["unreadable"], unchanged["complete"]) == ([], [], True)
+    for selection in (
+        (),
+        ("-n", "lighthouse", "--kind", "secret"),
+        ("-l", "tier"),
+        ("-n", "lighthouse", "-n", "harbour", "--kind", "all,secret"),
+        ("-n", "*r*", "--exclude-namespace", "ferry", "--exclude-kind", "pod"),
+    ):
         found = run(services, "diff", other, "live", *selection)
         assert found["changes"]
         assert found == run(services, "diff", other, same, *selection)
@@ -179,3 +186,14 @@ def test_a_live_object_that_is_damaged_in_the_backup_is_not_reported_as_added() 
     found = run(services, "diff", backup, "live", "-n", "harbour", "--kind", "secret")
     assert [each["key"] for each in found["unreadable"]] == [key]
     assert "door-code" not in [each["name"] for each in found["changes"]]
+
+
+def test_keys_that_the_api_server_does_not_serve_are_not_reported_as_removed() -> None:
+    policy = {"apiVersion": "projectcalico.org/v3", "kind": "IPPool", "metadata": {"name": "pool"}}
+    keys = ["/calico/ipam/v2/host/n1/ipv4/block/192.0.2.0-26", "/calico/resources/v3/projectcalico.org/ippools/pool"]
+    services = services_with()
+    records = put(2, keys[0].encode(), b"{}"), put(3, keys[1].encode(), json.dumps(policy).encode())
+    backup = back_up(services, snapshot_of(*records))
+    live_cluster(services, [])
+    found = run(services, "diff", backup, "live")
+    assert (found["changes"], found["other_keys"], found["complete"]) == ([], keys, False)

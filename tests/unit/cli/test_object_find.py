@@ -1,16 +1,20 @@
 """`holdfast object find`, and the indexes behind it."""
 
+import json
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from builders.bolt_writer import put
 from builders.command_line import holdfast
-from builders.object_backups import RestrictedBucket, back_up, config_map, snapshot_of
-from builders.services import MemoryServices, services_with
+from builders.object_backups import RestrictedBucket, back_up, backups_of, config_map, snapshot_of
+from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.verification import verify_and_record
 from holdfast.engine.catalogue.holds import hold
 from holdfast.engine.catalogue.removal import remove_backup
+from holdfast.engine.overview.report import fleet_report
 from holdfast.planning.naming import INDEX_FILES
 
 OTHER = config_map(2, "other", data={"password": "hunter2"})
@@ -119,3 +123,48 @@ def test_markup_and_escape_sequences_in_names_stay_text() -> None:
         shown = holdfast("object", command, "prod-1", *arguments, services=services, columns=160).stdout
         assert "[bold]<b>" in shown
         assert not {"\x1b", "\x07"} & set(shown)
+
+
+def namespace(revision: int, **metadata: str) -> tuple[bytes, bytes]:
+    obj = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", **metadata}}
+    return put(revision, b"/registry/namespaces/shop", json.dumps(obj).encode())
+
+
+def test_a_terminating_namespace_leads_to_the_last_backup_from_before_its_deletion() -> None:
+    services, deleting = services_with(), {"deletionTimestamp": "2026-11-20T12:00:00Z"}
+    states = [[namespace(3)], [namespace(3)], [namespace(4, **deleting)], [namespace(5, **deleting)], []]
+    ids = [back_up(services, snapshot_of(OTHER, *records)) for records in states]
+    (found,) = find(services, "ns", "shop")["objects"]
+    assert (found["last_backup"], found["last_active_backup"]) == (ids[3], ids[1])
+    shown = holdfast("object", "find", "prod-1", "ns/shop", services=services).stdout
+    assert f"already Terminating in {ids[3]}" in shown
+    assert shown.endswith(f"holdfast object list prod-1 {ids[1]} -n shop\n")
+    RestrictedBucket.install(services, denied="objects.index")
+    shown = holdfast("object", "find", "prod-1", "ns/shop", services=services).stdout
+    assert "could not check whether it was already Terminating" in shown
+
+
+def test_a_custom_kind_is_found_without_access_to_snapshots() -> None:
+    services, _ = backups_of("a")
+    expected = find(services, "mooring/east-1")["objects"]
+    RestrictedBucket.install(services, denied="objects.index")
+    assert find(services, "mooring/east-1")["objects"] == expected != []
+    assert find(services, "morring/east-1") == "kind_unknown"
+
+
+def test_a_future_dated_backup_is_not_taken_for_the_newest() -> None:
+    services = services_with()
+    services.clock.now = START + timedelta(days=365)
+    future = back_up(services, snapshot_of(OTHER, config_map(3, "web")))
+    services.clock.now = START
+    last = back_up(services, snapshot_of(OTHER, config_map(4, "web"), config_map(5, "new")))
+    newest = back_up(services, snapshot_of(OTHER, config_map(5, "new")))
+    assert versions_of_web(services) == [(last, last, newest)]
+    assert find(services, "web")["future_dated"] == [future]
+    assert [each.examples for each in fleet_report(services).clusters[0].deletions] == [("ConfigMap/web",)]
+
+
+def test_a_matching_key_of_unknown_form_is_counted() -> None:
+    services = services_with()
+    back_up(services, snapshot_of(OTHER, put(3, b"/calico/ipam/v2/handle/web", b"{}")))
+    assert [find(services, name)["other_keys"] for name in ("web", "other")] == [1, 0]

@@ -4,8 +4,11 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.command_line import holdfast
+from builders.object_backups import ENCRYPTION_CONFIG
 from builders.stored_objects import DATA
 
 OLD, NEW = (str(DATA / f"kubeadm-134-{name}.db.zst") for name in "ab")
@@ -88,3 +91,56 @@ def test_encrypted_and_damaged_values_are_reported_and_skipped(tmp_path: Path) -
         ("Secret", "changed", None),
     ]
     assert [each["key"] for each in found["unreadable"]] == ["/registry/pods/harbour/lamp"]
+
+
+def board(spec: Any) -> bytes:
+    return json.dumps({"apiVersion": "a.example/v1", "kind": "Board", "metadata": {"name": "b"}, "spec": spec}).encode()
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "fields"),
+    [
+        ({"a": True}, {"a": 1}, ["spec.a"]),
+        ({"a": [0]}, {"a": [False]}, ["spec.a[0]"]),
+        ({}, {"a": None}, ["spec.a"]),
+        ({"a": 1, "b": 1}, {"a": 1.0, "b": 2}, ["spec.b"]),
+    ],
+)
+def test_values_are_compared_as_json(tmp_path: Path, before: Any, after: Any, fields: list[str]) -> None:
+    old = snapshot(tmp_path / "old.db", 2, {"a.example/boards/b": board(before)})
+    new = snapshot(tmp_path / "new.db", 3, {"a.example/boards/b": board(after)})
+    assert [each["fields"] for each in changes(old, new)] == [fields]
+
+
+def test_a_kind_that_only_one_snapshot_has_can_be_selected(tmp_path: Path) -> None:
+    one = snapshot(tmp_path / "one.db", 2, {"a.example/boards/b": board(1)})
+    other = snapshot(tmp_path / "other.db", 3, {"ranges/serviceips": b"k8s\0"})
+    for files in ((one, other), (other, one)):
+        assert holdfast("snapshot", "diff", *files, "--kind", "board", "-o", "name").stdout == "board.a.example/b\n"
+
+
+def test_a_changed_key_that_holds_no_object_keeps_the_result_from_being_clean(tmp_path: Path) -> None:
+    keys = (b"/calico/ipam/v2/handle/shop/a", b"compact_rev_key", b"/registry/ranges/serviceips")
+    old, new = tmp_path / "old.db", tmp_path / "new.db"
+    for file, first in ((old, 2), (new, 9)):
+        file.write_bytes(with_checksum(etcd_database([put(at, key, b"1") for at, key in enumerate(keys, first)])))
+    for selection in ((), ("-n", "sh*")):
+        shown = holdfast("snapshot", "diff", str(old), str(new), *selection).stdout
+        assert "no differences" not in shown
+        assert f"1 etcd key may differ but cannot be compared as objects: {keys[0].decode()}" in shown
+
+
+def test_a_misspelled_namespace_is_not_free_of_differences() -> None:
+    shown = holdfast("snapshot", "diff", OLD, NEW, "-n", "kube-public,harbuor").stdout
+    assert shown == "inconclusive: not everything could be compared\nwarning: no namespace matches harbuor\n"
+
+
+def test_a_wrong_encryption_configuration_is_reported(tmp_path: Path) -> None:
+    old, new = (
+        snapshot(tmp_path / f"{revision}.db", revision, {"secrets/shop/a": b"k8s:enc:aescbc:v1:lost:" + bytes(32)})
+        for revision in (2, 3)
+    )
+    for command in (("diff", old, new), ("list", old, "--count")):
+        shown = holdfast("snapshot", *command, "--encryption-config", str(ENCRYPTION_CONFIG)).stdout
+        assert "warning: 1 object could not be decrypted" in shown
+        assert "lost" in shown

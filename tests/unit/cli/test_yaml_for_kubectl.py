@@ -51,5 +51,5 @@ def test_generated_strings_are_read_back_unchanged(pieces: list[str]) -> None:
 
 
 def test_other_types_keep_their_values() -> None:
-    values = [True, None, 0, -1, 2**63 - 1, 0.5, 1e-7, 1.5e300, {}, [], [[]], {"": {}}]
+    values: list[Any] = [True, None, 0, -1, 2**63 - 1, 0.5, 1e-7, 1.5e300, {}, [], [[]], {"": {}}]
     assert json.dumps(read_by_kubectl(values)) == json.dumps([values])

@@ -88,5 +88,5 @@ def test_objects_are_named_as_in_kubectl(arguments: str, objects: str) -> None:
 
 @pytest.mark.parametrize("arguments", ["web", "deploy/", "/web", "deploy cm/a", "cm/a b", "deploy,svc/web", "a/b/c"])
 def test_arguments_that_kubectl_rejects_are_rejected(arguments: str) -> None:
-    with pytest.raises(InvalidInputError, match="object_name_invalid"):
+    with pytest.raises(InvalidInputError, match="usage"):
         split_objects(arguments.split())

@@ -4,7 +4,7 @@ A separate Lambda function serves them. It is the only API function that may rea
 bundles, so objects that are encrypted at rest stay encrypted.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from itertools import islice
 from typing import TYPE_CHECKING, Annotated, Any
@@ -21,19 +21,29 @@ from holdfast.models.base import BackupId, Model
 from holdfast.models.object_restore import ExtractedObject
 from holdfast.models.objects import ObjectSearch
 from holdfast.models.plan import Finding
+from holdfast.objects.kinds import KindName, split_list
 from holdfast.planning.access import format_caller
 
 if TYPE_CHECKING:
-    from holdfast.engine.objects.snapshot import Snapshot
+    from holdfast.engine.objects.snapshot import Filter, Snapshot
 
 router = new_router()
 _TAGS = ["objects"]
 _BACKUP_PATH = "/clusters/<cluster>/backups/<backup>"
 # The limit applies to the objects' size in etcd. Their JSON form is larger, and Lambda limits a response to 6 MB.
 _MAX_EXTRACT_BYTES = 2_000_000
+# A version takes about 250 bytes of JSON.
+_MAX_VERSIONS = 8_000
 
-Namespace = Annotated[str, Query(max_length=253, description="Namespace (default: all).")]
+_Items = list[Annotated[str, Field(max_length=1000)]] | None
+_LIST = "The parameter may be repeated or comma-separated."
+
+Namespaces = Annotated[_Items, Query(description=f"Namespaces or patterns such as `team-*` (default: all). {_LIST}")]
+ExcludedNamespaces = Annotated[_Items, Query(description=f"Namespaces or patterns to leave out. {_LIST}")]
+Kinds = Annotated[_Items, Query(description=f"Kinds as for kubectl (default: all). {_LIST}")]
+ExcludedKinds = Annotated[_Items, Query(description=f"Kinds to leave out. {_LIST}")]
 Kind = Annotated[str, Query(max_length=320, description="Kind or resource, as for kubectl.")]
+KeyCursor = Annotated[str, Query(max_length=4000, description="`next` from the previous page.")]
 Name = Annotated[str, Query(min_length=1, max_length=1000, description="The object's name.")]
 Labels = Annotated[str, Query(max_length=1000, description="Label selector, as for kubectl.")]
 
@@ -76,15 +86,29 @@ class UnreadableKey(Model):
     reason: str
 
 
+class UndecryptedCount(Model):
+    count: int = Field(description="Number of objects of which only the name is known, because they are encrypted.")
+
+
 class ObjectPage(Page):
     objects: tuple[ListedObject, ...]
     unreadable: tuple[UnreadableKey, ...]
     hidden: int = Field(description="Number of objects skipped because their labels are encrypted.")
+    other_keys: tuple[str, ...] = Field(description="The etcd keys that hold no Kubernetes object.")
+    undecrypted: UndecryptedCount
 
 
 class ChangePage(Page):
     changes: tuple[ObjectChange, ...]
     unreadable: tuple[UnreadableKey, ...]
+    other_keys: tuple[str, ...] = Field(description="The etcd keys that differ but hold no Kubernetes object.")
+    undecrypted: UndecryptedCount
+    missing_namespaces: tuple[str, ...] = Field(description="The selected namespaces that neither backup has.")
+    complete: bool = Field(description="Whether everything on this page could be compared.")
+
+
+class FoundPage(ObjectSearch, Page):
+    pass
 
 
 class ObjectResponse(Model):
@@ -108,37 +132,46 @@ class RevealRequest(RequestBody):
 def find_objects(
     cluster: Cluster,
     name: Name,
-    namespace: Namespace = "",
-    kind: Kind = "",
+    namespace: Namespaces = None,
+    exclude_namespace: ExcludedNamespaces = None,
+    kind: Kinds = None,
+    exclude_kind: ExcludedKinds = None,
     deleted: Annotated[bool, Query(description="Only objects missing from the newest backup.")] = False,
+    cursor: KeyCursor = "",
     limit: Limit = 50,
-) -> ObjectSearch:
-    """The name may contain the wildcards `*` and `?`."""
-    from holdfast.engine.objects import find
+) -> FoundPage:
+    """The name may contain the wildcards `*` and `?`.
+
+    If the objects have many versions, a page holds fewer than `limit`. Continue until `next` is empty.
+    """
+    from holdfast.engine.objects.find import ObjectFinder
 
     current_request().require("view")
-    return find.find_objects(
-        current_request().services, cluster, name, namespace=namespace or None, kind=kind, deleted=deleted, limit=limit
-    )
+    finder = ObjectFinder(current_request().services, cluster)
+    wanted = _filter(finder.kind_name, namespace, exclude_namespace, kind, exclude_kind)
+    (after,) = decode_cursor(cursor, 1) if cursor else ("",)
+    search, last = finder.search(name, wanted, deleted=deleted, limit=limit, max_versions=_MAX_VERSIONS, after=after)
+    return FoundPage(**dict(search), next=encode_cursor(last) if search.truncated else "")
 
 
 @router.get(f"{_BACKUP_PATH}/objects", summary="List the objects in a backup", tags=_TAGS)
 def list_objects(
     cluster: Cluster,
     backup: Backup,
-    namespace: Namespace = "",
-    kind: Kind = "",
+    namespace: Namespaces = None,
+    exclude_namespace: ExcludedNamespaces = None,
+    kind: Kinds = None,
+    exclude_kind: ExcludedKinds = None,
     selector: Labels = "",
     cursor: Cursor = "",
     limit: Limit = 50,
 ) -> ObjectPage:
     """Each request examines `limit` keys, so it may return fewer objects. Continue until `next` is empty."""
     from holdfast.engine.objects import listing
-    from holdfast.engine.objects.snapshot import Filter
 
     current_request().require("view")
-    wanted = Filter.parse(namespace or None, kind, selector)
     with _open(cluster, backup) as snapshot:
+        wanted = _filter(snapshot.kind_name, namespace, exclude_namespace, kind, exclude_kind, selector)
         entries, next_cursor = _page(snapshot.entries(wanted), cursor, limit)
         result = listing.list_objects(snapshot, wanted, stored_objects=snapshot.read(entries))
     return ObjectPage.model_validate(result, from_attributes=True).model_copy(update={"next": next_cursor})
@@ -149,8 +182,10 @@ def compare_objects(
     cluster: Cluster,
     backup: Backup,
     other: Annotated[BackupId, Path(description="The id of the later backup.")],
-    namespace: Namespace = "",
-    kind: Kind = "",
+    namespace: Namespaces = None,
+    exclude_namespace: ExcludedNamespaces = None,
+    kind: Kinds = None,
+    exclude_kind: ExcludedKinds = None,
     selector: Labels = "",
     everything: Annotated[bool, Query(alias="all", description="Include Events, Leases and status changes.")] = False,
     cursor: Cursor = "",
@@ -158,23 +193,25 @@ def compare_objects(
 ) -> ChangePage:
     """Each request examines `limit` changed keys, so it may return fewer changes. Continue until `next` is empty."""
     from holdfast.engine.objects.diff import changed_keys, compare
-    from holdfast.engine.objects.snapshot import Filter
+    from holdfast.engine.objects.snapshot import kind_resolver
 
     current_request().require("view")
-    wanted = Filter.parse(namespace or None, kind, selector)
     with _open(cluster, backup) as old, _open(cluster, other) as new:
+        wanted = _filter(kind_resolver(old, new), namespace, exclude_namespace, kind, exclude_kind, selector)
         keys, next_cursor = _page(changed_keys(old, new, wanted, everything=everything), cursor, limit)
         diff = compare(old, new, wanted, everything=everything, only_keys=keys)
     return ChangePage.model_validate(diff, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
 @router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with secrets masked", tags=_TAGS)
-def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ObjectResponse:
+def get_object(
+    cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespaces = None
+) -> ObjectResponse:
     from holdfast.objects.masking import masked
 
     current_request().require("restore", "approve")
     with _open(cluster, backup) as snapshot:
-        content, unknown_fields = snapshot.get(kind, name, namespace or None).decoded()
+        content, unknown_fields = snapshot.get(kind, name, split_list(namespace or ())).decoded()
     return ObjectResponse(object=masked(content), unknown_fields=tuple(unknown_fields))
 
 
@@ -216,6 +253,26 @@ def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealReques
         current_request().services, cluster, backup, stored.key, caller=format_caller(current_request().caller)
     )
     return ObjectResponse(object=content, unknown_fields=tuple(unknown_fields))
+
+
+def _filter(
+    kind_name: "Callable[[str], KindName]",
+    namespaces: _Items,
+    exclude_namespaces: _Items,
+    kinds: _Items,
+    exclude_kinds: _Items,
+    selector: str = "",
+) -> "Filter":
+    from holdfast.engine.objects.snapshot import Filter
+
+    return Filter.resolve(
+        kind_name,
+        split_list(namespaces or ()),
+        kinds or (),
+        selector,
+        exclude_namespaces=exclude_namespaces or (),
+        exclude_kinds=exclude_kinds or (),
+    )
 
 
 def _open(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from holdfast.cli.options import GLOBAL_OPTIONS_HELP, move_globals_first
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, move_globals_first
 
 # Set by the shell completion scripts.
 COMPLETION_VARIABLE = "_HOLDFAST_COMPLETE"
@@ -73,6 +73,8 @@ class Root(TyperGroup):
     """The root group, which accepts global options before or after the command."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        if misuses_name_output(args) and not ctx.resilient_parsing:
+            ctx.fail("-o name is only for commands that find, list, get or compare Kubernetes objects")
         return super().parse_args(ctx, move_globals_first(args))
 
     def list_commands(self, _ctx: Any) -> list[str]:

@@ -41,7 +41,7 @@ def holdfast(
             "--output",
             "-o",
             envvar="HOLDFAST_OUTPUT",
-            help="Output format: human, wide (more columns), json or yaml.",
+            help="Output format: human, wide (more columns), json, yaml, or name (for objects).",
         ),
     ] = OutputFormat.human,
     endpoint_url: Annotated[

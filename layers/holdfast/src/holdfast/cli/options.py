@@ -10,6 +10,7 @@ GLOBAL_OPTIONS_HELP = "Global options: -o, --context, --stack, --profile, --regi
 
 _VALUE_OPTIONS = ("--output", "--endpoint-url", "--profile", "--region", "--stack", "--context")
 _FLAGS = ("--debug",)
+_NAME_COMMANDS = ("find", "list", "get", "diff")
 
 
 class OutputFormat(StrEnum):
@@ -17,6 +18,7 @@ class OutputFormat(StrEnum):
     wide = "wide"
     json = "json"
     yaml = "yaml"
+    name_ = "name"
 
     @property
     def is_machine_readable(self) -> bool:
@@ -53,7 +55,20 @@ def wants_json(arguments: Sequence[str], environment: Mapping[str, str]) -> bool
     This is determined before the arguments are parsed, because usage errors must be printed in that format too.
     """
     moved, _ = _split(arguments)
-    chosen = environment.get("HOLDFAST_OUTPUT", "")
+    return _output(moved, environment.get("HOLDFAST_OUTPUT", "")) in (OutputFormat.json, OutputFormat.yaml)
+
+
+def misuses_name_output(arguments: Sequence[str]) -> bool:
+    """Return whether `-o name` is passed to a command that prints no Kubernetes objects."""
+    moved, rest = _split(arguments)
+    group, command, *_ = *rest, "", ""
+    return _output(moved, "") == OutputFormat.name_ and not (
+        group in ("object", "snapshot") and command in _NAME_COMMANDS
+    )
+
+
+def _output(moved: Sequence[str], default: str) -> str:
+    chosen = default
     for index, argument in enumerate(moved):
         if argument in ("-o", "--output"):
             chosen = moved[index + 1] if index + 1 < len(moved) else ""
@@ -61,7 +76,7 @@ def wants_json(arguments: Sequence[str], environment: Mapping[str, str]) -> bool
             chosen = argument.removeprefix("--output=")
         elif argument.startswith("-o"):
             chosen = argument.removeprefix("-o").removeprefix("=")
-    return chosen in (OutputFormat.json, OutputFormat.yaml)
+    return chosen
 
 
 def wants_debug(arguments: Sequence[str]) -> bool:
@@ -94,4 +109,4 @@ def _split(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
 def _is_output_directory(argument: str, following: Sequence[str]) -> bool:
     """Return whether `-o` names a directory, which is the case if its value is not an output format."""
     value = argument.removeprefix("-o").removeprefix("=") or "".join(following[:1])
-    return argument.startswith("-o") and value not in OutputFormat
+    return argument.startswith("-o") and (value not in OutputFormat or value == OutputFormat.name_)

@@ -4,7 +4,10 @@ from holdfast.models.base import BackupId, Model, StoredModel
 
 
 class ObjectVersion(Model):
-    """One version of an object, and the consecutive backups that contain it. `size` is its stored size in bytes."""
+    """One version of an object, and the consecutive backups that contain it.
+
+    `size` is its stored size in bytes. `hash` identifies the version, and is not derived from the object's content.
+    """
 
     revision: int
     size: int
@@ -13,6 +16,7 @@ class ObjectVersion(Model):
     last_backup: BackupId
     backups: int
     missing_from: BackupId | None  # the next backup, if the object is not in it
+    terminating: bool | None = None  # None if that was not checked; only Namespaces are
 
 
 class FoundObject(Model):
@@ -24,15 +28,22 @@ class FoundObject(Model):
     deleted: bool
     last_backup: BackupId
     versions: tuple[ObjectVersion, ...]
+    last_active_backup: BackupId | None = None  # of a Namespace: the last backup in which it was not Terminating
 
 
 class ObjectSearch(Model):
-    """A search result. `searched` is the number of backups searched; those in `unindexed` were skipped."""
+    """A search result. `searched` is the number of backups searched.
+
+    The backups in `unindexed` and `future_dated` were skipped. `other_keys` counts the etcd keys that end with a
+    matching name but are not Kubernetes keys.
+    """
 
     objects: tuple[FoundObject, ...]
     truncated: bool
     searched: int
     unindexed: tuple[BackupId, ...]
+    future_dated: tuple[BackupId, ...] = ()
+    other_keys: int = 0
 
 
 class Deletion(StoredModel):
@@ -46,7 +57,11 @@ class Deletion(StoredModel):
 
 
 class HistorySummary(StoredModel):
-    """The metadata of `objects.history`: the backups that it covers, oldest first, and the latest deletions."""
+    """The metadata of `objects.history`: the backups that it covers, oldest first, and the latest deletions.
+
+    `unindexed` are the backups that no history covered when this one was written, so a search need not try them.
+    """
 
     backups: tuple[BackupId, ...]
     deletions: tuple[Deletion, ...] = ()
+    unindexed: tuple[BackupId, ...] = ()

@@ -6,6 +6,7 @@ from typing import Any
 
 # Bookkeeping fields that the API server maintains.
 _BOOKKEEPING = frozenset(("metadata.resourceVersion", "metadata.generation", "metadata.managedFields"))
+_ABSENT = object()
 
 
 @dataclass(frozen=True)
@@ -19,15 +20,15 @@ class Manager:
 
 def changed_fields(old: Any, new: Any, path: str = "") -> Iterator[str]:
     """Yield the paths that differ, such as spec.template.spec.containers[0].image, ignoring bookkeeping."""
-    if old == new or path in _BOOKKEEPING:
+    if path in _BOOKKEEPING:
         return
     if isinstance(old, dict) and isinstance(new, dict):
         for name in sorted(old.keys() | new.keys()):
-            yield from changed_fields(old.get(name), new.get(name), _child_path(path, name))
+            yield from changed_fields(old.get(name, _ABSENT), new.get(name, _ABSENT), _child_path(path, name))
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for index, (before, after) in enumerate(zip(old, new, strict=True)):
             yield from changed_fields(before, after, f"{path}[{index}]")
-    else:
+    elif old != new or isinstance(old, bool) != isinstance(new, bool):  # in Python, True == 1
         yield path
 
 

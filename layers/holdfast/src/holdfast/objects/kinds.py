@@ -102,6 +102,20 @@ def kind_of(resource: str) -> str:
     return _BY_RESOURCE[resource].kind if resource in _BY_RESOURCE else resource
 
 
+def is_built_in(resource: str) -> bool:
+    return resource in _BY_RESOURCE
+
+
+def qualified_name(kind: str, api_version: str, name: str) -> str:
+    """Return a name as `kubectl get -o name` prints it: deployment.apps/web.
+
+    Without `api_version`, `kind` is a built-in kind or a resource with its group.
+    """
+    built_in = None if api_version else _BY_RESOURCE.get(_plural(kind))
+    group = built_in.group if built_in else api_version.rpartition("/")[0]
+    return f"{kind.lower()}.{group}".rstrip(".") + f"/{name}"
+
+
 class KindName:
     """A kind as a user names it, with or without its API group.
 
@@ -199,7 +213,7 @@ def split_list(texts: Iterable[str]) -> list[str]:
 def split_objects(arguments: Sequence[str]) -> list[tuple[str, str]]:
     """Return the kinds and names in kubectl's arguments: `deploy/web cm/a`, `deploy web api` or `deploy,svc web`.
 
-    Raises InvalidInputError `object_name_invalid`.
+    Raises InvalidInputError `usage`.
     """
     words = [each.strip() for each in arguments]
     if any("/" in each for each in words):
@@ -208,5 +222,5 @@ def split_objects(arguments: Sequence[str]) -> list[tuple[str, str]]:
         pairs = [(kind, name) for kind in split_list(words[:1]) for name in words[1:]]
     if words and not (pairs and all(kind and name and "," not in kind and "/" not in name for kind, name in pairs)):
         hint = "Name objects as in kubectl: `deploy/web cm/settings` or `deploy web api`."
-        raise InvalidInputError("object_name_invalid", f"{' '.join(words)!r} is not KIND/NAME or KIND NAME", hint=hint)
+        raise InvalidInputError("usage", f"{' '.join(words)!r} is not KIND/NAME or KIND NAME", hint=hint)
     return list(dict.fromkeys(pairs))

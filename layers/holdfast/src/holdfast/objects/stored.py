@@ -94,6 +94,11 @@ class StoredObject:
     def value(self) -> bytes:
         return self._value
 
+    @property
+    def decryption_error(self) -> PermanentError | None:
+        """Why the value is still encrypted although there were keys."""
+        return self._decryption_error
+
     def listing_entry(self) -> ListingEntry | None:
         """Return the object's listing entry, or None if it is not an API object, such as a port allocation range."""
         parsed_key = self.parsed_key

@@ -1,10 +1,14 @@
 """The versions of one key over a series of backups, stored as the points at which the key changed."""
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
+from operator import itemgetter
 
 # A backup id, and the version that the key has from that backup on. The version is empty if the key is absent.
 type Point = tuple[bytes, bytes]
+
+_backup_of = itemgetter(0)
 
 
 def spans(points: Sequence[Point], backups: Sequence[bytes]) -> Iterator[tuple[int, int, bytes]]:
@@ -39,7 +43,7 @@ class TimelineMerger:
             kept[index]: version for backup, version in points if (index := bisect_left(kept, backup)) < len(kept)
         }
         for backup in self._resumed:
-            before = bisect_right(points, backup, key=lambda point: point[0])
+            before = bisect_right(points, backup, key=_backup_of)
             states[backup] = points[before - 1][1] if before else b""
         merged: list[Point] = []
         previous = b""
@@ -48,3 +52,22 @@ class TimelineMerger:
                 merged.append((backup, version))
                 previous = version
         return merged
+
+
+class TimelineJoiner:
+    """Joins a key's timelines from several files, each of which answers for other backups."""
+
+    def __init__(self, backups_by_file: Sequence[Iterable[bytes]]) -> None:
+        ordered = sorted((backup, file) for file, backups in enumerate(backups_by_file) for backup in backups)
+        runs = ((file, [backup for backup, _ in run]) for file, run in groupby(ordered, itemgetter(1)))
+        self._runs = [(file, backups[0], backups[-1]) for file, backups in runs]
+
+    def join(self, timelines: Mapping[int, Sequence[Point]]) -> list[Point]:
+        """Return one timeline, given each file's by its number. Consecutive points may have the same version."""
+        joined: list[Point] = []
+        for file, first, last in self._runs:
+            points = timelines.get(file, ())
+            start, end = bisect_right(points, first, key=_backup_of), bisect_right(points, last, key=_backup_of)
+            joined.append((first, points[start - 1][1] if start else b""))
+            joined += points[start:end]
+        return joined

@@ -8,30 +8,37 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.objects.options import (
+    AllNamespacesOption,
     BackupArgument,
     ClusterArgument,
     CountOption,
     DecryptOption,
     EncryptionConfigOption,
     EverythingOption,
-    KindOption,
+    ExcludeKindsOption,
+    ExcludeNamespacesOption,
+    KindsOption,
     ManagedFieldsOption,
-    NamespaceOption,
-    ObjectArgument,
+    NamespacesOption,
+    ObjectsArgument,
     SelectorOption,
+    object_selection,
     open_backup_snapshot,
-    split_object,
 )
-from holdfast.cli.objects.views import print_comparison, print_listing, print_object
+from holdfast.cli.objects.views import print_comparison, print_listing, print_objects
 from holdfast.cli.output.render import console, echo
+from holdfast.objects.kinds import split_objects
 
 
 def list_objects(
     context: typer.Context,
     cluster: ClusterArgument,
     backup: BackupArgument,
-    namespace: NamespaceOption = None,
-    kind: KindOption = None,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllNamespacesOption = False,
+    exclude_namespace: ExcludeNamespacesOption = None,
+    kind: KindsOption = None,
+    exclude_kind: ExcludeKindsOption = None,
     selector: SelectorOption = "",
     count: CountOption = False,
     decrypt: DecryptOption = False,
@@ -39,16 +46,22 @@ def list_objects(
 ) -> None:
     """List the Kubernetes objects in a backup."""
     from holdfast.engine.objects import listing
-    from holdfast.engine.objects.snapshot import Filter
 
-    object_filter = Filter.parse(namespace, kind, selector)
+    selection = object_selection(
+        namespace,
+        kind,
+        selector,
+        all_namespaces=all_namespaces,
+        exclude_namespaces=exclude_namespace,
+        exclude_kinds=exclude_kind,
+    )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
     with open_backup_snapshot(
         session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
     ) as snapshot:
-        objects = listing.list_objects(snapshot, object_filter, count_only=count)
+        objects = listing.list_objects(snapshot, selection(snapshot.kind_name), count_only=count)
     print_listing(objects, as_json=session.as_json)
 
 
@@ -56,8 +69,9 @@ def get_object(
     context: typer.Context,
     cluster: ClusterArgument,
     backup: BackupArgument,
-    name: ObjectArgument,
-    namespace: NamespaceOption = None,
+    name: ObjectsArgument,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllNamespacesOption = False,
     reveal: Annotated[
         bool, typer.Option("--reveal", help="Show the values of a Secret (access is audited). Implies --decrypt.")
     ] = False,
@@ -65,10 +79,10 @@ def get_object(
     decrypt: DecryptOption = False,
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
-    """Print an object from a backup as YAML or JSON."""
+    """Print objects from a backup as YAML or JSON."""
     from holdfast.engine.objects.reveal import record_reveal
 
-    kind, name = split_object(name)
+    objects = split_objects(name)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
@@ -76,12 +90,13 @@ def get_object(
     with open_backup_snapshot(
         session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
     ) as snapshot:
-        stored = snapshot.get(kind, name, namespace)
-    obj, unknown_fields = stored.decoded()
+        found = [snapshot.get(*each, None if all_namespaces else namespace) for each in objects]
+    decoded = [stored.decoded() for stored in found]
     if reveal:
-        record = record_reveal(session.services, cluster, backup, stored.key)
-        echo(console(stderr=True), f"note: this access is recorded in {record}")
-    print_object(obj, unknown_fields, reveal=reveal, managed_fields=show_managed_fields)
+        for stored in found:
+            record = record_reveal(session.services, cluster, backup, stored.key)
+            echo(console(stderr=True), f"note: this access is recorded in {record}")
+    print_objects(decoded, reveal=reveal, managed_fields=show_managed_fields)
 
 
 def diff(
@@ -89,8 +104,11 @@ def diff(
     cluster: ClusterArgument,
     backup: BackupArgument,
     other: Annotated[str, typer.Argument(metavar="OTHER", help='A later backup, or "live" for the running cluster.')],
-    namespace: NamespaceOption = None,
-    kind: KindOption = None,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllNamespacesOption = False,
+    exclude_namespace: ExcludeNamespacesOption = None,
+    kind: KindsOption = None,
+    exclude_kind: ExcludeKindsOption = None,
     selector: SelectorOption = "",
     everything: EverythingOption = False,
     decrypt: DecryptOption = False,
@@ -98,21 +116,29 @@ def diff(
 ) -> None:
     """Show which objects changed since a backup, and who changed them."""
     from holdfast.engine.objects.diff import compare
-    from holdfast.engine.objects.snapshot import Filter
+    from holdfast.engine.objects.snapshot import kind_resolver
 
-    object_filter = Filter.parse(namespace, kind, selector)
+    selection = object_selection(
+        namespace,
+        kind,
+        selector,
+        all_namespaces=all_namespaces,
+        exclude_namespaces=exclude_namespace,
+        exclude_kinds=exclude_kind,
+    )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
     backup = resolve_backup(session, cluster, backup)
     open_backup = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
         from holdfast.engine.live.connection import connect
-        from holdfast.engine.objects.live_diff import compare_live
+        from holdfast.engine.objects.live_diff import compare_live, served_kinds
 
         with connect(session.services, session.services.clusters.get(cluster)) as live, open_backup(backup) as old:
-            comparison = compare_live(old, live, object_filter, everything=everything)
+            wanted = selection(kind_resolver(old, served=partial(served_kinds, live)))
+            comparison = compare_live(old, live, wanted, everything=everything)
     else:
         other = resolve_backup(session, cluster, other)
         with open_backup(backup) as old, open_backup(other) as new:
-            comparison = compare(old, new, object_filter, everything=everything)
+            comparison = compare(old, new, selection(kind_resolver(old, new)), everything=everything)
     print_comparison(comparison, as_json=session.as_json)

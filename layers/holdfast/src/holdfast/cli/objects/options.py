@@ -1,6 +1,8 @@
 """Define the arguments and options of the commands that read objects, and open the selected backup."""
 
+from collections.abc import Callable
 from contextlib import AbstractContextManager
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -10,19 +12,17 @@ from holdfast.cli.output.render import console, echo, human_bytes
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
-    from holdfast.engine.objects.snapshot import Snapshot
+    from holdfast.engine.objects.snapshot import Filter, Snapshot
     from holdfast.models.backup import Manifest
     from holdfast.objects.encryption import Keyring
+    from holdfast.objects.kinds import KindName
 
 ClusterArgument = Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")]
 BackupArgument = Annotated[
     str, typer.Argument(metavar="BACKUP", help='Backup id (or its prefix or last 6 characters), or "latest".')
 ]
-ObjectArgument = Annotated[
-    str, typer.Argument(metavar="KIND/NAME", help="Object in kubectl syntax, such as deploy/web.")
-]
-NamespaceOption = Annotated[
-    str | None, typer.Option("--namespace", "-n", metavar="NAME", help="Namespace (default: all).")
+ObjectsArgument = Annotated[
+    list[str], typer.Argument(metavar="KIND/NAME", help="Objects as in kubectl: deploy/web cm/a, or deploy web api.")
 ]
 KindOption = Annotated[
     str | None,
@@ -62,12 +62,27 @@ EncryptionConfigOption = Annotated[
 ]
 
 
-def split_object(text: str) -> tuple[str, str]:
-    """Split KIND/NAME."""
-    kind, _, name = text.strip().partition("/")
-    if not (kind and name):
-        raise typer.BadParameter(f"{text!r} is not KIND/NAME, as in deploy/web", param_hint="KIND/NAME")
-    return kind, name
+def object_selection(
+    namespaces: list[str] | None,
+    kinds: list[str] | None,
+    selector: str,
+    *,
+    all_namespaces: bool,
+    exclude_namespaces: list[str] | None,
+    exclude_kinds: list[str] | None,
+) -> "Callable[[Callable[[str], KindName]], Filter]":
+    """Return a function that builds the filter once the kinds are known. An invalid selector is refused at once."""
+    from holdfast.engine.objects.snapshot import Filter
+
+    Filter.parse(selector=selector)
+    return partial(
+        Filter.resolve,
+        namespaces=() if all_namespaces else namespaces or (),
+        kinds=kinds or (),
+        selector=selector,
+        exclude_namespaces=exclude_namespaces or (),
+        exclude_kinds=exclude_kinds or (),
+    )
 
 
 def load_keyring(encryption_config: Path | None) -> "Keyring | None":

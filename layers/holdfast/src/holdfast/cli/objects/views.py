@@ -1,14 +1,15 @@
 """Print objects, listings and comparisons, for both `holdfast object` and `holdfast snapshot`."""
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import batched
 from typing import TYPE_CHECKING, Any
 
 from holdfast.cli.options import OUTPUT, OutputFormat
 from holdfast.cli.output.as_yaml import yaml_text
 from holdfast.cli.output.render import console, echo, human_bytes, print_result, table
-from holdfast.cli.output.text import json_text
+from holdfast.cli.output.text import json_text, one_line
+from holdfast.objects.kinds import qualified_name
 from holdfast.objects.masking import masked
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first, summarize
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.engine.objects.diff import Change, Comparison
-    from holdfast.engine.objects.listing import Listing, UnreadableObject
+    from holdfast.engine.objects.listing import Listing, Undecrypted, UnreadableObject
     from holdfast.objects.stored import ListingEntry
 
 # A table measures all its cells before it prints a line, so a long list is split into several tables.
@@ -26,8 +27,24 @@ _MAX_SHOWN_FIELDS = 3
 _MAX_PATH_WIDTH = 28
 
 
-def print_object(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool, managed_fields: bool) -> None:
-    """Print an object as `kubectl get` would. Notes go to standard error."""
+def print_objects(decoded: Sequence[tuple[dict[str, Any], list[str]]], *, reveal: bool, managed_fields: bool) -> None:
+    """Print objects, each with its unknown fields, as `kubectl get` would. Notes go to standard error."""
+    if OUTPUT.get() is OutputFormat.name_:
+        print_names(((obj["kind"], obj["apiVersion"], obj["metadata"]["name"]) for obj, _ in decoded), ())
+        return
+    items = [_shown(obj, unknown, reveal=reveal, managed_fields=managed_fields) for obj, unknown in decoded]
+    document = _sorted(items[0] if len(items) == 1 else {"apiVersion": "v1", "kind": "List", "items": items})
+    sys.stdout.write(json_text(document, indent=2) + "\n" if OUTPUT.get() is OutputFormat.json else yaml_text(document))
+
+
+def print_names(objects: Iterable[tuple[str, str, str]], notes: Iterable[str]) -> None:
+    """Print each (kind, API version, name) for `-o name`. Notes go to standard error."""
+    sys.stdout.writelines(f"{one_line(qualified_name(*each))}\n" for each in objects)
+    for note in notes:
+        echo(console(stderr=True), note)
+
+
+def _shown(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool, managed_fields: bool) -> dict[str, Any]:
     if not managed_fields:
         obj["metadata"].pop("managedFields", None)
     shown = obj if reveal else masked(obj)
@@ -40,10 +57,7 @@ def print_object(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool
         )
     if shown != obj:
         echo(notes, "note: secret values are masked; --reveal shows them")
-    if OUTPUT.get() is OutputFormat.json:
-        sys.stdout.write(json_text(_sorted(shown), indent=2) + "\n")
-    else:
-        sys.stdout.write(yaml_text(_sorted(shown)))
+    return shown
 
 
 def _sorted(value: Any) -> Any:
@@ -54,12 +68,16 @@ def _sorted(value: Any) -> Any:
 
 
 def print_listing(listing: "Listing", *, as_json: bool) -> None:
+    if OUTPUT.get() is OutputFormat.name_:
+        print_names(((each.kind, each.api_version, each.name) for each in listing.objects), _listing_notes(listing))
+        return
     values = {
         "objects": listing.objects,
         "counts": dict(sorted(listing.counts.items())),
         "unreadable": listing.unreadable,
         "other_keys": listing.other_keys,
         "hidden": listing.hidden,
+        "undecrypted": listing.undecrypted,
     }
     print_result(values, lambda: _listing(listing), as_json=as_json)
 
@@ -78,6 +96,10 @@ def _listing(listing: "Listing") -> "Iterator[RenderableType]":
             drop=("CREATED",),
             wide=("SIZE", "LABELS"),
         )
+    yield from _listing_notes(listing)
+
+
+def _listing_notes(listing: "Listing") -> Iterator[str]:
     if deleting := [f"{each.kind}/{each.name}" for each in listing.objects if each.deleted_at]:
         yield f"note: these objects were being deleted when the snapshot was taken: {summarize(deleting)}"
     if keys := {each.encryption for each in listing.objects if each.encryption}:
@@ -87,7 +109,7 @@ def _listing(listing: "Listing") -> "Iterator[RenderableType]":
     if listing.other_keys:
         count = plural(len(listing.other_keys), "etcd key")
         yield f"note: {count} without a Kubernetes object: {summarize(listing.other_keys)}"
-    yield from _warnings(listing.unreadable)
+    yield from _warnings(listing.unreadable, listing.undecrypted)
 
 
 def _object_row(obj: "ListingEntry") -> tuple[str, ...]:
@@ -97,20 +119,31 @@ def _object_row(obj: "ListingEntry") -> tuple[str, ...]:
 
 
 def print_comparison(comparison: "Comparison", *, as_json: bool) -> None:
-    print_result(
-        {"changes": comparison.changes, "unreadable": comparison.unreadable},
-        lambda: _comparison(comparison),
-        as_json=as_json,
-    )
+    if OUTPUT.get() is OutputFormat.name_:
+        print_names(((each.kind, each.api_version, each.name) for each in comparison.changes), _gaps(comparison))
+        return
+    print_result(vars(comparison) | {"complete": comparison.complete}, lambda: _comparison(comparison), as_json=as_json)
 
 
 def _comparison(comparison: "Comparison") -> "Iterator[RenderableType]":
     if not comparison.changes:
-        yield "no differences found" + (" among the readable objects" if comparison.unreadable else "")
+        yield "no differences found" if comparison.complete else "inconclusive: not everything could be compared"
     for part in batched(comparison.changes, _MAX_TABLE_ROWS, strict=False):
         columns = ("CHANGE", "NAMESPACE", "KIND", "NAME", "DETAILS")
         yield table(columns, map(_change_row, part), drop=("DETAILS",))
-    yield from _warnings(comparison.unreadable)
+    yield from _gaps(comparison)
+
+
+def _gaps(comparison: "Comparison") -> Iterator[str]:
+    """Describe what was not compared."""
+    for namespace in comparison.missing_namespaces:
+        yield f"warning: no namespace matches {namespace}"
+    if comparison.other_keys:
+        count = plural(len(comparison.other_keys), "etcd key")
+        yield f"warning: {count} may differ but cannot be compared as objects: {summarize(comparison.other_keys)}"
+    if comparison.undecrypted.count and not comparison.undecrypted.error:
+        yield f"note: the fields of {plural(comparison.undecrypted.count, 'encrypted object')} were not compared"
+    yield from _warnings(comparison.unreadable, comparison.undecrypted)
 
 
 def _change_row(change: "Change") -> tuple[str, ...]:
@@ -128,5 +161,7 @@ def _shorten(path: str) -> str:
     return f"…{path[-_MAX_PATH_WIDTH:]}"
 
 
-def _warnings(unreadable: "Iterable[UnreadableObject]") -> Iterator[str]:
-    return (f"warning: {each.key} cannot be read: {each.reason}" for each in unreadable)
+def _warnings(unreadable: "Iterable[UnreadableObject]", undecrypted: "Undecrypted") -> Iterator[str]:
+    if undecrypted.error:
+        yield f"warning: {plural(undecrypted.count, 'object')} could not be decrypted: {undecrypted.error}"
+    yield from (f"warning: {each.key} cannot be read: {each.reason}" for each in unreadable)

@@ -9,19 +9,23 @@ import typer
 
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.objects.options import (
+    AllNamespacesOption,
     CountOption,
     EncryptionConfigOption,
     EverythingOption,
-    KindOption,
+    ExcludeKindsOption,
+    ExcludeNamespacesOption,
+    KindsOption,
     ManagedFieldsOption,
-    NamespaceOption,
-    ObjectArgument,
+    NamespacesOption,
+    ObjectsArgument,
     SelectorOption,
     load_keyring,
-    split_object,
+    object_selection,
 )
-from holdfast.cli.objects.views import print_comparison, print_listing, print_object
+from holdfast.cli.objects.views import print_comparison, print_listing, print_objects
 from holdfast.cli.snapshots.snapshot_file import FileArgument, open_snapshot
+from holdfast.objects.kinds import split_objects
 
 if TYPE_CHECKING:
     from holdfast.engine.objects.snapshot import Snapshot
@@ -31,58 +35,78 @@ if TYPE_CHECKING:
 def list_objects(
     context: typer.Context,
     file: FileArgument,
-    namespace: NamespaceOption = None,
-    kind: KindOption = None,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllNamespacesOption = False,
+    exclude_namespace: ExcludeNamespacesOption = None,
+    kind: KindsOption = None,
+    exclude_kind: ExcludeKindsOption = None,
     selector: SelectorOption = "",
     count: CountOption = False,
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
     """List the Kubernetes objects in a snapshot file."""
     from holdfast.engine.objects import listing
-    from holdfast.engine.objects.snapshot import Filter
 
-    object_filter = Filter.parse(namespace, kind, selector)
+    selection = object_selection(
+        namespace,
+        kind,
+        selector,
+        all_namespaces=all_namespaces,
+        exclude_namespaces=exclude_namespace,
+        exclude_kinds=exclude_kind,
+    )
     session = session_of(context)
     with _snapshot(session, file, load_keyring(encryption_config)) as snapshot:
-        objects = listing.list_objects(snapshot, object_filter, count_only=count)
+        objects = listing.list_objects(snapshot, selection(snapshot.kind_name), count_only=count)
     print_listing(objects, as_json=session.as_json)
 
 
 def get_object(
     context: typer.Context,
     file: FileArgument,
-    name: ObjectArgument,
-    namespace: NamespaceOption = None,
+    name: ObjectsArgument,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllNamespacesOption = False,
     reveal: Annotated[bool, typer.Option("--reveal", help="Show the values of a Secret.")] = False,
     show_managed_fields: ManagedFieldsOption = False,
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
-    """Print an object from a snapshot file as YAML or JSON."""
-    kind, name = split_object(name)
+    """Print objects from a snapshot file as YAML or JSON."""
+    objects = split_objects(name)
     with _snapshot(session_of(context), file, load_keyring(encryption_config)) as snapshot:
-        obj, unknown_fields = snapshot.get(kind, name, namespace).decoded()
-    print_object(obj, unknown_fields, reveal=reveal, managed_fields=show_managed_fields)
+        decoded = [snapshot.get(*each, None if all_namespaces else namespace).decoded() for each in objects]
+    print_objects(decoded, reveal=reveal, managed_fields=show_managed_fields)
 
 
 def diff(
     context: typer.Context,
     old: FileArgument,
     new: FileArgument,
-    namespace: NamespaceOption = None,
-    kind: KindOption = None,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllNamespacesOption = False,
+    exclude_namespace: ExcludeNamespacesOption = None,
+    kind: KindsOption = None,
+    exclude_kind: ExcludeKindsOption = None,
     selector: SelectorOption = "",
     everything: EverythingOption = False,
     encryption_config: EncryptionConfigOption = None,
 ) -> None:
     """Compare the Kubernetes objects in two snapshot files. Pass the older file first."""
     from holdfast.engine.objects.diff import compare
-    from holdfast.engine.objects.snapshot import Filter
+    from holdfast.engine.objects.snapshot import kind_resolver
 
-    object_filter = Filter.parse(namespace, kind, selector)
+    selection = object_selection(
+        namespace,
+        kind,
+        selector,
+        all_namespaces=all_namespaces,
+        exclude_namespaces=exclude_namespace,
+        exclude_kinds=exclude_kind,
+    )
     session = session_of(context)
     keyring = load_keyring(encryption_config)
     with _snapshot(session, old, keyring) as before, _snapshot(session, new, keyring) as after:
-        comparison = compare(before, after, object_filter, everything=everything)
+        comparison = compare(before, after, selection(kind_resolver(before, after)), everything=everything)
     print_comparison(comparison, as_json=session.as_json)
 
 

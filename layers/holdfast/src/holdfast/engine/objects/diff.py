@@ -8,16 +8,18 @@ from operator import itemgetter
 from tempfile import SpooledTemporaryFile
 from typing import Any
 
+from holdfast.engine.objects.changed_records import changed_entries
 from holdfast.engine.objects.index import Entry, sort_key
-from holdfast.engine.objects.listing import UnreadableObject, describe
+from holdfast.engine.objects.listing import Undecrypted, UnreadableObject, describe
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError
 from holdfast.objects.difference import Manager, changed_fields, managers
-from holdfast.objects.etcd_key import is_volatile
+from holdfast.objects.etcd_key import is_volatile, parse_etcd_key
 from holdfast.objects.masking import masked_name
 from holdfast.objects.stored import ListingEntry, StoredObject
 
 SPOOL_BYTES = 16 * 1024 * 1024
+_BOOKKEEPING = ("masterleases", "peerserverleases", "rangeallocations", "ranges")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,8 +45,22 @@ class Change:
 
 @dataclass
 class Comparison:
+    """The changes, and what could not be compared.
+
+    `other_keys` may differ, but hold nothing that can be compared as a Kubernetes object. `missing_namespaces` were
+    selected, but are on neither side.
+    """
+
     changes: list[Change] = field(default_factory=list)
     unreadable: list[UnreadableObject] = field(default_factory=list)
+    other_keys: list[str] = field(default_factory=list)
+    undecrypted: Undecrypted = field(default_factory=Undecrypted)
+    missing_namespaces: list[str] = field(default_factory=list)
+
+    @property
+    def complete(self) -> bool:
+        """Whether everything that was selected was compared."""
+        return not (self.unreadable or self.other_keys or self.undecrypted.count or self.missing_namespaces)
 
     def add(self, change: Change, *, everything: bool) -> None:
         if everything or change.change not in ("status", "touched"):
@@ -58,6 +74,7 @@ class Comparison:
 
     def sort(self) -> None:
         self.changes.sort(key=lambda change: (change.namespace, change.kind, change.name))
+        self.other_keys.sort()
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,18 +86,36 @@ class ChangedKey:
 
 def changed_keys(old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bool) -> Iterator[ChangedKey]:
     """Yield the keys that differ, in the order of `sort_key`."""
+    if old.index or new.index:
+        pairs = _changed_pairs(old.entries(wanted), new.entries(wanted))
+    else:
+        pairs = changed_entries(old.source, new.source)
+    changed = (ChangedKey(entry.key, before, after) for before, after in pairs if (entry := before or after))
+    selected = (
+        each for each in changed if (everything or not _is_routine(each.key)) and wanted.may_match_key(each.key)
+    )
+    return selected if old.index or new.index else iter(sorted(selected, key=lambda each: sort_key(each.key)))
+
+
+def _changed_pairs(old: Iterator[Entry], new: Iterator[Entry]) -> Iterator[tuple[Entry | None, Entry | None]]:
     merged = heapq.merge(
-        ((sort_key(entry.key), "old", entry) for entry in old.entries(wanted)),
-        ((sort_key(entry.key), "new", entry) for entry in new.entries(wanted)),
+        ((sort_key(entry.key), "old", entry) for entry in old), ((sort_key(entry.key), "new", entry) for entry in new)
     )
     for _, group in groupby(merged, itemgetter(0)):
         sides = {side: entry for _, side, entry in group}
         before, after = sides.get("old"), sides.get("new")
-        if before and after and (before.revision, before.digest) == (after.revision, after.digest):
-            continue
-        key = (before or sides["new"]).key
-        if everything or not is_volatile(key):
-            yield ChangedKey(key, before, after)
+        if not (before and after and (before.revision, before.digest) == (after.revision, after.digest)):
+            yield before, after
+
+
+def _is_routine(key: bytes) -> bool:
+    return is_volatile(key) or is_bookkeeping(key)
+
+
+def is_bookkeeping(key: bytes) -> bool:
+    """Return whether the API server keeps this key for itself, such as the map of allocated node ports."""
+    parsed = parse_etcd_key(key)
+    return parsed.resource in _BOOKKEEPING if parsed else key == b"compact_rev_key"
 
 
 def compare(
@@ -96,12 +131,16 @@ def compare(
         versions = [(snapshot, stored) for snapshot, stored in ((old, before), (new, after)) if stored]
         try:
             listed = [found for snapshot, stored in versions if (found := describe(snapshot, stored))]
-            if any(map(wanted.matches, listed)):
+            result.undecrypted.add(*(stored for _, stored in versions))
+            if not listed:
+                result.other_keys.append(versions[0][1].key)
+            elif any(map(wanted.matches, listed)):
                 result.add(_change(listed[-1], before, after, everything=everything), everything=everything)
             elif any(map(wanted.is_hidden_by_encryption, listed)):
                 result.add_hidden(versions[0][1].key)
         except DamagedError as error:
             result.unreadable.append(UnreadableObject(versions[0][1].key, error.message))
+    result.missing_namespaces = new.missing_namespaces(old.missing_namespaces(wanted.namespaces))
     result.sort()
     return result
 

@@ -1,31 +1,47 @@
-"""The object history: one file that merges the indexes of all backups, so that a search reads only one block.
+"""The object history: a few files that merge the indexes of all backups, so that a search reads one block of each.
 
-Each backup stores a history that covers that backup and the earlier ones. The history is built from the previous
-history and the backup's own index. There is one line per key, sorted like an index. Events and Leases are omitted.
+Each backup stores a file that covers that backup and a run of earlier ones. A search opens the newest backup's file,
+then the file of the newest backup that is not covered yet, and so on. No file refers to another, so retention may
+remove any of them. A new file absorbs its predecessors as a counter carries digits, which keeps the chain short and
+most files small.
+
+There is one line per key, sorted like an index. Events and Leases are omitted, and so is the hash of a credential.
 
     NAME <tab> KEY UP TO THE NAME <tab> BACKUP=REVISION,SIZE,HASH BACKUP=...
 """
 
 import heapq
+import re
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from itertools import groupby
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from functools import lru_cache
+from itertools import chain, groupby
 from operator import itemgetter
 from urllib.parse import unquote_to_bytes
 
 from pydantic import ValidationError
 
+from holdfast.engine.objects.index import sort_key
 from holdfast.engine.objects.sorted_file import SortedFile, open_sorted, write_sorted
+from holdfast.errors import PermanentError
 from holdfast.models.objects import Deletion, HistorySummary
 from holdfast.objects.etcd_key import is_volatile, parse_etcd_key
 from holdfast.objects.kinds import kind_of
-from holdfast.objects.timeline import Point, TimelineMerger
+from holdfast.objects.timeline import Point, TimelineJoiner, TimelineMerger
 from holdfast.planning.naming import OBJECT_HISTORY, backup_key
+from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
-# How many of the newest backups to search for a stored history.
+# After this many backups without a history, a search tries no older ones.
 MAX_LOOKBACK = 50
+# A file absorbs the next one when it reaches 11, 121 or 1,331 backups. The base is a prime so that the large files do
+# not always fall on backups that a daily or weekly retention rule removes.
+_BASE = 11
+# More people may read the history than the objects, and a hash would let them check a guess.
+_CREDENTIALS = re.compile(r"secrets|routes|builds|buildconfigs|template(s|instances)|oauth\w+|.+\.cattle\.io")
+_HASH = re.compile(rb",[0-9a-f]{12}(?= |$)")
 _MAX_DELETIONS, _MAX_EXAMPLES = 5, 3
 # Resources that controllers delete routinely, so their deletions are not reported.
 _SHORT_LIVED_RESOURCES = frozenset(
@@ -45,29 +61,77 @@ _SHORT_LIVED_RESOURCES = frozenset(
     )
 )
 
+# A line's name and folder, the number of the file that it comes from, and its version or points.
+type _Row = tuple[bytes, int, bytes]
+
 
 class History:
-    """A stored history. Reading a damaged part raises PermanentError `object_index_invalid`."""
+    """A chain of history files, newest first. Reading a damaged part raises PermanentError `object_index_invalid`.
+
+    `file` and `summary` are the newest file's. `backups` are those that any of the files covers.
+    """
 
     def __init__(self, file: SortedFile) -> None:
-        self.file = file
+        self.file, self.summary = file, _summary(file)
+        self.files = [file]
+        self.backups = set(self.summary.backups)
+        # The backups for which each file answers: those that no newer file covers.
+        self.backups_by_file = [self.summary.backups]
+
+    def append(self, file: SortedFile) -> None:
+        backups = tuple(each for each in _summary(file).backups if each not in self.backups)
+        self.files.append(file)
+        self.backups.update(backups)
+        self.backups_by_file.append(backups)
+
+    def timelines(
+        self, prefix: bytes, containing: bytes, after: bytes = b"", is_wanted: Callable[[bytes], bool] = lambda _: True
+    ) -> Iterator[tuple[bytes, list[Point]]]:
+        """Yield each matching etcd key that follows the key `after`, with its (backup, version) points."""
+        start = sort_key(after) if after else b""
+        joiner = _joiner(self.backups_by_file)
+        sources = (
+            _history_rows(file.lines(prefix, containing, start), number) for number, file in enumerate(self.files)
+        )
+        for head, rows in groupby(heapq.merge(*sources), itemgetter(0)):
+            if head + b"\t" > start and containing in head + b"\t" and is_wanted(key := _etcd_key(head)):
+                yield key, joiner.join({number: _timeline(head, text) for _, number, text in rows})
+
+    def etcd_keys(self) -> Iterator[bytes]:
+        """Yield the etcd keys, some of them more than once."""
+        return (_etcd_key(line.rpartition(b"\t")[0]) for file in self.files for line in file.lines())
+
+
+def newest_history(
+    reader: ObjectReader, cluster_id: str, backups: Iterable[str], *, skip_damaged: bool = False
+) -> History | None:
+    """Open the files that cover `backups`. With `skip_damaged`, each is read in full, and ignored if it is damaged."""
+    history, misses = None, 0
+    for backup in sorted(backups, reverse=True):
+        if history and (backup in history.backups or backup in history.summary.unindexed):
+            continue
         try:
-            self.summary = HistorySummary.model_validate(file.metadata)
-        except ValidationError as error:
-            raise file.invalid("its list of backups is malformed") from error
+            file = open_sorted(reader, backup_key(cluster_id, backup, OBJECT_HISTORY))
+            if file and skip_damaged:
+                file.check()
+            if file and history:
+                history.append(file)
+            elif file:
+                history = History(file)
+        except PermanentError as error:
+            if not (skip_damaged and error.code == "object_index_invalid"):
+                raise
+            continue
+        misses += file is None
+        if misses == MAX_LOOKBACK:
+            break
+    return history
 
-    def timelines(self, prefix: bytes, containing: bytes) -> Iterator[tuple[bytes, list[Point]]]:
-        """Yield the etcd key and the (backup, version) points of each matching line."""
-        for line in self.file.lines(prefix, containing):
-            head, _, points = line.rpartition(b"\t")
-            yield _etcd_key(head), _parse_points(points)
 
-
-def newest_history(reader: ObjectReader, cluster_id: str, backups: Iterable[str]) -> History | None:
-    for backup in heapq.nlargest(MAX_LOOKBACK, backups):
-        if file := open_sorted(reader, backup_key(cluster_id, backup, OBJECT_HISTORY)):
-            return History(file)
-    return None
+def not_future_dated(backups: Collection[str], now: datetime) -> set[str]:
+    """Return the backups whose ids tell their true order. If all are dated in the future, `now` is what is wrong."""
+    latest = f"{(now + CLOCK_SKEW).astimezone(UTC):%Y%m%dT%H%M%SZ}~"
+    return {each for each in backups if each <= latest} or set(backups)
 
 
 def write_history(
@@ -78,44 +142,118 @@ def write_history(
     existing: Collection[str],
     guard: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
 ) -> str:
-    """Store a new history that merges `base` with `indexes` and drops the backups that no longer exist.
+    """Store a file that merges `indexes` with the newest files of `base`, without the backups that no longer exist.
 
-    Returns the id of the backup under which the history is stored. The lines pass through `guard`, which may raise an
+    Returns the id of the backup under which the file is stored. The lines pass through `guard`, which may raise an
     error to cancel the write.
     """
-    kept = [each for each in (base.summary.backups if base else ()) if each in existing and each not in indexes]
-    covered = sorted((*kept, *indexes))
-    timelines = TimelineMerger([each.encode() for each in kept], sorted(each.encode() for each in indexes))
-    sources = [_index_rows(index, backup.encode()) for backup, index in indexes.items()]
-    if base:
-        sources.append(_history_rows(base.file))
+    files = base.files if base else []
+    kept = [
+        [each for each in backups if each in existing and each not in indexes]
+        for backups in (base.backups_by_file if base else ())
+    ]
+    absorbed = _files_to_absorb(files, kept, indexes)
+    covered = sorted(chain(indexes, *kept[:absorbed]))
+    searchable = sorted(chain(indexes, *kept))
+    to_store, to_search = _Merger(kept[:absorbed], indexes), _Merger(kept, indexes)
+    sources: list[Iterator[_Row]] = [_history_rows(file.lines(), number) for number, file in enumerate(files)]
+    sources += (_index_rows(index, number) for number, index in enumerate(indexes.values(), len(files)))
+    added = dict(enumerate((backup.encode() for backup in indexes), len(files)))
     deletions = _Deletions()
 
     def lines() -> Iterator[bytes]:
+        newest = searchable[-1].encode()
         for head, rows in groupby(heapq.merge(*sources), itemgetter(0)):
-            versions = {backup: version for _, backup, version in rows}
-            if points := timelines.merge(_parse_points(versions.pop(b"", b"")), versions):
+            texts = {number: text for _, number, text in rows}
+            versions = {added[number]: texts.pop(number) for number in texts.keys() & added.keys()}
+            if (
+                newest not in versions
+                and deletions.reports(head)
+                and (points := to_search.merge(head, texts, versions))
+            ):
                 deletions.add(head, points[-1])
+            if points := to_store.merge(head, texts, versions):
                 yield b"%s\t%s\n" % (head, b" ".join(map(b"=".join, points)))
 
     def summary() -> object:
-        return HistorySummary(backups=tuple(covered), deletions=deletions.latest(covered)).model_dump(mode="json")
+        unindexed = tuple(sorted(set(existing).difference(searchable)))
+        summary = HistorySummary(backups=tuple(covered), deletions=deletions.latest(searchable), unindexed=unindexed)
+        return summary.model_dump(mode="json")
 
     write_sorted(writer, backup_key(cluster_id, covered[-1], OBJECT_HISTORY), guard(lines()), summary)
     return covered[-1]
 
 
-def _index_rows(index: SortedFile, backup: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+def _files_to_absorb(
+    files: Sequence[SortedFile], kept: Sequence[Sequence[str]], indexes: Mapping[str, SortedFile]
+) -> int:
+    """Return how many of the newest files a new file takes over."""
+    # A file is stored under its newest backup, and a search starts there.
+    absorbed = 1 if files and max(kept[0], default="") > max(indexes) else 0
+    count, index_size = len(indexes), max(each.size for each in indexes.values())
+    for number, (file, backups) in enumerate(zip(files, kept, strict=True), 1):
+        # Every file lists all objects, so if few of them change, a merged file is hardly larger than a new one.
+        is_small = number == absorbed + 1 and file.size <= 2 * index_size
+        if is_small or _digits(len(backups)) <= _digits(count):
+            absorbed = number
+        count += len(backups)
+    return absorbed
+
+
+def _digits(count: int) -> int:
+    return 1 + _digits(count // _BASE) if count else 0
+
+
+class _Merger:
+    """Merges a key's lines from history files, which answer for the `kept` backups, with its `added` versions."""
+
+    def __init__(self, kept: Sequence[Sequence[str]], added: Iterable[str]) -> None:
+        self._files = len(kept)
+        self._joiner = _joiner(kept)
+        self._merger = TimelineMerger(sorted(map(str.encode, chain(*kept))), sorted(map(str.encode, added)))
+
+    def merge(self, head: bytes, texts: Mapping[int, bytes], versions: Mapping[bytes, bytes]) -> list[Point]:
+        timelines = {number: _timeline(head, text) for number, text in texts.items() if number < self._files}
+        points = timelines.get(0, []) if self._files == 1 else self._joiner.join(timelines)
+        return self._merger.merge(points, versions)
+
+
+def _summary(file: SortedFile) -> HistorySummary:
+    try:
+        return HistorySummary.model_validate(file.metadata)
+    except ValidationError as error:
+        raise file.invalid("its list of backups is malformed") from error
+
+
+def _joiner(backups_by_file: Sequence[Sequence[str]]) -> TimelineJoiner:
+    return TimelineJoiner([map(str.encode, backups) for backups in backups_by_file])
+
+
+def _index_rows(index: SortedFile, number: int) -> Iterator[_Row]:
     for line in index.lines():
         head, version, _ = line.rsplit(b"\t", 2)
         if not is_volatile(head.partition(b"\t")[2]):
-            yield head, backup, version
+            yield head, number, _without_secret_hash(head, version)
 
 
-def _history_rows(file: SortedFile) -> Iterator[tuple[bytes, bytes, bytes]]:
-    for line in file.lines():
+def _history_rows(lines: Iterable[bytes], number: int) -> Iterator[_Row]:
+    for line in lines:
         head, _, points = line.rpartition(b"\t")
-        yield head, b"", points
+        yield head, number, points
+
+
+def _timeline(head: bytes, text: bytes) -> list[Point]:
+    return _parse_points(_without_secret_hash(head, text))  # the files of earlier releases have every hash
+
+
+def _without_secret_hash(head: bytes, text: bytes) -> bytes:
+    return _HASH.sub(b",", text) if _CREDENTIALS.fullmatch(_resource(head.partition(b"\t")[2])) else text
+
+
+@lru_cache(maxsize=50_000)
+def _resource(folder: bytes) -> str:
+    parsed = parse_etcd_key(unquote_to_bytes(folder))
+    return parsed.resource if parsed else ""
 
 
 def _parse_points(text: bytes) -> list[Point]:
@@ -134,10 +272,14 @@ class _Deletions:
         self._counts: Counter[tuple[str, str]] = Counter()
         self._examples: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
 
+    @staticmethod
+    def reports(head: bytes) -> bool:
+        return _resource(head.partition(b"\t")[2]) not in _SHORT_LIVED_RESOURCES
+
     def add(self, head: bytes, last: Point) -> None:
         backup, version = last
         parsed_key = None if version else parse_etcd_key(_etcd_key(head))
-        if parsed_key is None or parsed_key.resource in _SHORT_LIVED_RESOURCES:
+        if parsed_key is None:
             return
         is_namespace = parsed_key.resource == "namespaces"
         group = (backup.decode(), parsed_key.name if is_namespace else parsed_key.namespace)

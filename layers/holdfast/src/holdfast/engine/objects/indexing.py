@@ -10,7 +10,7 @@ from itertools import batched
 from pathlib import Path
 
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, stored_backup_ids
-from holdfast.engine.objects.history import MAX_LOOKBACK, History, newest_history, write_history
+from holdfast.engine.objects.history import MAX_LOOKBACK, History, newest_history, not_future_dated, write_history
 from holdfast.engine.objects.index import open_index, scan, write_index
 from holdfast.engine.objects.sorted_file import SortedFile, open_sorted
 from holdfast.engine.objects.stored_backup import download_snapshot
@@ -41,12 +41,12 @@ def index_verified_backup(
     try:
         if not _has_intact_index(services, manifest):
             write_index(services.writer, manifest, until_deadline(scan(source)), work_dir)
-        existing = stored_backup_ids(services.reader, cluster_id)
+        existing = not_future_dated(stored_backup_ids(services.reader, cluster_id), services.clock())
         base = _intact_history(services, cluster_id, existing)
         # Also add earlier backups that have an index but are missing from the history (history.py).
-        newest = max(base.summary.backups, default="") if base else ""
-        pending = [each for each in sorted(existing)[-MAX_LOOKBACK:] if each > newest]
-        _extend_history(services, cluster_id, base, {backup, *pending}, existing, until_deadline)
+        pending = existing.difference(base.backups, base.summary.unindexed) if base else existing
+        backups = existing & {backup, *sorted(pending)[-MAX_LOOKBACK:]}
+        _extend_history(services, cluster_id, base, backups, existing, until_deadline)
     except Exception as error:  # noqa: BLE001 - even a bug here must not fail the backup
         _LOG.warning(
             "the objects of %s were not indexed (%s). Run: holdfast backup index %s", backup, error, cluster_id
@@ -78,9 +78,9 @@ def index_backups(
         except PermanentError as error:
             result.failed[backup] = error.code
     if usable := set(verified) - result.failed.keys():
-        base = _intact_history(services, cluster_id, verified)
-        existing = stored_backup_ids(services.reader, cluster_id)
-        added = _extend_history(services, cluster_id, base, usable, existing)
+        existing = not_future_dated(stored_backup_ids(services.reader, cluster_id), services.clock())
+        base = _intact_history(services, cluster_id, existing)
+        added = _extend_history(services, cluster_id, base, usable & existing, existing)
         result.indexed = sorted({*result.indexed, *added})
     return result
 
@@ -94,11 +94,14 @@ def _extend_history(
     guard: Callable[[Iterator[bytes]], Iterator[bytes]] = iter,
 ) -> list[str]:
     """Add the `backups` that have an intact index and are not in the history yet, and return their ids."""
-    missing = sorted(backups.difference(base.summary.backups if base else ()))
+    missing = sorted(backups.difference(base.backups if base else ()))
     added: list[str] = []
     for batch in batched(_indexes(services, cluster_id, missing), _MAX_OPEN_INDEXES, strict=False):
         newest = write_history(services.writer, cluster_id, base, dict(batch), existing, guard)
-        base = newest_history(services.reader, cluster_id, [newest])
+        for backup, index in batch:
+            if backup != newest:  # it needs a file of its own once retention removes the newest
+                write_history(services.writer, cluster_id, None, {backup: index}, (), guard)
+        base = newest_history(services.reader, cluster_id, [each for each in existing if each <= newest])
         added += (backup for backup, _ in batch)
     return added
 
@@ -117,8 +120,7 @@ def _has_intact_index(services: Services, manifest: Manifest) -> bool:
 
 
 def _intact_history(services: Services, cluster_id: str, backups: Collection[str]) -> History | None:
-    history = none_on("object_index_invalid", lambda: newest_history(services.reader, cluster_id, backups))
-    return history if history and _is_intact(history.file) else None
+    return newest_history(services.reader, cluster_id, backups, skip_damaged=True)
 
 
 def _is_intact(file: SortedFile) -> bool:

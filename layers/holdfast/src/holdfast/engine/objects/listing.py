@@ -17,11 +17,25 @@ class UnreadableObject:
 
 
 @dataclass
+class Undecrypted:
+    """The number of values that were read but stayed encrypted, and the first error if there were keys to try."""
+
+    count: int = 0
+    error: str | None = None
+
+    def add(self, *versions: StoredObject) -> None:
+        """Count an object if any of its versions is encrypted."""
+        self.count += any(each.encryption for each in versions)
+        errors = (each.decryption_error.message for each in versions if each.decryption_error)
+        self.error = self.error or next(errors, None)
+
+
+@dataclass
 class Listing:
     """The result of `list_objects`.
 
-    `other_keys` are keys that do not hold objects; they are reported only if no filter is set. `hidden` counts
-    the encrypted objects to which a label selector could not be applied.
+    `other_keys` are keys that do not hold objects. `hidden` counts the encrypted objects to which a label selector
+    could not be applied.
     """
 
     objects: list[ListingEntry] = field(default_factory=list)
@@ -29,6 +43,7 @@ class Listing:
     unreadable: list[UnreadableObject] = field(default_factory=list)
     other_keys: list[str] = field(default_factory=list)
     hidden: int = 0
+    undecrypted: Undecrypted = field(default_factory=Undecrypted)
 
 
 def list_objects(
@@ -46,8 +61,9 @@ def list_objects(
         except DamagedError as error:
             listing.unreadable.append(UnreadableObject(stored.key, error.message))
             continue
+        listing.undecrypted.add(stored)
         if listed is None:
-            listing.other_keys += [stored.key] if wanted == Filter() else []
+            listing.other_keys.append(stored.key)
         elif wanted.matches(listed):
             listing.counts[listed.kind] += 1
             if not count_only:

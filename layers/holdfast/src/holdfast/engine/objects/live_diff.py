@@ -1,18 +1,21 @@
 """Compare the objects of a backup with those of the running cluster."""
 
+import fnmatch
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import replace
 from tempfile import SpooledTemporaryFile
 from typing import IO, Any, NamedTuple
 
 from holdfast.engine.live.cluster import LiveCluster, Resource
-from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between
+from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between, is_bookkeeping
 from holdfast.engine.objects.index import Entry
 from holdfast.engine.objects.listing import UnreadableObject, describe
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.objects.difference import managers
 from holdfast.objects.etcd_key import ParsedKey, is_volatile, parse_etcd_key
+from holdfast.objects.kinds import KnownKind, is_built_in
 from holdfast.objects.stored import ListingEntry
 
 # API groups that only provide another view of objects stored under a different group.
@@ -32,6 +35,12 @@ def compare_live(snapshot: Snapshot, cluster: LiveCluster, wanted: Filter, *, ev
     """Return what changed since the backup. Kinds that cannot be listed are reported as unreadable, not as removed."""
     with SpooledTemporaryFile(SPOOL_BYTES) as spool:
         return _LiveDiff(snapshot, cluster, wanted, spool, everything=everything).run()
+
+
+def served_kinds(cluster: LiveCluster) -> list[KnownKind]:
+    """Return the cluster's custom kinds, which may have been defined after the backup."""
+    kinds = (KnownKind(each.kind, _full_name(each)) for each in cluster.resources())
+    return [each for each in kinds if not is_built_in(each.resource)]
 
 
 class _LiveDiff:
@@ -60,14 +69,17 @@ class _LiveDiff:
         )
         for (group, _), objects in self._saved.items():
             if group not in unavailable:
-                self._report_removed(objects)
+                self._report_unserved(objects)
+        changed = {each.namespace for each in self._result.changes}
+        missing = self._snapshot.missing_namespaces(self._wanted.namespaces)
+        self._result.missing_namespaces = [each for each in missing if not fnmatch.filter(changed, each)]
         self._result.sort()
         return self._result
 
     def _read_backup(self) -> None:
         snapshot = self._snapshot
         entries = (each for each in snapshot.entries(self._wanted) if self._everything or not is_volatile(each.key))
-        for entry in sorted(entries, key=lambda entry: entry.offset):
+        for entry in sorted((each for each in entries if not is_bookkeeping(each.key)), key=lambda each: each.offset):
             value = snapshot.value(entry)
             stored = snapshot.to_object(entry.key, entry.revision, value)
             try:
@@ -80,6 +92,8 @@ class _LiveDiff:
                 saved = _SavedObject(listed, entry, self._spool.tell())
                 self._saved[_group(listed), listed.kind][listed.namespace, listed.name] = saved
                 self._spool.write(value)
+            else:
+                self._result.other_keys.append(stored.key)
 
     def _is_selected(self, resource: Resource) -> bool:
         namespace, kind = self._wanted.namespace, self._wanted.kind
@@ -87,8 +101,18 @@ class _LiveDiff:
             resource.group not in _ALIAS_GROUPS
             and (self._everything or (resource.group, resource.plural) not in _VOLATILE)
             and (namespace is None or resource.namespaced == bool(namespace))
-            and (kind is None or kind.matches(resource.kind, resource.plural, resource.api_version))
+            and (resource.namespaced or self._wanted.matches_namespace(""))
+            and (kind is None or kind.matches(resource.kind, _full_name(resource), resource.api_version))
+            and self._wanted.may_match_resource(_full_name(resource))
         )
+
+    def _list(self, resource: Resource) -> Iterator[dict[str, Any]]:
+        """Yield the selected objects. Namespaces that are given by name need no permission to list the others."""
+        for namespace in self._wanted.literal_namespaces or ("",):
+            for live in self._cluster.list(resource, namespace):
+                meta = live["metadata"]
+                if self._wanted.may_match(ParsedKey(_full_name(resource), meta.get("namespace", ""), meta["name"])):
+                    yield live
 
     def _compare_kind(self, resource: Resource) -> None:
         objects = self._saved.pop((resource.group, resource.kind), {})
@@ -99,7 +123,7 @@ class _LiveDiff:
         if stored_version := next(api_versions, None):
             resource = self._cluster.resource(stored_version, resource.kind) or resource
         labels = self._wanted.labels
-        for live in self._cluster.list(resource, self._wanted.namespace or ""):
+        for live in self._list(resource):
             meta = live["metadata"]
             saved = objects.pop((meta.get("namespace", ""), meta["name"]), None)
             if not meta.get("resourceVersion"):  # computed on request, like metrics
@@ -133,11 +157,25 @@ class _LiveDiff:
             except DamagedError as error:
                 self._result.unreadable.append(UnreadableObject(stored.key, error.message))
                 return
+            self._result.undecrypted.add(stored)
             if before is None:
                 change = replace(change, change="changed", fields=None, by=managers({}, live)[:1])
             else:
+                if is_built_in(listed.resource):
+                    before, live = _without_nulls(before), _without_nulls(live)
                 change = change_between(before | {"apiVersion": live["apiVersion"]}, live, everything=self._everything)
         self._result.add(change, everything=self._everything)
+
+    def _report_unserved(self, objects: dict[tuple[str, str], _SavedObject]) -> None:
+        """Report objects of a kind that the cluster does not serve.
+
+        They are gone if the API server stored them. Other programs, such as Calico, may share its etcd.
+        """
+        for name, (listed, entry, _) in list(objects.items()):
+            if not is_built_in(listed.resource) and listed.resource not in self._snapshot.custom_kinds:
+                self._result.other_keys.append(entry.key.decode(errors="backslashreplace"))
+                del objects[name]
+        self._report_removed(objects)
 
     def _report_removed(self, objects: dict[tuple[str, str], _SavedObject]) -> None:
         for listed, entry, _ in objects.values():
@@ -147,6 +185,17 @@ class _LiveDiff:
                 )
             elif self._wanted.is_hidden_by_encryption(listed):
                 self._result.add_hidden(entry.key.decode(errors="backslashreplace"))
+
+
+def _without_nulls(value: Any) -> Any:
+    """Drop null fields. In a built-in kind they mean "absent", and which ones are printed depends on the release."""
+    if isinstance(value, dict):
+        return {name: _without_nulls(each) for name, each in value.items() if each is not None}
+    return list(map(_without_nulls, value)) if isinstance(value, list) else value
+
+
+def _full_name(resource: Resource) -> str:
+    return f"{resource.plural}.{resource.group}".rstrip(".")
 
 
 def _group(listed: ListingEntry) -> str | None:

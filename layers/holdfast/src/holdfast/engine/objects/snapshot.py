@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
-from functools import cached_property
+from functools import cached_property, partial
 from shlex import quote
 from typing import TYPE_CHECKING
 
@@ -13,7 +13,7 @@ from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
 from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
-from holdfast.objects.kinds import KindName, KnownKind, kind_of, resolve_kind, split_list
+from holdfast.objects.kinds import KindName, KnownKind, is_built_in, resolve_kind, split_list
 from holdfast.objects.selector import Selector
 from holdfast.objects.stored import ListingEntry, StoredObject, encryption_of
 from holdfast.planning.text.name_lists import summarize
@@ -100,6 +100,16 @@ class Filter:
             and not (key.resource == "namespaces" and _matches_any(key.name, self.exclude_namespaces))
         )
 
+    def may_match_key(self, key: bytes) -> bool:
+        """Like `may_match`, for any etcd key.
+
+        A key of unknown form may still hold an object, so its last two segments stand in for namespace and name.
+        """
+        if parsed := parse_etcd_key(key):
+            return self.may_match(parsed)
+        *_, namespace, name = f"/{key.decode(errors='backslashreplace')}".split("/")
+        return not (self.kind or self.kinds) and self.name in (None, name) and self.matches_namespace(namespace)
+
     def matches(self, entry: ListingEntry) -> bool:
         return (
             self.may_match(ParsedKey(entry.resource, entry.namespace, self.name or entry.name))
@@ -150,12 +160,12 @@ class Snapshot:
 
     def kind_name(self, text: str) -> KindName:
         """Resolve a kind against the built-in kinds and this snapshot's. Raises InvalidInputError `kind_unknown`."""
-        return resolve_kind(text, lambda: self.defined_kinds, lambda: self.stored_kinds)
+        return kind_resolver(self)(text)
 
     def entries(self, wanted: Filter) -> Iterator[Entry]:
         """Yield the keys that may match, in the order of `sort_key`."""
         if self.index is None:
-            matches = (entry for entry in scan(self.source) if wanted.may_match(parse_etcd_key(entry.key)))
+            matches = (entry for entry in scan(self.source) if wanted.may_match_key(entry.key))
             return map(Entry.from_line, sort_lines(map(Entry.to_line, matches)))
         any_name = replace(wanted, name=None)
 
@@ -164,13 +174,13 @@ class Snapshot:
             return key is None or any_name.may_match(key._replace(name=""))
 
         entries = read_entries(self.index, wanted.name, wanted.literal_namespaces, is_wanted)
-        return (entry for entry in entries if wanted.may_match(parse_etcd_key(entry.key)))
+        return (entry for entry in entries if wanted.may_match_key(entry.key))
 
     def objects(self, wanted: Filter) -> Iterator[StoredObject]:
         """Yield the values whose keys may match, in no particular order. The caller applies `Filter.matches`."""
         if self.index:
             return self.read(self.entries(wanted))
-        matches = (each for each in live_keys(self.source) if wanted.may_match(parse_etcd_key(each.key)))
+        matches = (each for each in live_keys(self.source) if wanted.may_match_key(each.key))
         return (self.to_object(each.key, each.revision, each.value) for each in matches)
 
     def read(self, entries: Iterable[Entry]) -> Iterator[StoredObject]:
@@ -200,13 +210,14 @@ class Snapshot:
         except PermanentError as error:
             return StoredObject(key, revision, value, decryption_error=error)
 
-    def get(self, kind: str, name: str, namespace: str | None) -> StoredObject:
-        """Return the only object of that kind and name.
+    def get(self, kind: str, name: str, namespace: str | Sequence[str] | None) -> StoredObject:
+        """Return the only object of that kind and name. As in kubectl, a cluster-scoped object ignores `namespace`.
 
         Raises PermanentError `object_unknown`, InvalidInputError `kind_unknown` or `object_ambiguous`, or DamagedError
         `object_damaged`.
         """
-        wanted = Filter(namespace, self.kind_name(kind), name=name)
+        given = [namespace] if isinstance(namespace, str) else namespace or []
+        wanted = replace(self.filter([*given, ""] if given else []), kind=self.kind_name(kind), name=name)
         first: StoredObject | None = None
         places: list[str] = []
         for stored in self.objects(wanted):
@@ -214,7 +225,7 @@ class Snapshot:
                 first = first or stored
                 places.append(f"{listed.resource} in {listed.namespace}" if listed.namespace else listed.resource)
         if first is None:
-            where = f" in namespace {namespace}" if namespace else ""
+            where = f" in namespace {','.join(given)}" if any(given) else ""
             hint = f"List its objects: {self.list_command} --kind {quote(kind)}"
             raise PermanentError("object_unknown", f"the snapshot has no {kind} {name}{where}", hint=hint)
         if len(places) > 1:
@@ -222,6 +233,19 @@ class Snapshot:
             text = f"{len(places)} objects match {kind} {name}: {summarize(places)}"
             raise InvalidInputError("object_ambiguous", text, hint=hint)
         return first
+
+    def missing_namespaces(self, patterns: Sequence[str]) -> list[str]:
+        """Return the patterns that match neither a Namespace nor the namespace of an object."""
+        missing = [each for each in patterns if each]
+        if not missing:
+            return []
+        for entry in read_entries(self.index) if self.index else live_keys(self.source):
+            if key := parse_etcd_key(entry.key):
+                namespace = key.name if key.resource == "namespaces" else key.namespace
+                missing = [each for each in missing if not _matches_any(namespace, [each])]
+                if not missing:
+                    break
+        return missing
 
     @cached_property
     def custom_kinds(self) -> Mapping[str, str]:
@@ -243,7 +267,7 @@ class Snapshot:
         samples: dict[str, Entry] = {}
         for entry in read_entries(self.index) if self.index else scan(self.source):
             key = parse_etcd_key(entry.key)
-            if key and kind_of(key.resource) == key.resource and key.resource not in self.custom_kinds:
+            if key and not is_built_in(key.resource) and key.resource not in self.custom_kinds:
                 samples.setdefault(key.resource, entry)
         kinds = []
         for resource, entry in samples.items():
@@ -257,6 +281,15 @@ class Snapshot:
     @cached_property
     def _keyring(self) -> "Keyring | None":
         return self.load_keys() if self.load_keys else None
+
+
+def kind_resolver(*snapshots: Snapshot, served: Callable[[], Sequence[KnownKind]] = tuple) -> Callable[[str], KindName]:
+    """Return a function that resolves the kinds of any of the snapshots, and those that a cluster has `served`."""
+    return partial(
+        resolve_kind,
+        defined=lambda: [*(kind for each in snapshots for kind in each.defined_kinds), *served()],
+        stored=lambda: [kind for each in snapshots for kind in each.stored_kinds],
+    )
 
 
 def _defined_kind(resource: str, definition: StoredObject) -> KnownKind:

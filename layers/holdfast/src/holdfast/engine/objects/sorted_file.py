@@ -9,6 +9,7 @@ import heapq
 import json
 import struct
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from itertools import accumulate, batched, chain
@@ -103,7 +104,7 @@ class SortedFile:
     """A stored file of `size` bytes. Reading a damaged part raises PermanentError `object_index_invalid`."""
 
     def __init__(self, reader: ObjectReader, key: str, size: int) -> None:
-        self._reader, self._key = reader, key
+        self._reader, self._key, self.size = reader, key, size
         if size < _FOOTER.size:
             raise self.invalid("it is truncated")
         self._tail_start = max(size - _TAIL_BYTES, 0)
@@ -122,23 +123,35 @@ class SortedFile:
         if self._offsets[-1] != start:
             raise self.invalid("its directory does not match its size")
 
-    def lines(self, prefix: bytes = b"", containing: bytes | Sequence[bytes] = b"") -> Iterator[bytes]:
-        """Yield the lines that start with `prefix` and contain `containing`, or one of several, in order."""
+    def lines(
+        self, prefix: bytes = b"", containing: bytes | Sequence[bytes] = b"", start: bytes = b""
+    ) -> Iterator[bytes]:
+        """Yield the lines that start with `prefix` and contain `containing`, or one of several, in order.
+
+        Blocks in which every line sorts before `start` are skipped.
+        """
         needles = [each for each in ([containing] if isinstance(containing, bytes) else containing) if each]
         short_prefix = prefix[:_FIRST_LINE_BYTES]
-        first = max(bisect_left(self._first_lines, short_prefix) - 1, 0)
+        first = max(bisect_left(self._first_lines, max(short_prefix, start[:_FIRST_LINE_BYTES])) - 1, 0)
         end = bisect_left(self._first_lines, True, key=lambda line: line[: len(short_prefix)] > short_prefix)
-        for numbers in batched(range(first, end), _BLOCKS_PER_READ, strict=False):
-            base = self._offsets[numbers[0]]
-            data = self._read(base, self._offsets[numbers[-1] + 1])
-            for number in numbers:
-                block = self._decompress(data[self._offsets[number] - base : self._offsets[number + 1] - base])
-                lines = _lines_containing(block, needles) if needles else block.splitlines(keepends=True)
-                yield from (line for line in lines if line.startswith(prefix)) if prefix else lines
+        for block in self._decompressed(first, end):
+            lines = _lines_containing(block, needles) if needles else block.splitlines(keepends=True)
+            yield from (line for line in lines if line.startswith(prefix)) if prefix else lines
+
+    def check(self) -> None:
+        """Read every block, so that damage raises an error."""
+        deque(self._decompressed(0, len(self._first_lines)), maxlen=0)
 
     def invalid(self, reason: str) -> PermanentError:
         hint = f"Rebuild the index (the backup is unaffected): holdfast backup index {self._key.partition('/')[0]}"
         return PermanentError("object_index_invalid", f"cannot read {self._key}: {reason}", hint=hint)
+
+    def _decompressed(self, first: int, end: int) -> Iterator[bytes]:
+        for numbers in batched(range(first, end), _BLOCKS_PER_READ, strict=False):
+            base = self._offsets[numbers[0]]
+            data = self._read(base, self._offsets[numbers[-1] + 1])
+            for number in numbers:
+                yield self._decompress(data[self._offsets[number] - base : self._offsets[number + 1] - base])
 
     def _read(self, start: int, end: int) -> bytes:
         if start >= self._tail_start:

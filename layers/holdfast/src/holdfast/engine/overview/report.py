@@ -103,7 +103,7 @@ def _result_or_error[T](action: Callable[[], T]) -> T | ErrorInfo:
 def _with_history(services: Services, spec: ClusterSpec, report: ClusterReport) -> ClusterReport:
     entries = list_backups(services.reader, spec.id)
     records = services.runs.list(spec.id, _RUNS_TO_READ)
-    deletions = _result_or_error(lambda: recent_deletions(services.reader, spec.id, entries))
+    deletions = _result_or_error(lambda: recent_deletions(services.reader, spec.id, entries, services.clock()))
     has_all_runs = len(records) < _RUNS_TO_READ
     last_restore = next((each for each in records if each.job in _RESTORE_JOBS and each.outcome), None)
     return report.model_copy(

@@ -1,0 +1,43 @@
+"""Comparing two databases record by record agrees with comparing all their live keys."""
+
+import random
+
+import pytest
+
+from builders.bolt_writer import delete, etcd_database, put
+from holdfast.engine.objects.changed_records import changed_entries
+from holdfast.engine.objects.index import scan
+from holdfast.etcd.format.source import BytesSource
+
+KEYS = [b"/registry/pods/shop/%s" % (b"x" * length) for length in (*range(1, 12), 107, 108, 300)]
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_changed_entries_are_those_of_two_full_scans(seed: int) -> None:
+    rng = random.Random(seed)
+
+    def record(revision: int) -> tuple[bytes, bytes]:
+        key = rng.choice(KEYS)
+        return (
+            delete(revision, key) if rng.random() < 0.2 else put(revision, key, rng.randbytes(rng.choice((0, 9, 900))))
+        )
+
+    for _ in range(50):
+        shared = [record(revision) for revision in range(2, rng.randrange(2, 60))]
+        # Each side lacks some records, as after a compaction, and has others of its own, as after a restore.
+        old, new = (
+            BytesSource(
+                etcd_database(
+                    [
+                        each if rng.random() < 0.95 else record(at)
+                        for at, each in enumerate(shared, 2)
+                        if rng.random() < 0.8
+                    ]
+                )
+            )
+            for _ in range(2)
+        )
+        before, after = ({entry.key: entry for entry in scan(each)} for each in (old, new))
+        pairs = {(before.get(key), after.get(key)) for key in KEYS}
+        expected = {pair for pair in pairs if len({each and (each.revision, each.digest) for each in pair}) == 2}
+        assert set(changed_entries(old, new)) == expected
