@@ -1997,6 +1997,12 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/runbook.md
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
+              # To mark a backup whose snapshot does not match its manifest.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
               # The emergency backup is taken, uploaded and sealed like any other.
               - Effect: Allow
                 Action: s3:PutObject
@@ -2116,6 +2122,12 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/*.json
+              # To mark a backup whose snapshot does not match its manifest.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
               # Nodes download with presigned URLs, which have their signer's permissions.
               # Object restores read the snapshot directly.
               - Effect: Allow
@@ -2185,6 +2197,10 @@ Resources:
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
+              # So that the next backup is compared with the restored one.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/catalog/*.restored.*
               # To start a new backup after a restore, if requested.
               - Effect: Allow
                 Action: states:StartExecution
@@ -2425,6 +2441,15 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/round.json
+              # To mark a backup that has lost objects, and to continue with the next backups at the next check.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
+                  - !Sub ${SnapshotsBucket.Arn}/*/round.json
 
   # ---------------------------------------------------------------- evidence
   EvidenceFunction:
@@ -3703,6 +3728,8 @@ Resources:
             Resource:
               - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
               - !Sub ${SnapshotsBucket.Arn}/*/drill-logs/*.log
+              - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+              - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
           - Effect: Allow
             Action: [kms:Decrypt, kms:GenerateDataKey]
             Resource: !GetAtt SnapshotsKey.Arn
@@ -4059,6 +4086,12 @@ Resources:
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/removals/*.json
+              # To mark a backup that a download finds damaged.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
               - Effect: Allow
                 Action: cloudformation:DescribeStacks
                 Resource: !Sub arn:${AWS::Partition}:cloudformation:${AWS::Region}:${AWS::AccountId}:stack/${AWS::StackName}/*

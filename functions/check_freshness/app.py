@@ -9,7 +9,7 @@ from holdfast.planning.text.metrics import freshness_metrics
 
 @state("CheckFreshness", FreshnessEvent)
 def handler(_event: FreshnessEvent, services: Services) -> FreshnessSummary:
-    report = check_freshness(services, copies=True)
+    report = check_freshness(services, copies=True, record=True)
     # Write metrics first, so that alarms still work if publishing to the topic fails.
     write_metrics(freshness_metrics(settings().stack_name, report))
     return summary(report, notified=report_changes(services, report))

@@ -224,9 +224,12 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
     product: Product, chat: RequestBuilder, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     services, cluster = product.services, product.apply("rotten").id
-    key = backup_key(cluster, json.loads(product.run(cluster)["output"])["backup_id"], SNAPSHOT)
-    services.writer.put(key, bytes(services.reader.head(key).size))
 
+    def take_a_backup_that_rots() -> None:
+        key = backup_key(cluster, json.loads(product.run(cluster)["output"])["backup_id"], SNAPSHOT)
+        services.writer.put(key, bytes(services.reader.head(key).size))
+
+    take_a_backup_that_rots()
     session = session_as(product, physical_id(product, "ChatWorkerRole"), "worker")
     worker = ServicesWithChat(Settings.from_outputs(product.info.outputs), session, product.info.endpoint)
     with slack() as fake_slack:
@@ -236,6 +239,7 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
         handle_event(worker, ChatEvent.model_validate({"request": request}), sleep=time.sleep)
         assert ": failed" in fake_slack.response_texts[-1]
 
+    take_a_backup_that_rots()
     amazon_q = AmazonQ(product, tmp_path / "answer.json", monkeypatch)
     drill_id = amazon_q("holdfast-drill", cluster)[1].split()[-1]
     error = wait_for_drill(services, cluster, drill_id, time.sleep).error
@@ -248,11 +252,14 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
     people = [*PEOPLE, {"name": "pipeline", "roles": ["operator"], "iam": [arn]}]
     services.access.put(AccessSpec.model_validate({"people": people, "channel": {"roles": ["operator"]}}))
     api = HttpClient(product.info.api, caller)
+    take_a_backup_that_rots()
     drill_id = api.post(f"/clusters/{cluster}/drills").value["drill_id"]
     wait_for_drill(services, cluster, drill_id, time.sleep)
     assert api.get(f"/clusters/{cluster}/drills/{drill_id}").value["status"] == "failed"
+    assert [each["state"] for each in api.get(f"/clusters/{cluster}/backups").value["backups"]] == ["damaged"] * 3
 
     invoke(product, "CheckFreshnessFunction", check="freshness")
-    assert services.freshness_notes.told()[cluster] == ("drill_failed",)
+    assert services.freshness_notes.told()[cluster][0] == "backup_damaged"
+    assert "drill_failed" in services.freshness_notes.told()[cluster]
     services.clusters.remove(cluster)
     invoke(product, "CheckFreshnessFunction", check="freshness")

@@ -23,6 +23,7 @@ from builders.real_etcd import DATA, real_snapshot, running_etcd
 from builders.services import START
 from builders.single_backup import CLUSTER, mark_unverified, rewrite_manifest, tamper_with_manifest
 from builders.waiting import wait_for
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.drills.lookup import load_log
 from holdfast.engine.drills.records import find_record, list_drills
 from holdfast.errors import RefusedError, TransientError
@@ -196,6 +197,7 @@ def test_a_damaged_or_lost_snapshot_fails(scene: DrillScene) -> None:
     body[len(body) // 2] ^= 1
     bucket.put(key, bytes(body))
     assert verdict(scene.run())[:2] == ("failed", "stored")
+    assert [each.state for each in list_backups(bucket, "prod-1")] == ["damaged"]
     bucket.remove([key])
     assert verdict(scene.run()) == ("failed", "none", "object_not_found")
     tamper_with_manifest(scene.services, scene.backup, kind="manual", warnings=["changed"])

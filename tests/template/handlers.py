@@ -87,7 +87,7 @@ USES = {
     "notify_slack": {"credentials"},
     "notify_webhook": {"credentials"},
     "restore_started": {"buckets", "clusters", "leases", "runs", "reader", "writer", "grants", "signing"},
-    "check_freshness": {"audit_trail", "clusters", "copies", "freshness_notes", "reader", "notifier"},
+    "check_freshness": {"audit_trail", "clusters", "copies", "freshness_notes", "reader", "writer", "notifier"},
     "restore_approval": {"clusters", "runs", "reader", "notifier"},
     "restore_phase": {"clusters", "leases", "runs", "reader", "writer", "grants", "secrets_grants", "four_eyes"},
     "restore_report": REPORTING | {"executions"},

@@ -451,6 +451,10 @@ def test_the_clean_up_cannot_touch_a_manifest() -> None:
     assert resources_of(role, "s3:PutObject") == ["${SnapshotsBucket.Arn}/*/runs/*/report.json"]
 
 
+MARKING_DAMAGE = {"BackupVerifyRole", "CheckFreshnessRole", "DrillRole", "RestorePhaseRole", "RestoreStartedRole"}
+DAMAGE_MARKS = ("${SnapshotsBucket.Arn}/*/damaged.json", "${SnapshotsBucket.Arn}/*/catalog/*.d.*")
+
+
 def test_each_backup_file_has_only_its_intended_writers() -> None:
     putting = {
         name: {each.owner for each in ALL if "s3:PutObject" in each.actions and _covers(each, name)}
@@ -460,7 +464,7 @@ def test_each_backup_file_has_only_its_intended_writers() -> None:
         "manifest.json": {"BackupSealRole", "RestoreStartedRole"},
         "manifest.sig": {"BackupSealRole", "RestoreStartedRole"},
         "verified.json": {"BackupVerifyRole"},
-        "damaged.json": {"BackupVerifyRole"},
+        "damaged.json": {*MARKING_DAMAGE, "DrillPolicy", "BreakGlassRole"},
         "snapshot.db.zst": {"BackupSnapshotRole", "RestoreStartedRole"},
         "snapshot.db.gz": {"BackupSnapshotRole", "RestoreStartedRole"},
         "bundle.tar": {"BackupSecretsRole"},
@@ -475,7 +479,7 @@ def test_catalogue_entries_have_their_intended_writers_and_no_function_removes_a
     assert writers == {
         "s": {"BackupSealRole", "RestoreStartedRole"},
         "v": {"BackupVerifyRole"},
-        "d": {"BackupVerifyRole"},
+        "d": MARKING_DAMAGE,
     }
     removing = [each for each in resources_of("BackupRetainRole", "s3:DeleteObjectVersion") if "/catalog/" in each]
     assert removing == [*(names(letter) for letter in "svd"), "${SnapshotsBucket.Arn}/*/catalog/*.accept"]
@@ -827,8 +831,11 @@ def test_auditor_cannot_read_snapshots_or_presigned_urls() -> None:
     ]
 
 
-def test_restore_writes_only_run_files_and_its_emergency_backup() -> None:
-    putting = {owner: set(resources_of(owner, "s3:PutObject")) for owner in GRANTED if owner.startswith("Restore")}
+def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> None:
+    markers = {*DAMAGE_MARKS, "${SnapshotsBucket.Arn}/*/catalog/*.restored.*"}
+    putting = {
+        owner: set(resources_of(owner, "s3:PutObject")) - markers for owner in GRANTED if owner.startswith("Restore")
+    }
     runs = "${SnapshotsBucket.Arn}/*/runs/*/"
     sealing = {"${SnapshotsBucket.Arn}/*/manifest.json", SIGNATURE, names("s")}
     assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS} == {
@@ -848,11 +855,18 @@ def test_notifier_reads_only_the_secret_that_its_parameter_names(role: str) -> N
     assert not re.fullmatch(pattern, "holdfast/prod-1/etcd")
 
 
-def test_freshness_check_reads_no_snapshot_and_writes_only_its_notes() -> None:
+def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> None:
     role = "CheckFreshnessRole"
     assert resources_of(role, "s3:GetObject") == [
         "${SnapshotsBucket.Arn}/*/verified.json",
         "${SnapshotsBucket.Arn}/*/drills/*.json",
+        "${SnapshotsBucket.Arn}/*/damaged.json",
+        "${SnapshotsBucket.Arn}/*/round.json",
+    ]
+    assert resources_of(role, "s3:PutObject") == [
+        "${SnapshotsBucket.Arn}/_evidence/alerts/*.json",
+        *DAMAGE_MARKS,
+        "${SnapshotsBucket.Arn}/*/round.json",
     ]
     keys = {
         action: each.condition["ForAllValues:StringEquals"]["dynamodb:LeadingKeys"]

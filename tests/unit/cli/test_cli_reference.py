@@ -56,7 +56,7 @@ KEYS = {
     "backup list": {"backups", "notes"},
     "backup recent": {"backups", "notes"},
     "backup index": {"written", "gone", "unreadable", "objects"},
-    "backup show": {"manifest", "signature", "copy", "verification", "damage", "hold", "locks"},
+    "backup show": {"manifest", "signature", "copy", "verification", "damage", "failed_drill", "hold", "locks"},
     "backup hold": {"held", "objects", "without_object_lock"},
     "backup unhold": {"released", "objects", "without_object_lock"},
     "backup verify": {"verification"},

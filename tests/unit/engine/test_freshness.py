@@ -194,7 +194,7 @@ def test_vanished_resources_are_named_using_two_gets(site: BackupStore) -> None:
     ]
     assert "all secrets are gone" in found.findings[0].text
     assert f"all deployments are gone; backup {before[-1]}" in found.findings[1].text
-    assert (counted.lists, counted.reads) == (4, 2)
+    assert (counted.lists, counted.reads) == (5, 2)
 
 
 def test_an_unreadable_verification_report_is_reported(site: BackupStore) -> None:

@@ -56,6 +56,7 @@ class BackupShown(Model):
     verification: VerificationReport | None
     damage: DamageReport | None
     hold: Hold | None
+    failed_drill: str = Field(default="", description="The backup's last conclusive drill, if that drill failed.")
 
 
 class CsrReport(csr.CsrReport):
@@ -136,9 +137,10 @@ def hold_backup(cluster: Cluster, backup: Backup, body: Annotated[HoldWish, Json
 @router.get("/clusters/<cluster>/backups/<backup>", summary="Show a backup and its verification", tags=_BACKUPS)
 def show_backup(cluster: Cluster, backup: Backup) -> BackupShown:
     from holdfast.engine.backups.verification import find_report
-    from holdfast.engine.catalogue.damage import load_damage
+    from holdfast.engine.catalogue.details import current_damage
     from holdfast.engine.catalogue.holds import hold_of
     from holdfast.engine.catalogue.signing import load_signed
+    from holdfast.engine.drills.history import failed_drill_of
 
     current_request().require("view")
     services = current_request().services
@@ -147,6 +149,7 @@ def show_backup(cluster: Cluster, backup: Backup) -> BackupShown:
         manifest=signed.manifest,
         signature=signed.signature,
         verification=find_report(services.reader, cluster, backup),
-        damage=load_damage(services.reader, cluster, backup),
+        damage=current_damage(services, signed.manifest),
+        failed_drill=failed_drill_of(services.reader, cluster, backup, services.clock()),
         hold=hold_of(services, cluster, backup),
     )

@@ -2,6 +2,8 @@
 
 from typing import Literal
 
+from pydantic import Field
+
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Sha256Hex, StoredModel, Utc
 from holdfast.models.database import DatabaseHead, DatabaseSummary
 from holdfast.models.node import Certificate
@@ -11,6 +13,7 @@ Kind = Literal["recurring", "manual"]
 TransportKind = Literal["etcd", "ssh", "ssm", "kubernetes"]
 Compression = Literal["zstd", "gzip"]
 State = Literal["unsealed", "sealed", "verified", "damaged"]
+DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
 
 
 class SnapshotObject(StoredModel):
@@ -86,7 +89,7 @@ class Manifest(StoredModel):
 
 
 class DamageReport(StoredModel):
-    """`damaged.json`: the damage that verification found.
+    """`damaged.json`: the damage that was found in a backup's objects.
 
     A damaged backup never counts as usable. An empty `damaged.json` means that the report was withdrawn.
     """
@@ -100,11 +103,13 @@ class DamageReport(StoredModel):
     # The version of Holdfast's snapshot reader that found the damage. Version 1 had a false positive: it rejected the
     # empty record that a revision bump leaves in the database.
     rules: int = 1
+    found_by: DamageFinder = "verification"
+    confirmed: bool = True  # False until a verification has found the damage too
 
     @property
     def is_doubtful(self) -> bool:
         """Whether the report may be a false positive, which only another verification can settle."""
-        return self.rules == 1 and self.code == "snapshot_record_invalid"
+        return not self.confirmed or (self.rules == 1 and self.code == "snapshot_record_invalid")
 
 
 class VerificationReport(StoredModel):
@@ -118,7 +123,7 @@ class VerificationReport(StoredModel):
     seconds: float
     database: DatabaseSummary
     signature: SignatureState = "unchecked"  # the manifest's signature state at verification time
-    taken_back: DamageReport | None = None  # an older release's damage report, withdrawn as a false positive
+    taken_back: DamageReport | None = None  # a damage report that this verification withdrew
 
 
 class Hold(StoredModel):
@@ -146,3 +151,5 @@ class BackupEntry(Model):
     held: bool = False  # retention does not remove it
     accepted: bool = False  # its content suggested data loss, but an operator confirmed that the loss was intended
     possibly_dirty: bool = False
+    failed_drill: str = ""  # its last conclusive drill, if that drill failed; set only by `with_failed_drills`
+    undone: bool = Field(default=False, exclude=True)  # the cluster was later restored from an earlier backup

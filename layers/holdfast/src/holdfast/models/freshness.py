@@ -28,6 +28,13 @@ class RestoredBackup(Model):
     decryption_skipped: bool = False
 
 
+class GoodBackup(Model):
+    """A verified backup that is not suspicious."""
+
+    backup_id: BackupId
+    age_s: int
+
+
 class Freshness(Model):
     """The freshness of one cluster."""
 
@@ -43,6 +50,14 @@ class Freshness(Model):
     findings: tuple[Finding, ...] = ()
     last_drill: DrillEntry | None = None  # the latest drill, whether or not it passed
     last_restored: RestoredBackup | None = None
+    last_good: GoodBackup | None = None  # set if `suspicious`: the newest backup from before the loss
+
+    @property
+    def backup_to_restore(self) -> GoodBackup | None:
+        """The newest verified backup that is not suspicious."""
+        if self.suspicious or self.backup_id is None or self.age_s is None:
+            return self.last_good
+        return GoodBackup(backup_id=self.backup_id, age_s=self.age_s)
 
     @property
     def drill_failure(self) -> Finding | None:

@@ -92,7 +92,7 @@ class ClusterReport(Model):
     status: ClusterStatus
     description: str = ""
     group: str = ""
-    # Why a restore of the newest verified backup would be refused, or None. Covers only checks that contact no node.
+    # Why a restore of the newest good backup would be refused, or None. Covers only checks that contact no node.
     refusal: ErrorInfo | None = None
     last_restore: RunReport | None = None  # the newest finished restore among the runs that were read
     last_object_restore: RunReport | None = None  # the same for object restores
@@ -107,9 +107,9 @@ class ClusterReport(Model):
     @property
     def has_recent_backup(self) -> bool:
         """Whether there is a verified, unsuspicious backup from the last 24 hours."""
-        status = self.status
-        is_recent = status.age_s is not None and status.age_s < MAX_RECENT_BACKUP_AGE.total_seconds()
-        return is_recent and status.state != "unknown" and not status.suspicious
+        backup = self.status.backup_to_restore
+        is_recent = backup is not None and backup.age_s < MAX_RECENT_BACKUP_AGE.total_seconds()
+        return is_recent and self.status.state != "unknown"
 
     @property
     def restorable(self) -> bool:

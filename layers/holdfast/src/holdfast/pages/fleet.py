@@ -274,8 +274,12 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         yield element("ul", *findings, class_="findings")
     if status.backup_id and status.at:
         newest, backup_time = element("code", status.backup_id), element("time", moment(status.at))
-        command = element("code", f"holdfast restore plan {status.cluster_id} latest")
-        restore_hint = () if cluster.refusal else (" To preview a restore: ", command)
+        good = status.last_good
+        command = element("code", f"holdfast restore plan {status.cluster_id} {good.backup_id if good else 'latest'}")
+        label = (
+            " To preview a restore of the last backup that is not suspicious: " if good else " To preview a restore: "
+        )
+        restore_hint = () if cluster.refusal else (label, command)
         yield element("p", "Last verified backup: ", newest, " from ", backup_time, ".", *restore_hint)
     yield element("p", *_last_restored(status))
     yield from _last_restores(cluster)

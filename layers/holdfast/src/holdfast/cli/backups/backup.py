@@ -136,6 +136,7 @@ def show(context: typer.Context, cluster: ClusterArgument, backup: BackupArgumen
             "copy": info.copy,
             "verification": info.verification,
             "damage": info.damage,
+            "failed_drill": info.failed_drill,
             "hold": info.hold,
             "locks": backup_holds.locks_as_json(info.locks),
         },

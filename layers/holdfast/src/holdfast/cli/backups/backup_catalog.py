@@ -90,7 +90,7 @@ def backup_table(
             moment(entry.taken_at),
             *((age(max(0, round((now - entry.taken_at).total_seconds()))),) if now else ()),
             entry.kind,
-            Text(_state(entry), style=_STYLES.get(entry.state, "yellow")),
+            Text(_state(entry), style=_STYLES.get("damaged" if entry.failed_drill else entry.state, "yellow")),
             human_bytes(entry.raw_size) if entry.raw_size else "-",
             human_bytes(entry.size),
             "held" if entry.held else "",
@@ -113,6 +113,8 @@ def backup_table(
 
 
 def _state(entry: "BackupEntry") -> str:
+    if entry.failed_drill and entry.state != "damaged":
+        return f"{entry.state}, drill failed"
     return f"{entry.state}, possibly dirty" if entry.possibly_dirty else entry.state
 
 

@@ -100,6 +100,10 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     seconds = (snapshot.finished_at - snapshot.started_at).total_seconds()
     yield "backup", f"{manifest.backup_id} ({manifest.kind}) of cluster {manifest.cluster_id}"
     yield "state", _state(backup)
+    if backup.damage:
+        yield "found", f"{moment(backup.damage.found_at)} by a {backup.damage.found_by}"
+    if backup.failed_drill:
+        yield "drill", f"failed: holdfast drill show {manifest.cluster_id} {backup.failed_drill}"
     yield "signature", SIGNATURE_LABELS[backup.signature]
     yield "copy", f"{_COPY_LABELS[backup.copy.kind]}: {backup.copy.reason}"
     speed = f"in {human_seconds(seconds)}, {human_speed(snapshot.raw_size, seconds)}"

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from holdfast.engine.backups.readback import read_back, require_disk_space
+from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
@@ -19,7 +20,7 @@ def download(
     """Write `snapshot.db` (mode 0600), its manifest and any valid signature.
 
     Returns the database's path and the manifest. Raises RefusedError `manifest_signature_invalid`, `file_exists` or
-    `disk_short` before writing. A DamagedError leaves no file.
+    `disk_short` before writing. A DamagedError leaves no file, and marks the backup as damaged.
     """
     signed = load_signed(services, cluster_id, backup)
     reader, manifest = services.reader, signed.manifest
@@ -29,7 +30,8 @@ def download(
     part = directory / f".{DATABASE}.part"
     try:
         with os.fdopen(os.open(part, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600), "w+b") as file:
-            read_back(reader, manifest.snapshot, file, progress=progress)
+            with reporting_damage(services, cluster_id, backup, "download"):
+                read_back(reader, manifest.snapshot, file, progress=progress)
             file.flush()
             os.fsync(file.fileno())
         part.rename(target)

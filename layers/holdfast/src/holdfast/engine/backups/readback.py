@@ -40,11 +40,21 @@ def read_back(
     check_size(reader, expected)
     received = hashlib.sha256()
     sha256, raw_size = unpack_stream(_hash_and_report(_ranges(reader, expected), received, progress), out)
-    _require_equal(
-        "object_sha256_mismatch", "the object's SHA-256", received.hexdigest(), expected.object_sha256, expected
-    )
+    _require_object_hash(received.hexdigest(), expected)
     _require_equal("snapshot_size_mismatch", "the unpacked size", str(raw_size), str(expected.raw_size), expected)
     _require_equal("snapshot_sha256_mismatch", "the database's SHA-256", sha256, expected.sha256, expected)
+
+
+def check_object(reader: ObjectReader, expected: SnapshotObject, progress: Callable[[int], None] | None = None) -> None:
+    """Compare the stored object with its SHA-256, without unpacking it. Raises DamagedError if it differs."""
+    check_size(reader, expected)
+    received = hashlib.sha256()
+    deque(_hash_and_report(_ranges(reader, expected), received, progress), maxlen=0)
+    _require_object_hash(received.hexdigest(), expected)
+
+
+def _require_object_hash(actual: str, expected: SnapshotObject) -> None:
+    _require_equal("object_sha256_mismatch", "the object's SHA-256", actual, expected.object_sha256, expected)
 
 
 def _ranges(reader: ObjectReader, expected: SnapshotObject) -> Iterator[bytes]:

@@ -9,7 +9,7 @@ from pathlib import Path
 from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.catalogue.catalog import load_manifest, parse_report, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_verified
-from holdfast.engine.catalogue.damage import doubtful_backups, doubtful_damage, record_damage, withdraw_damage
+from holdfast.engine.catalogue.damage import doubtful_backups, record_damage, withdraw_damage, withdrawable_damage
 from holdfast.engine.catalogue.signing import signature_state
 from holdfast.engine.objects.indexing import index_verified_backup
 from holdfast.engine.objects.stored_backup import download_snapshot
@@ -38,8 +38,7 @@ _INDEXING_TIME_LIMIT = timedelta(minutes=12)
 def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationReport | None:
     """Verify the run's backup. Return None if the backup is intact but must not count as verified.
 
-    Afterwards, re-verify any backups that an older release may have wrongly marked as damaged. Errors in that step
-    never fail the run.
+    Afterwards, re-verify the backups whose damage report is doubtful. Errors in that step never fail the run.
     """
     enter_phase(services, run, "Verify")
     reverify_until, index_until = services.clock() + _REVERIFY_TIME_LIMIT, services.clock() + _INDEXING_TIME_LIMIT
@@ -73,9 +72,9 @@ def verify_and_record(
 ) -> VerificationReport:
     """Verify a backup, record the result, and index the backup's objects. Indexing stops at `index_until`.
 
-    Damage is recorded before its error is raised. If the backup is intact but an older release wrongly reported it as
-    damaged, that damage report is withdrawn. An existing verification report is kept. If the backup must not count as
-    verified, this stores no report and raises RefusedError `backup_possibly_dirty` or `server_token_missing`.
+    Damage is recorded before its error is raised. If the backup is intact, a withdrawable damage report is
+    withdrawn. An existing verification report is kept. If the backup must not count as verified, this stores no report
+    and raises RefusedError `backup_possibly_dirty` or `server_token_missing`.
     """
     verification = _read_and_check(
         services.reader, cluster_id, backup, services.signing, work_dir, services.clock, progress
@@ -93,7 +92,7 @@ def verify_and_record(
 
 def _record(services: Services, manifest: Manifest, report: VerificationReport) -> VerificationReport:
     cluster_id, backup = manifest.cluster_id, manifest.backup_id
-    disproved = doubtful_damage(services.reader, cluster_id, backup)
+    disproved = withdrawable_damage(services.reader, cluster_id, backup)
     if refusal := unverifiable_error(manifest):
         if disproved:
             withdraw_damage(services, disproved)

@@ -13,8 +13,8 @@ from holdfast.models.backup import BackupEntry, Manifest, State, VerificationRep
 from holdfast.planning.lifecycle.catalog_key import (
     Catalog,
     backup_keys_prefix,
-    catalog_key,
     catalog_prefix,
+    is_damaged_key,
     parse_catalog_keys,
 )
 from holdfast.planning.naming import (
@@ -61,14 +61,14 @@ def _read_keys(reader: ObjectReader, cluster_id: str, prefix: str) -> Catalog:
     """
     keys = [info.key for info in reader.list(prefix)]
     catalog = parse_catalog_keys(cluster_id, keys)
-    duplicated = {entry.backup_id for entry in parse_catalog_keys(cluster_id, catalog.superseded).entries}
-    wrong = {
-        catalog_key(entry)
-        for entry in catalog.entries
-        if entry.state == "damaged"
-        and entry.backup_id in duplicated
-        and inspect_backup(reader, entry).state != "damaged"
-    }
+    damaged = {entry.backup_id for entry in catalog.entries if entry.state == "damaged"}
+    others = parse_catalog_keys(cluster_id, (key for key in catalog.superseded if not is_damaged_key(key)))
+    intact = tuple(
+        backup_keys_prefix(cluster_id, entry.backup_id)
+        for entry in others.entries
+        if entry.backup_id in damaged and inspect_backup(reader, entry).state != "damaged"
+    )
+    wrong = {key for key in keys if key.startswith(intact) and is_damaged_key(key)}
     if not wrong:
         return catalog
     corrected = parse_catalog_keys(cluster_id, (key for key in keys if key not in wrong))
@@ -158,6 +158,7 @@ def _entry(
         held=backup in catalog.held,
         accepted=backup in catalog.accepted,
         possibly_dirty=indexed.possibly_dirty if indexed else False,
+        undone=indexed.undone if indexed else False,
     )
 
 

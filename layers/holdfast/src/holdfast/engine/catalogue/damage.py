@@ -1,36 +1,90 @@
 """Damage reports: `damaged.json` in a backup's folder.
 
-A report is normally final. However, an older release mistook a revision bump for damage. Reports that may stem from
-that bug are called doubtful (`DamageReport.is_doubtful`). Only retention may delete objects, so a wrong report is
-withdrawn by overwriting it with an empty object.
+Whoever finds that a backup's objects are missing or differ from its manifest writes the report, and everything else
+reads the backup's state from it.
+
+A verification's report is final. Any other report is doubtful (`DamageReport.is_doubtful`) until a verification
+confirms it, and is withdrawn if the backup verifies. So is one from an older release that mistook a revision bump for
+damage. Only retention may delete objects, so a report is withdrawn by overwriting it with an empty object.
 """
 
+import logging
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import list_backups, read_or_none
 from holdfast.engine.catalogue.catalog_index import mark_damaged
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError
-from holdfast.models.backup import DamageReport
-from holdfast.planning.naming import DAMAGED, backup_key
+from holdfast.errors import DamagedError, HoldfastError, PermanentError
+from holdfast.models.backup import DamageFinder, DamageReport
+from holdfast.planning.naming import DAMAGED, MANIFEST, backup_key
 from holdfast.storage.base import ObjectReader
 
+OBJECT_GONE = "backup_object_gone"
 _READER_VERSION = 2  # the version of the database reader in etcd/format
+_LOG = logging.getLogger(__name__)
 
 
 def record_damage(services: Services, cluster_id: str, backup: str, error: DamagedError) -> None:
-    report = DamageReport(
+    """Record what a verification found. If the damage was already reported, keep who found it and when."""
+    report = damage_report(services, cluster_id, backup, error, "verification")
+    if earlier := withdrawable_damage(services.reader, cluster_id, backup):
+        report = report.model_copy(update={"found_by": earlier.found_by, "found_at": earlier.found_at})
+    _write(services, report)
+
+
+def report_damage(services: Services, cluster_id: str, backup: str, error: DamagedError, by: DamageFinder) -> None:
+    """Record damage that no verification has confirmed yet. An existing report is kept."""
+    if any(info.size for info in services.reader.list(backup_key(cluster_id, backup, DAMAGED))):
+        mark_damaged(services, cluster_id, backup)
+    else:
+        _write(services, damage_report(services, cluster_id, backup, error, by))
+
+
+@contextmanager
+def reporting_damage(services: Services, cluster_id: str, backup: str, by: DamageFinder) -> Iterator[None]:
+    """Report the backup as damaged if the block, which reads its snapshot, finds the snapshot damaged or gone.
+
+    The error is raised again. If the caller may not write the report, a warning says how to record the damage.
+    """
+    try:
+        yield
+    except PermanentError as error:
+        try:
+            if isinstance(error, DamagedError):
+                report_damage(services, cluster_id, backup, error, by)
+            # Retention removes the manifest first, so a backup that still has its manifest was not removed.
+            elif error.code == "object_not_found" and read_or_none(
+                services.reader, backup_key(cluster_id, backup, MANIFEST)
+            ):
+                report_damage(services, cluster_id, backup, DamagedError(OBJECT_GONE, "it has no snapshot"), by)
+        except HoldfastError as failure:
+            command = f"holdfast backup verify {cluster_id} {backup}"
+            _LOG.warning("warning: %s was not marked as damaged (%s). To mark it: %s", backup, failure.code, command)
+        raise
+
+
+def damage_report(
+    services: Services, cluster_id: str, backup: str, error: DamagedError, by: DamageFinder
+) -> DamageReport:
+    return DamageReport(
         cluster_id=cluster_id,
         backup_id=backup,
         found_at=services.clock(),
         code=error.code,
         message=error.message,
         rules=_READER_VERSION,
+        found_by=by,
+        confirmed=by == "verification",
     )
-    services.writer.put(backup_key(cluster_id, backup, DAMAGED), report.model_dump_json(indent=2).encode())
-    mark_damaged(services, cluster_id, backup)
+
+
+def _write(services: Services, report: DamageReport) -> None:
+    key = backup_key(report.cluster_id, report.backup_id, DAMAGED)
+    services.writer.put(key, report.model_dump_json(indent=2).encode())
+    mark_damaged(services, report.cluster_id, report.backup_id)
 
 
 def load_damage(reader: ObjectReader, cluster_id: str, backup: str) -> DamageReport | None:
@@ -39,13 +93,27 @@ def load_damage(reader: ObjectReader, cluster_id: str, backup: str) -> DamageRep
     return DamageReport.model_validate_json(body) if body else None
 
 
-def doubtful_damage(reader: ObjectReader, cluster_id: str, backup: str) -> DamageReport | None:
-    """Return the damage report if verifying again might disprove it. An unreadable report is treated as final."""
+def damage_if_readable(reader: ObjectReader, cluster_id: str, backup: str) -> DamageReport | None:
+    """Like `load_damage`, but also return None if the report is unreadable. Such a report is treated as final."""
     try:
-        damage = load_damage(reader, cluster_id, backup)
+        return load_damage(reader, cluster_id, backup)
     except ValidationError:
         return None
+
+
+def doubtful_damage(reader: ObjectReader, cluster_id: str, backup: str) -> DamageReport | None:
+    """Return the damage report if verifying again might disprove it."""
+    damage = damage_if_readable(reader, cluster_id, backup)
     return damage if damage and damage.is_doubtful else None
+
+
+def withdrawable_damage(reader: ObjectReader, cluster_id: str, backup: str) -> DamageReport | None:
+    """Return the damage report if a successful verification withdraws it.
+
+    This includes confirmed damage that arose later, because an older version of the object may have been recovered.
+    """
+    damage = damage_if_readable(reader, cluster_id, backup)
+    return damage if damage and (damage.is_doubtful or damage.found_by != "verification") else None
 
 
 def withdraw_damage(services: Services, damage: DamageReport) -> None:

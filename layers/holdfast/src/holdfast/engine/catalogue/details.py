@@ -4,14 +4,17 @@ from dataclasses import dataclass
 
 from holdfast.engine.backups.verification import find_report
 from holdfast.engine.catalogue.copies import copy_state
-from holdfast.engine.catalogue.damage import load_damage
+from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_report, load_damage
 from holdfast.engine.catalogue.holds import ObjectLockStatus, hold_of, lock_statuses
+from holdfast.engine.catalogue.presence import defect_of
 from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError
+from holdfast.errors import DamagedError, HoldfastError
 from holdfast.models.backup import DamageReport, Hold, Manifest, VerificationReport
 from holdfast.models.copies import CopyState
 from holdfast.models.signature import SignatureState
+from holdfast.planning.naming import backup_prefix
 
 
 @dataclass(frozen=True)
@@ -23,6 +26,7 @@ class BackupDetails:
     hold: Hold | None
     locks: tuple[ObjectLockStatus, ...]
     copy: CopyState
+    failed_drill: str = ""
 
 
 def load_details(services: Services, cluster: str, backup: str) -> BackupDetails:
@@ -31,12 +35,24 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
     return BackupDetails(
         signed.manifest,
         find_report(services.reader, cluster, backup),
-        load_damage(services.reader, cluster, backup),
+        current_damage(services, signed.manifest),
         signed.signature,
         hold_of(services, cluster, backup),
         lock_statuses(services, cluster, backup),
         _copy_state_or_unknown(services, cluster, backup),
+        failed_drill_of(services.reader, cluster, backup, services.clock()),
     )
+
+
+def current_damage(services: Services, manifest: Manifest) -> DamageReport | None:
+    """Return the stored damage report, or else one for a snapshot that is missing or has the wrong size now."""
+    cluster, backup = manifest.cluster_id, manifest.backup_id
+    if damage := load_damage(services.reader, cluster, backup):
+        return damage
+    prefix = backup_prefix(cluster, backup)
+    files = {info.key.removeprefix(prefix): info for info in services.reader.list(prefix)}
+    defect = defect_of(files, manifest.snapshot.size, verified=False)
+    return damage_report(services, cluster, backup, DamagedError(OBJECT_GONE, defect), "check") if defect else None
 
 
 def _copy_state_or_unknown(services: Services, cluster: str, backup: str) -> CopyState:

@@ -3,12 +3,18 @@
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from itertools import takewhile
 
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects, stored_backup_ids
+from holdfast.engine.catalogue.presence import held_defects
+from holdfast.engine.drills.records import list_drills
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
+from holdfast.planning.drills.results import failed_drills
+from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.planning.text.figures import plural
+from holdfast.storage.base import ObjectReader
 
 _THREADS = 16
 
@@ -39,6 +45,14 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
         unindexed = [] if entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
         empty = f"the catalogue has no backups of {cluster}" if unindexed else f"cluster {cluster} has no backups yet"
         notes += unindexed
+        defects = held_defects(reader, entries, services.clock())
+        entries = [
+            each.model_copy(update={"state": "damaged"}) if each.backup_id in defects else each for each in entries
+        ]
+    try:
+        entries = with_failed_drills(reader, entries)
+    except HoldfastError as error:
+        notes.append(f"failed drills are not shown: {error}")
     # A removed cluster may still have backups, so raise `cluster_unknown` for an unregistered id only if it has none.
     if not entries and not notes:
         services.clusters.get(cluster)
@@ -52,7 +66,7 @@ def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
 
     def entries_or_error(cluster: str) -> list[BackupEntry] | HoldfastError:
         try:
-            return list_entries(services.reader, cluster)
+            return with_failed_drills(services.reader, list_entries(services.reader, cluster))
         except HoldfastError as error:
             return error
 
@@ -63,6 +77,19 @@ def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
     notes = [f"{name}: {error}" for name, error in results.items() if isinstance(error, HoldfastError)]
     empty = "no cluster has a backup" if cluster_ids else "no cluster is registered: holdfast cluster apply -f FILE"
     return Listing(sorted(entries, key=lambda entry: entry.backup_id, reverse=True), notes, empty)
+
+
+def with_failed_drills(reader: ObjectReader, entries: Sequence[BackupEntry]) -> list[BackupEntry]:
+    """Return one cluster's entries with `failed_drill` set. Makes one LIST call per 1,000 drills since the oldest."""
+    if not entries:
+        return []
+    since = min(entry.taken_at for entry in entries) - CLOCK_SKEW
+    drills = list_drills(reader, entries[0].cluster_id)
+    failed = failed_drills(takewhile(lambda drill: drill.requested_at >= since, drills))
+    return [
+        each.model_copy(update={"failed_drill": failed[each.backup_id]}) if each.backup_id in failed else each
+        for each in entries
+    ]
 
 
 def _unindexed_notes(cluster: str, count: int) -> list[str]:

@@ -107,7 +107,8 @@ def _change_since_plan(services: Services, cluster_id: str, verdict: Verdict) ->
         return f"it was {verdict.state} and is now {stored.state}"
     if stored and stored.size and verdict.state == "damaged" and not verdict.size:
         return "its missing snapshot has reappeared"
-    if verdict.state == "damaged" and doubtful_damage(services.reader, cluster_id, backup):
+    is_verifiable = stored is not None and stored.size > 0 and stored.state != "unsealed"
+    if verdict.state == "damaged" and is_verifiable and doubtful_damage(services.reader, cluster_id, backup):
         return f"it may be intact; to check it: holdfast backup verify {cluster_id} {backup}"
     return ""
 

@@ -8,10 +8,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import islice
 
 from holdfast.engine.backups.secrets import find_orphaned_secrets
+from holdfast.engine.catalogue.damage import damage_if_readable
+from holdfast.engine.catalogue.listing import with_failed_drills
 from holdfast.engine.catalogue.removal import locks_of, remove_if_still_eligible, remove_orphan, remove_superseded
-from holdfast.engine.catalogue.retention_facts import collect_facts, current_entries, removable_orphans
+from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS, collect_facts, current_entries, removable_orphans
 from holdfast.engine.drills.history import drill_results
 from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
@@ -23,10 +26,12 @@ from holdfast.models.retention import RetentionPlan, Verdict
 from holdfast.models.run import BackupRun
 from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.suspicion import suspicions
-from holdfast.planning.drills.results import backup_to_keep, failure_finding
+from holdfast.planning.drills.results import DrillResults, backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
-from holdfast.planning.naming import retention_owner
+from holdfast.planning.naming import backup_prefix, retention_owner
+from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.planning.text.figures import plural
+from holdfast.storage.base import ObjectReader
 
 # The maximum number of backups that one run removes. The Lambda function times out after five minutes, and removing a
 # three-node backup takes about 60 calls.
@@ -37,6 +42,7 @@ TIME_LIMIT = timedelta(minutes=3)
 API_TIME_LIMIT = timedelta(seconds=12)
 # How many candidates to try per allowed removal, so that locked backups do not block the others.
 CANDIDATES_PER_REMOVAL = 4
+_MAX_DAMAGE_REPORTS = 500
 
 
 @dataclass(frozen=True)
@@ -66,9 +72,17 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     drills = drill_results(services.reader, cluster_id, now)
     if drills.newest_failure:
         findings += (failure_finding(drills.newest_failure),)
-    last_restored = backup_to_keep(drills, facts.entries)
+    entries = with_failed_drills(services.reader, facts.entries)
+    last_restored = _last_restored(services.reader, drills, entries)
     decide_verdicts = partial(
-        decide, facts.entries, spec, now=now, current=current, findings=findings, last_drilled=last_restored
+        decide,
+        entries,
+        spec,
+        now=now,
+        current=current,
+        findings=findings,
+        last_drilled=last_restored,
+        future_dated=_future_dated(services.reader, entries, current, now),
     )
     secrets_only = find_orphaned_secrets(
         services, cluster_id, known=facts.folders | {each.backup_id for each in facts.entries}
@@ -81,10 +95,43 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
         findings=(*findings, *_orphan_findings(cluster_id, len(secrets_only) - len(orphans))),
     )
     locks = locks_of(services, cluster_id, plan.removals)
-    if locks:
-        plan = plan.model_copy(update={"verdicts": decide_verdicts(locks=locks)})
+    damage_times = _damage_times(services.reader, cluster_id, plan.removals, now)
+    if locks or damage_times:
+        plan = plan.model_copy(update={"verdicts": decide_verdicts(locks=locks, damage_times=damage_times)})
     forced = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
     return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, forced)
+
+
+def _last_restored(reader: ObjectReader, drills: DrillResults, entries: Sequence[BackupEntry]) -> str:
+    """Return `backup_to_keep`, ignoring future-dated backups. The clock is no help: it may be the one that is wrong."""
+    if drills.restored is None:
+        return ""
+    late = [entry for entry in entries if not backup_to_keep(drills, [entry])]
+    plausible = (entry for entry in late[:MAX_SPOT_CHECKS] if not _is_future_dated(reader, entry))
+    return backup_to_keep(drills, [*islice(plausible, 1)])
+
+
+def _future_dated(reader: ObjectReader, entries: Sequence[BackupEntry], current: str, now: datetime) -> set[str]:
+    """Return the ids of the backups that are dated later than now, the current run and their own upload."""
+    latest = max([now, *(entry.taken_at for entry in entries if entry.backup_id == current)]) + CLOCK_SKEW
+    later = [entry for entry in entries if entry.taken_at > latest]
+    return {entry.backup_id for entry in later[:MAX_SPOT_CHECKS] if _is_future_dated(reader, entry)}
+
+
+def _is_future_dated(reader: ObjectReader, entry: BackupEntry) -> bool:
+    objects = reader.list(backup_prefix(entry.cluster_id, entry.backup_id))
+    return all(entry.taken_at > info.modified + CLOCK_SKEW for info in objects)
+
+
+def _damage_times(
+    reader: ObjectReader, cluster_id: str, removals: Sequence[Verdict], now: datetime
+) -> dict[str, datetime]:
+    """Return when each damaged backup that is due for removal was found damaged. Unread reports count as new."""
+    damaged = [verdict.backup_id for verdict in removals if verdict.state == "damaged"]
+    reports = (damage_if_readable(reader, cluster_id, backup) for backup in damaged[:_MAX_DAMAGE_REPORTS])
+    return dict.fromkeys(damaged[_MAX_DAMAGE_REPORTS:], now) | {
+        each.backup_id: each.found_at for each in reports if each
+    }
 
 
 def _suspicions(entries: Sequence[BackupEntry], current: str, now: datetime) -> tuple[Finding, ...]:

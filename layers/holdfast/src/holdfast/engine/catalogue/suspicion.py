@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError, RefusedError
+from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry, VerificationReport
 from holdfast.models.base import BackupId, ClusterId, StoredModel, Utc
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.backups.suspicion import backups_to_compare, suspicions, vanished_findings, vanished_resources
-from holdfast.planning.lifecycle.catalog_key import accept_key
+from holdfast.planning.lifecycle.catalog_key import accept_key, restore_key
 from holdfast.planning.naming import parse_backup_id
 from holdfast.storage.base import ObjectReader
 
@@ -51,6 +51,15 @@ def _check_vanished_resources(
     reported = {(finding.level, finding.code) for finding in findings}
     candidates = vanished_findings(before, after, vanished_resources(reports[0].database, reports[1].database))
     return tuple(finding for finding in candidates if (finding.level, finding.code) not in reported)
+
+
+def mark_restored(services: Services, cluster_id: str, backup: str) -> tuple[str, ...]:
+    """Record a restore, so that new backups are compared with the restored one. Return a warning if that fails."""
+    try:
+        services.writer.put(restore_key(cluster_id, backup, services.clock()), b"", content_type="text/plain")
+    except HoldfastError as error:
+        return (f"the next backup may be reported as suspicious, because the restore was not catalogued: {error}",)
+    return ()
 
 
 class Acceptance(StoredModel):

@@ -101,7 +101,7 @@ def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
                 "{}, {} ago: {}{}, {}, `{}`",
                 minute(entry.taken_at),
                 age((now - entry.taken_at).total_seconds()),
-                entry.state,
+                f"{entry.state}, drill failed" if entry.failed_drill else entry.state,
                 held,
                 human_bytes(entry.size),
                 entry.backup_id,

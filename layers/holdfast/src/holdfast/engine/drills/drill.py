@@ -16,6 +16,7 @@ from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.backups.verification import compare as compare_with_manifest
 from holdfast.engine.backups.verification import find_report
 from holdfast.engine.catalogue.catalog import newest_verified, read_or_none
+from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.drills.checks import check_api, check_data, check_requests, kubernetes_prefix, newest_kubelet
 from holdfast.engine.drills.history import failed_decryption
@@ -127,7 +128,8 @@ class _Drill:
             def check_deadline(_bytes_read: int) -> None:
                 testbed.seconds_left()
 
-            read_back(self._services.reader, manifest.snapshot, file, progress=check_deadline)
+            with reporting_damage(self._services, manifest.cluster_id, manifest.backup_id, "drill"):
+                read_back(self._services.reader, manifest.snapshot, file, progress=check_deadline)
         with progress.step("verify"):
             database = self._verify(signed, snapshot)
         with progress.step("restore"):
@@ -172,7 +174,8 @@ class _Drill:
             raw_size=manifest.snapshot.raw_size,
         )
         progress.update(kubernetes_version=kubernetes_version_of(services, manifest))
-        check_size(services.reader, manifest.snapshot)
+        with reporting_damage(services, record.cluster_id, backup, "drill"):
+            check_size(services.reader, manifest.snapshot)
         progress.update(level="stored")
         if refusal := unverifiable_error(manifest):
             raise refusal

@@ -1,13 +1,14 @@
 """Open a stored backup to read its objects."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from typing import TYPE_CHECKING
 
 from holdfast.engine.backups.readback import read_back, require_disk_space
 from holdfast.engine.backups.stored_head import check_size
+from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.objects.index import open_index
 from holdfast.engine.objects.snapshot import Snapshot
@@ -50,7 +51,11 @@ def open_backup(
             yield Snapshot(_frames(services.reader, manifest.snapshot), index, load_keyring, command)
             return
         on_unindexed(manifest)
-    with download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir())) as source:
+    with ExitStack() as stack:
+        with reporting_damage(services, cluster_id, backup, "download"):
+            source = stack.enter_context(
+                download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir()))
+            )
         yield Snapshot(source, None, load_keyring, command)
 
 

@@ -3,26 +3,29 @@
 The check reads the bucket and does not rely on what the runs reported.
 
 A healthy cluster needs three LIST calls: one each for its catalogue, the objects of its newest verified backup, and its
-recent drills. Replication adds one call, as does each backup with missing objects. The objects themselves are fetched
-only to explain a finding.
+recent drills. Replication adds one call, as do held backups and each backup with missing objects. The objects
+themselves are fetched only to explain a finding.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
 from holdfast.engine.catalogue.catalog import list_backups, scan_objects
+from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_if_readable
+from holdfast.engine.catalogue.presence import continue_round, defect_of, held_defects, report_defects
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
 from holdfast.engine.evidence.recording import record_alert
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
-from holdfast.models.backup import BackupEntry
+from holdfast.models.backup import BackupEntry, DamageReport
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSummary
+from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSummary, GoodBackup
 from holdfast.models.plan import Finding, refuse, warn
+from holdfast.planning.backups.suspicion import newest_unsuspicious
 from holdfast.planning.drills.results import drill_findings, restored_backup
-from holdfast.planning.naming import DAMAGED, GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, VERIFIED, backup_prefix
+from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
     CLOCK_SKEW,
     ObservedBackup,
@@ -32,6 +35,7 @@ from holdfast.planning.schedules.freshness import (
     unknown_freshness,
 )
 from holdfast.planning.schedules.groups import with_effective_schedules
+from holdfast.planning.text.figures import minute, plural
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
 THREADS = 16
@@ -39,15 +43,23 @@ THREADS = 16
 MAX_BACKUPS_CHECKED = 20
 # S3 replicates most objects within minutes, but guarantees nothing without Replication Time Control.
 COPY_GRACE = timedelta(hours=6)
+# A round must end within this time for every backup to be checked weekly.
+_MAX_ROUND_DURATION = timedelta(days=6)
 
 type ReplicaReaderFactory = Callable[[str], ObjectReader | None]
 
 
 def check_freshness(
-    services: Services, clusters: Sequence[str] | None = None, *, copies: bool = False, threads: int = THREADS
+    services: Services,
+    clusters: Sequence[str] | None = None,
+    *,
+    copies: bool = False,
+    threads: int = THREADS,
+    record: bool = False,
 ) -> FreshnessReport:
     """Check the named clusters (default: all). With `copies`, also check their replicas.
 
+    With `record`, also check older backups in rotation, and mark those that have lost objects as damaged.
     An error in one cluster becomes a finding of that cluster. Raises PermanentError `cluster_unknown`.
     """
     specs, unreadable = registered_specs(services, clusters)
@@ -55,7 +67,7 @@ def check_freshness(
     copies_of = services.copies if copies else _no_copies
 
     def check_one(spec: ClusterSpec) -> Freshness:
-        return cluster_freshness(reader, spec, now, copies_of)
+        return cluster_freshness(reader, spec, now, copies_of, services if record else None)
 
     with ThreadPoolExecutor(max_workers=threads) as pool:
         results = [*pool.map(check_one, specs), *(unknown_freshness(name, error) for name, error in unreadable.items())]
@@ -81,10 +93,14 @@ def _no_copies(_cluster_id: str) -> None:
 
 
 def cluster_freshness(
-    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: ReplicaReaderFactory = _no_copies
+    reader: ObjectReader,
+    spec: ClusterSpec,
+    now: datetime,
+    copies_of: ReplicaReaderFactory = _no_copies,
+    recorder: Services | None = None,
 ) -> Freshness:
     try:
-        return _check_cluster(reader, spec, now, copies_of)
+        return _check_cluster(reader, spec, now, copies_of, recorder)
     except HoldfastError as error:
         return unknown_freshness(spec.id, error)
     except Exception as error:  # noqa: BLE001 - an error in one cluster must not hide the others
@@ -95,17 +111,49 @@ def cluster_freshness(
 
 
 def _check_cluster(
-    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: ReplicaReaderFactory
+    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: ReplicaReaderFactory, recorder: Services | None
 ) -> Freshness:
     entries, findings = _entries(reader, spec.id)
     complete, defects = _complete_backups(reader, [entry for entry in entries if entry.state == "verified"])
+    defects |= held_defects(reader, entries, now)
+    if recorder:
+        findings += _check_older(recorder, spec.id, entries, defects)
     present = [entry for entry in entries if entry.backup_id not in defects]
-    findings += [*_missing_findings(spec.id, defects), *_replica_findings(copies_of, present, now)]
+    findings += [*_damage_findings(reader, spec.id, entries, defects), *_replica_findings(copies_of, present, now)]
     drills = drill_results(reader, spec.id, now)
     findings += drill_findings(spec, with_causes(reader, spec, drills, now), now)
-    return freshness(spec, complete, findings, _suspicions(reader, present, now), now).model_copy(
-        update={"last_drill": drills.latest, "last_restored": restored_backup(drills, present, now)}
+    result = freshness(spec, complete, findings, _suspicions(reader, present, now), now)
+    return result.model_copy(
+        update={
+            "last_drill": drills.latest,
+            "last_restored": restored_backup(drills, present, now),
+            "last_good": _last_good(reader, present, now) if result.suspicious else None,
+        }
     )
+
+
+def _check_older(
+    services: Services, cluster_id: str, entries: Sequence[BackupEntry], defects: Mapping[str, str]
+) -> list[Finding]:
+    """Record `defects`, and continue the round over all backups. Return a finding if that fails or takes too long."""
+    try:
+        report_defects(services, cluster_id, defects)
+        progress = continue_round(services, cluster_id, entries)
+    except HoldfastError as error:
+        text = f"older backups could not be checked: {error.code}: {error.message}"
+    else:
+        if progress.finished or services.clock() - progress.started_at < _MAX_ROUND_DURATION:
+            return []
+        text = f"the check of older backups that started at {minute(progress.started_at)} has not finished"
+    return [warn("backups_unchecked", text, f"Check them now: holdfast backup list {cluster_id} --objects")]
+
+
+def _last_good(reader: ObjectReader, present: Sequence[BackupEntry], now: datetime) -> GoodBackup | None:
+    """Return the newest backup that is not suspicious, if its objects exist."""
+    entry = newest_unsuspicious([each for each in present if each.taken_at <= now + CLOCK_SKEW])
+    if entry is None or not (complete := _complete_backups(reader, [entry])[0]):
+        return None
+    return GoodBackup(backup_id=entry.backup_id, age_s=max(0, int((now - complete[0].at).total_seconds())))
 
 
 def _suspicions(reader: ObjectReader, present: Sequence[BackupEntry], now: datetime) -> tuple[Finding, ...]:
@@ -142,7 +190,7 @@ def _complete_backups(
         prefix = backup_prefix(entry.cluster_id, entry.backup_id)
         files = {info.key.removeprefix(prefix): info for info in reader.list(prefix)}
         snapshot = files.get(SNAPSHOT) or files.get(GZIPPED_SNAPSHOT)
-        defect = _defect(entry, files, snapshot)
+        defect = defect_of(files, entry.size)
         if defect or snapshot is None:
             defects[entry.backup_id] = defect
             continue
@@ -152,16 +200,26 @@ def _complete_backups(
     return complete, defects
 
 
-def _defect(entry: BackupEntry, files: dict[str, ObjectInfo], snapshot: ObjectInfo | None) -> str:
-    if snapshot is None:
-        return "it has no snapshot"
-    if snapshot.size != entry.size:
-        return f"its snapshot has {snapshot.size} bytes, not {entry.size}"
-    missing = [name for name in (MANIFEST, VERIFIED) if name not in files]
-    if missing:
-        return f"it has no {missing[0]}"
-    damage = files.get(DAMAGED)
-    return "it is marked as damaged" if damage and damage.size else ""
+def _damage_findings(
+    reader: ObjectReader, cluster_id: str, entries: Sequence[BackupEntry], defects: Mapping[str, str]
+) -> list[Finding]:
+    """Report the backups that have lost objects, whether found now (`defects`) or earlier, and other damaged ones."""
+    damaged = sorted((each for each in entries if each.state == "damaged"), key=lambda each: not each.held)
+    reports = (damage_if_readable(reader, cluster_id, each.backup_id) for each in damaged[:MAX_BACKUPS_CHECKED])
+    gone = {each.backup_id: each.message for each in reports if each and _is_loss(each)} | dict(defects)
+    findings = _missing_findings(cluster_id, dict(sorted(gone.items(), reverse=True)))
+    if others := [each for each in damaged if each.backup_id not in gone]:
+        first = others[0]
+        more = f", as {'is' if len(others) == 2 else 'are'} {plural(len(others) - 1, 'other')}" if others[1:] else ""
+        text = f"{'the held backup ' if first.held else ''}{first.backup_id} is damaged{more}"
+        hint = f"See the cause: holdfast backup show {cluster_id} {first.backup_id}"
+        findings.append((refuse if first.held else warn)("backup_damaged", text, hint))
+    return findings
+
+
+def _is_loss(damage: DamageReport) -> bool:
+    """Return whether objects were deleted or replaced. A verification may since have given the damage another code."""
+    return damage.code == OBJECT_GONE or damage.found_by == "check"
 
 
 def _missing_findings(cluster_id: str, defects: dict[str, str]) -> list[Finding]:

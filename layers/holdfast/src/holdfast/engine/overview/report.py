@@ -87,7 +87,8 @@ def _refusal(services: Services, spec: ClusterSpec, status: ClusterStatus) -> Er
                 message=f"the {JOB_NAMES[run.job]} {run.run_id} {run.text}",
                 hint=run.hint,
             )
-    return restore_refusal(services, spec, status.backup_id) if status.backup_id else None
+    backup = status.last_good.backup_id if status.last_good else status.backup_id
+    return restore_refusal(services, spec, backup) if backup else None
 
 
 def _result_or_error[T](action: Callable[[], T]) -> T | ErrorInfo:

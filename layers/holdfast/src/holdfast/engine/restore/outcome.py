@@ -8,6 +8,7 @@ from pydantic import ValidationError
 
 from holdfast import distributions
 from holdfast.distributions import distribution_of
+from holdfast.engine.catalogue.suspicion import mark_restored
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.object_restore.results import result_warnings
 from holdfast.engine.restore.emergency import clear_urls
@@ -120,6 +121,9 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         manual_tasks = result_warnings(Journal(services, run).records())
     else:
         manual_tasks = distribution_of(plan.driver).follow_up_actions(plan) if plan else ()
+    catalog_warnings = (
+        mark_restored(services, run.cluster_id, run.backup_id) if run.job == "restore" and run.backup_id else ()
+    )
     follow_up, backup_warnings = start_backup_after(services, run, plan)
     outcome = Outcome(
         run_id=run.run_id,
@@ -132,6 +136,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         finished_at=services.clock(),
         warnings=(
             *plan_warnings,
+            *catalog_warnings,
             *backup_warnings,
             *_round_warnings(services, run, plan),
             *_step_warnings(services, run, plan),

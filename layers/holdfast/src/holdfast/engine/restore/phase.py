@@ -15,6 +15,7 @@ from holdfast.engine.restore.rollback import is_rolled_back as is_rolled_back
 from holdfast.engine.restore.rollback import is_step_finished
 from holdfast.engine.restore.rollback import steps_to_undo as steps_to_undo
 from holdfast.engine.restore.run_state import enter_phase, find_record, load_plan, require_ownership
+from holdfast.engine.restore.snapshot_check import check_snapshot_after
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.restore.steps import WAIT_WINDOW, NodeFailure, StepRunner, step_error
 from holdfast.engine.run_spec import spec_of_run
@@ -146,6 +147,7 @@ class _Phase:
             runner = self._runner(step)
             pending = runner.advance(self._pending(step))
             if runner.failed:
+                check_snapshot_after(self._services, self._plan, (each.error for each in runner.failed))
                 raise step_error(step, runner.failed, STEP_LABEL)
             if pending:
                 return pending

@@ -62,6 +62,12 @@ def suspicions(entries: Sequence[BackupEntry]) -> tuple[Finding, ...]:
     return _baseline_and_findings(entries)[1]
 
 
+def newest_unsuspicious(entries: Sequence[BackupEntry]) -> BackupEntry | None:
+    """Return the newest backup in the baseline of the newest verified backup."""
+    baseline, _ = _baseline_and_findings(entries)
+    return baseline[-1] if baseline else None
+
+
 def backups_to_compare(entries: Sequence[BackupEntry]) -> tuple[BackupEntry, BackupEntry] | None:
     """Return the (earlier, newest) backups whose `verified.json` should be compared, or None if all digests match."""
     baseline, _ = _baseline_and_findings(entries)
@@ -104,11 +110,16 @@ def _nonempty_resources(summary: DatabaseSummary) -> set[str]:
 
 
 def _comparable(entries: Sequence[BackupEntry]) -> list[BackupEntry]:
-    """Return the comparable entries, oldest first, starting with the newest accepted one."""
+    """Return the comparable entries, oldest first, starting with the newest accepted one.
+
+    Once a restored cluster has a new backup, the backups that the restore undid are left out.
+    """
     verified = sorted(
         (entry for entry in entries if entry.state == "verified" and _has_statistics(entry)),
         key=lambda entry: entry.backup_id,
     )
+    newest_kept = max((entry.backup_id for entry in verified if not entry.undone), default="")
+    verified = [entry for entry in verified if not entry.undone or entry.backup_id > newest_kept]
     accepted = [index for index, entry in enumerate(verified) if entry.accepted]
     return verified[accepted[-1] :] if accepted else verified
 

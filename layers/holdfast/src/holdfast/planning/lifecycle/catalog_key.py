@@ -3,6 +3,7 @@
     <cluster>/catalog/<backup>.<s|v|d>.<size>.<raw size>.<live keys>.<resources>   sealed, verified, damaged
     <cluster>/catalog/<backup>.hold                                                exempt from retention
     <cluster>/catalog/<backup>.accept                                              suspicious content accepted
+    <cluster>/catalog/<time>.restored.<backup>                                     the cluster was restored from it
 
 Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
 backup was forced while the cluster was changing; such a backup is never verified. A backup that was sealed and later
@@ -12,6 +13,7 @@ verified has two keys until the Retain phase removes the outdated one.
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import datetime
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import BackupEntry, State
@@ -24,6 +26,7 @@ _DIRTY = "dirty"
 _RANKS = {state: rank for rank, state in enumerate(_STATE_BY_LETTER.values())}
 _NUMBER = r"(0|[1-9][0-9]{0,14})"
 _NAME = re.compile(rf"([0-9A-Za-z-]+)\.([svd])\.{_NUMBER}\.{_NUMBER}\.{_NUMBER}\.(-|dirty|[0-9a-f]{{6}})")
+_RESTORE = re.compile(r"([0-9]{8}T[0-9]{6}Z)\.restored\.([0-9A-Za-z-]+)")
 _HOLD, _ACCEPT = "hold", "accept"
 
 
@@ -59,6 +62,16 @@ def accept_key(cluster_id: str, backup: str) -> str:
     return f"{backup_keys_prefix(cluster_id, backup)}{_ACCEPT}"
 
 
+def restore_key(cluster_id: str, backup: str, restored_at: datetime) -> str:
+    """Return the key of a restore's marker. It outlives the backup, so it does not start with the backup's id."""
+    return f"{catalog_prefix(cluster_id)}{restored_at:%Y%m%dT%H%M%SZ}.restored.{backup}"
+
+
+def is_damaged_key(key: str) -> bool:
+    match = _NAME.fullmatch(key.rpartition("/")[2])
+    return match is not None and _STATE_BY_LETTER[match[2]] == "damaged"
+
+
 def catalog_key(entry: BackupEntry) -> str:
     """Return an entry's key. Holds and acceptances have separate keys, and unsealed backups have no key."""
     letter = next(letter for letter, state in _STATE_BY_LETTER.items() if state == entry.state)
@@ -73,6 +86,8 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set()}
     superseded: list[str] = []
     unrecognized: list[str] = []
+    undone: set[str] = set()
+    restores: list[re.Match[str]] = []
     for key in keys:
         name = key.removeprefix(catalog_prefix(cluster_id))
         backup, _, marker = name.partition(".")
@@ -84,13 +99,19 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             superseded += [each[1] for each in (previous, candidate) if each and each is not best[backup]]
         elif marker in marked and _is_backup_id(backup):
             marked[marker].add(backup)
+        elif restore := _RESTORE.fullmatch(name):
+            restores.append(restore)
         else:
             unrecognized.append(key)
+    for restore in restores:
+        undone.update(backup for backup in best if restore[2] < backup < restore[1])
     held, accepted = frozenset(marked[_HOLD]), frozenset(marked[_ACCEPT])
     return Catalog(
         entries=tuple(
-            entry.model_copy(update={"held": backup in held, "accepted": backup in accepted})
-            if backup in held or backup in accepted
+            entry.model_copy(
+                update={"held": backup in held, "accepted": backup in accepted, "undone": backup in undone}
+            )
+            if backup in held or backup in accepted or backup in undone
             else entry
             for backup, (_, _, entry) in sorted(best.items(), key=lambda each: each[0], reverse=True)
         ),

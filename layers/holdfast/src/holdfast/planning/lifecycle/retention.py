@@ -2,9 +2,12 @@
 
 Only verified backups count, and the newest are never removed. Ages are relative to the newest verified backup, so
 nothing expires while a schedule is stopped. The current time is used only to check whether a lock has expired.
+
+A backup that failed its drill or is dated in the future never displaces another: a backup is removed only if the rules
+would also remove it without them.
 """
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import pairwise
@@ -54,17 +57,35 @@ def decide(
     locks: Mapping[str, Lock] | None = None,
     findings: Sequence[Finding] = (),
     last_drilled: str = "",
+    damage_times: Mapping[str, datetime] | None = None,
+    future_dated: Collection[str] = (),
 ) -> tuple[Verdict, ...]:
     """Return a verdict for every entry of one cluster, newest first.
 
     `current` is the backup that this run took, and `last_drilled` is the last one that passed a drill; both are kept.
     `locks` are keyed by backup id. If any finding has the level `refuse`, all verified backups are kept. The caller
     holds the cluster's lease, so an unsealed entry other than `current` must have been left by a run that has ended.
+    `damage_times` has the times at which damage was found, by backup id.
     """
     ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
     pause_reason = next((each.text for each in findings if each.level == "refuse"), "")
     policy = _build_policy(ordered, spec, current, pause_reason, last_drilled)
-    return tuple(policy.verdict(entry, (locks or {}).get(entry.backup_id), now) for entry in ordered)
+    trusted = [
+        each
+        for each in ordered
+        if each.state != "verified" or not (each.failed_drill or each.backup_id in future_dated)
+    ]
+    without_suspects = _build_policy(trusted, spec, current, pause_reason, last_drilled)
+    trusted_ids = {entry.backup_id for entry in trusted}
+
+    def verdict(entry: BackupEntry) -> Verdict:
+        lock, damaged_at = (locks or {}).get(entry.backup_id), (damage_times or {}).get(entry.backup_id)
+        first = policy.verdict(entry, lock, now, damaged_at)
+        if first.keep or entry.backup_id not in trusted_ids:
+            return first
+        return without_suspects.verdict(entry, lock, now, damaged_at)
+
+    return tuple(map(verdict, ordered))
 
 
 def floor(entries: Sequence[BackupEntry], spec: RetentionSpec) -> tuple[BackupEntry, ...]:
@@ -107,12 +128,15 @@ class _Policy:
     newest_verified: str
     age_reference: datetime | None
 
-    def verdict(self, entry: BackupEntry, lock: Lock | None, now: datetime) -> Verdict:
+    def verdict(
+        self, entry: BackupEntry, lock: Lock | None, now: datetime, damaged_at: datetime | None = None
+    ) -> Verdict:
         verified = entry.state == "verified"
         policy_reason = self._keep_reason(entry)
         keep_reason = (
             policy_reason
             or (verified and self.pause_reason and f"removal is paused: {self.pause_reason}")
+            or self._recent_damage_reason(damaged_at)
             or lock_reason(lock, now)
         )
         return Verdict(
@@ -154,6 +178,13 @@ class _Policy:
                 f"{entry.state}, and no more than {self.spec.unverified_days} days older than the newest verified one"
             )
         return ""
+
+    def _recent_damage_reason(self, found_at: datetime | None) -> str:
+        """Keep an old backup for a while after it was found damaged, because removal also deletes older versions."""
+        days = self.spec.unverified_days
+        if found_at is None or self.age_reference is None or self.age_reference - found_at > timedelta(days=days):
+            return ""
+        return f"damaged, and kept for {days} days after the damage was found"
 
     def _removal_reason(self, entry: BackupEntry) -> str:
         if entry.state == "verified":

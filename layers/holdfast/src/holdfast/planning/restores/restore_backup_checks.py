@@ -24,9 +24,9 @@ def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
     if backup.state == "damaged":
         yield refuse(
             "backup_damaged",
-            f"{name} failed verification and is marked as damaged",
-            "Choose another backup (holdfast backup list). A backup that Holdfast's first release marked as damaged "
-            "may be intact: verify it again with holdfast backup verify.",
+            f"{name} is marked as damaged",
+            "Choose another backup (holdfast backup list). If its objects were recovered, or Holdfast's first release "
+            "marked it, it may be intact: verify it again with holdfast backup verify.",
         )
     elif backup.state != "verified" or backup.verified is None:
         yield refuse(

@@ -81,7 +81,7 @@ def freshness(
         age_s=max(0, int((now - newest.at).total_seconds())) if newest else None,
         expected_s=int(expected.longest.total_seconds()) if expected.longest is not None else None,
         missed=expected.missed,
-        suspicious=bool(suspicious),
+        suspicious=any(finding.level == "refuse" for finding in suspicious),
         findings=(*findings, *suspicious),
     )
 

@@ -114,7 +114,7 @@ def obstacle(cluster: ClusterReport) -> Obstacle | None:
         return None
     if status.state == "unknown":
         return Obstacle("unknown", status.findings[0].text, status.findings[0].hint)
-    if status.suspicious:  # findings about the content come last
+    if status.suspicious and not cluster.has_recent_backup:  # findings about the content come last
         return Obstacle("suspicious backup", status.findings[-1].text, status.findings[-1].hint)
     if failure := status.drill_failure:
         return Obstacle("drill failed", failure.text, failure.hint)
