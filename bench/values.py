@@ -13,9 +13,11 @@ from pathlib import Path
 
 import zstandard
 
+from holdfast.errors import DamagedError
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.record import read_key_value
 from holdfast.etcd.format.source import BytesSource
+from holdfast.objects.wire import BYTES, VARINT, read_varint
 
 REAL_SNAPSHOT = Path(__file__).parents[1] / "tests" / "data" / "kubeadm-a.db.zst"
 # Each resource's share of the objects in an active cluster, by count rather than size.
@@ -31,6 +33,7 @@ MIX = {
     "serviceaccounts": 2,
 }
 _TRAILER_BYTES = 32
+_MAGIC = b"k8s\0"
 _VARIABLE_PART = re.compile(
     rb"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"  # a UID
     rb"|[A-Za-z0-9+/_-]{60,}"  # a token, a key, or a line of a certificate
@@ -66,10 +69,29 @@ def _resource(key: bytes) -> str:
 def _template(value: bytes) -> Template:
     pieces: list[bytes] = []
     offset = 0
-    for match in _VARIABLE_PART.finditer(value):
+    for match in (
+        each for span in _texts(value, len(_MAGIC), len(value)) for each in _VARIABLE_PART.finditer(value, *span)
+    ):
         pieces += [value[offset : match.start()], match.group()]
         offset = match.end()
     return (*pieces, value[offset:])
+
+
+def _texts(value: bytes, start: int, end: int) -> list[tuple[int, int]]:
+    """Return the spans of a message's innermost fields, so that no tag or length is mistaken for a part of a token."""
+    spans, offset = [], start
+    while offset < end:
+        try:
+            tag, offset = read_varint(value, offset)
+            length, offset = read_varint(value, offset)
+        except DamagedError:
+            return [(start, end)]
+        if tag & 7 not in (VARINT, BYTES) or offset + (length if tag & 7 == BYTES else 0) > end:
+            return [(start, end)]
+        if tag & 7 == BYTES:
+            spans += _texts(value, offset, offset + length)
+            offset += length
+    return spans
 
 
 def objects(seed: int = 1) -> Iterator[tuple[bytes, bytes]]:

@@ -13,6 +13,7 @@ from typing import Any
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts, status
 from builders.machine import BackupMachine
+from builders.object_backups import config_map
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import CLUSTER, only_backup, rewrite_manifest
 from holdfast.engine.drills.drill import Runner, run_drill
@@ -56,10 +57,14 @@ def drill_scene(work_dir: Path, snapshot: bytes | None = None, version: str = ""
     """Return a verified backup of `snapshot`, taken from an etcd of `version` (default: the local one)."""
     services = services_with()
     facts = etcd_facts(*(status(number, version=version or etcd_version()) for number in (1, 2, 3)))
-    services.member = FakeEtcdCluster(facts_result=facts, snapshot_file=snapshot or services.member.snapshot_file)
+    services.member = FakeEtcdCluster(facts_result=facts, snapshot_file=snapshot or _config_maps())
     assert BackupMachine(services).execute(CLUSTER, START).status == "succeeded"
     runner = Runner(name="test", work_dir=work_dir, search_path=(etcd_binary("etcd").parent,), timeout_s=300)
     return DrillScene(services, only_backup(services), runner)
+
+
+def _config_maps() -> bytes:
+    return with_checksum(etcd_database([config_map(number, f"c{number}") for number in range(2, 40)]))
 
 
 def snapshot_of(values: Mapping[bytes, bytes]) -> bytes:

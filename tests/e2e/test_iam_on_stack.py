@@ -205,11 +205,14 @@ def backup_with_encrypted_secret(product: Product, cluster: str) -> str:
     services, secret, etcd_key = product.services, bytes(32), b"/registry/secrets/default/drilled"
     product.apply(cluster)
     writer = product.etcd.writer()
-    writer.put(etcd_key, b"k8s:enc:secretbox:v1:key1:" + SecretBox(secret).encrypt(b"k8s\0"))
+    writer.put(
+        etcd_key, b"k8s:enc:secretbox:v1:key1:" + SecretBox(secret).encrypt(b'{"apiVersion":"v1","kind":"Secret"}')
+    )
     backup = str(json.loads(product.run(cluster)["output"])["backup_id"])
     writer.delete_prefix(etcd_key)
     provider = {"secretbox": {"keys": [{"name": "key1", "secret": base64.b64encode(secret).decode()}]}}
-    config = {"kind": "EncryptionConfiguration", "resources": [{"providers": [provider]}]}
+    providers = [provider, {"identity": {}}]
+    config = {"kind": "EncryptionConfiguration", "resources": [{"resources": ["secrets"], "providers": providers}]}
     body, key = tar_gz({"enc.json": json.dumps(config).encode()}), bundle_key(cluster, backup, "n1")
     services.secrets_writer.put(key, body)
     bundle = {"node": "n1", "key": key, "size": len(body), "object_sha256": sha256(body), "compression": "gzip"}

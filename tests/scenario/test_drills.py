@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 import zstandard
+from nacl.secret import SecretBox
 
 from builders.drill_scene import DrillScene, drill_scene, sha256, snapshot_of
 from builders.proc import scan_processes
@@ -35,6 +36,7 @@ from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT
 
 TESTS = Path(__file__).parents[1]
 NEWEST_ETCD, KUBERNETES = TESTS.parent / ".tools/etcd", TESTS.parent / ".tools/kubernetes/bin"
+POD = b'{"apiVersion":"v1","kind":"Pod"}'
 KEYS = (DATA / "kubeadm-134-d.encryption.yaml").read_bytes()
 
 
@@ -78,7 +80,8 @@ def test_a_real_snapshot_is_restored_checked_timed_and_recorded(work: Path) -> N
     scene = drill_scene(work, real_snapshot("a"))
     record = scene.run()
     assert verdict(record) == ("passed", "restored", None)
-    assert " ".join(checks(record, "passed")) == "signature sha256 health revision hashkv keys objects write read watch"
+    passed = "signature sha256 health revision hashkv keys objects write read watch values"
+    assert " ".join(checks(record, "passed")) == passed
     assert checks(record, "skipped") == ["readyz"]
     assert {check.name: check.found for check in record.checks}["keys"] == "1620"
     assert (record.kubernetes_version, record.cleaned_up) == ("1.20.2", True)
@@ -94,6 +97,7 @@ def test_the_flags_are_those_of_a_real_restore(work: Path) -> None:
     script = (TESTS.parent / "layers/holdfast/src/holdfast/node/restore/rebuild.sh").read_text()
     assert {flag.partition("=")[0] for flag in record.restore_flags} == set(re.findall(r"--[a-z][a-z-]+", script))
     assert (verdict(record), checks(record, "skipped")) == (("passed", "restored", None), ["readyz"])
+    assert "the backup's 2549, bumped" in {check.name: check.found for check in record.checks}["revision"]
 
 
 @pytest.mark.skipif(not KUBERNETES.exists(), reason=".ci/kubernetes.sh .tools/kubernetes fetches kube-apiserver")
@@ -114,7 +118,8 @@ def test_an_api_server_serves_encrypted_secrets_and_calls_no_aggregated_api(work
         record = scene.run(search_path=(*scene.runner.search_path, KUBERNETES))
         assert verdict(record) == ("passed", "served", None), record.error
         assert select.select([aggregated_api], [], [], 0)[0] == []
-    assert checks(record, "passed")[-4:] == ["decryption", "readyz", "namespaces", "secret"]
+    assert checks(record, "passed")[-6:] == ["decryption", "values", "readyz", "namespaces", "lists", "secret"]
+    assert record.checks[-2].found.endswith("own servers: a.example")
     stored = record.model_dump_json() + load_log(scene.services, record)
     assert "no-egress.sock" in stored, "the API server should have tried to connect"
     assert [key for key in re.findall(r"[\w+/]{20,}=", KEYS.decode()) if key in stored] == []
@@ -139,6 +144,51 @@ def test_encryption_keys_outside_the_backup_are_reported_as_not_checked(work: Pa
     assert (record.level, checks(record, "skipped")) == ("restored", ["decryption", "readyz"])
 
 
+def test_a_bundle_without_keys_proves_nothing(work: Path) -> None:
+    scene = drill_scene(work, snapshot_of(encrypted_cluster()))
+    scene.add_bundle(b"")
+    assert verdict(scene.run()) == ("inconclusive", "verified", "encryption_key_missing")
+
+
+@pytest.mark.parametrize(("secret", "result"), [(bytes(32), "passed"), (b"x" * 32, "failed")])
+def test_another_api_servers_values_are_read_with_the_keys_in_its_secret(
+    work: Path, secret: bytes, result: str
+) -> None:
+    """OpenShift's API servers each have their own keys, and all number them from 1."""
+    keys = [{"name": "chain-1", "secret": base64.b64encode(secret).decode()}]
+    config = {"kind": "EncryptionConfiguration", "resources": [{"providers": [{"secretbox": {"keys": keys}}]}]}
+    data = {"encryption-config": base64.b64encode(json.dumps(config).encode()).decode()}
+    stored = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "encryption-config"}, "data": data}
+    route = SecretBox(bytes(32)).encrypt(b'{"apiVersion":"route.openshift.io/v1","kind":"Route"}')
+    added = {
+        b"/registry/secrets/openshift-apiserver/encryption-config": json.dumps(stored).encode(),
+        b"/openshift.io/routes/shop/web": b"k8s:enc:secretbox:v1:chain-1:" + route,
+    }
+    scene = drill_scene(work, snapshot_of(encrypted_cluster() | added))
+    scene.add_bundle(KEYS)
+    record = scene.run()
+    assert (record.result, record.decryption_skipped) == (result, False)
+
+
+def test_another_prefix_is_found_although_the_report_of_an_older_release_lacks_it(work: Path) -> None:
+    values = {b"/blue/namespaces/a": b'{"apiVersion":"v1","kind":"Namespace"}', b"/blue/pods/a/b": POD[:-1]}
+    scene = drill_scene(work, snapshot_of(values))
+    scene.change_report(prefixes=[], resources={}, other_keys=2)
+    record = scene.run()
+    assert {check.name: check.found for check in record.checks}["objects"] == "2 in 2 resources"
+    assert checks(record, "failed") == ["values"]
+
+
+def test_a_nospace_alarm_in_the_backup_is_to_be_disarmed(work: Path, tmp_path: Path) -> None:
+    with running_etcd(tmp_path / "source", "--quota-backend-bytes=100000") as etcd:
+        etcd.put("a", b"v")
+        with pytest.raises(subprocess.CalledProcessError):
+            etcd.etcdctl("put", "b", "x" * 100_000)
+        record = drill_scene(work, etcd.snapshot(tmp_path / "full.db").read_bytes()).run()
+    assert record.error is not None
+    assert (checks(record, "failed"), "etcdctl alarm disarm" in record.error.hint) == (["health"], True)
+
+
 def test_a_lost_bundle_fails_the_drill(work: Path) -> None:
     scene = drill_scene(work, snapshot_of(encrypted_cluster()))
     scene.add_bundle(KEYS)
@@ -158,12 +208,12 @@ def test_an_api_server_that_does_not_start_is_inconclusive(work: Path, tmp_path:
 def test_unusual_keys_are_counted_as_the_verification_counted_them(work: Path) -> None:
     names = (b"health", b"a.io", b"a.io/b/c", b"pods/a/b", b"pods-x/a", b"ranges/ips", b"\xff/a", b"")
     keys = [b"other", b"/openshift.io/pods/a", *(b"/registry/" + name for name in names)]
-    assert drill_scene(work, snapshot_of(dict.fromkeys(keys, b"v"))).run().error is None
+    assert drill_scene(work, snapshot_of(dict.fromkeys(keys, POD))).run().error is None
 
 
 def test_a_database_with_authentication_enabled_can_be_checked(work: Path, tmp_path: Path) -> None:
     with running_etcd(tmp_path / "source") as etcd:
-        etcd.put("/registry/pods/a/b", b"v")
+        etcd.put("/registry/pods/a/b", POD)
         etcd.etcdctl("user", "add", "root:secret")
         etcd.etcdctl("auth", "enable")
         etcd.etcdctl("--user=root:secret", "snapshot", "save", str(tmp_path / "auth.db"))

@@ -80,7 +80,7 @@ class DrillEntry(StoredModel):
     reason: DrillReason
     # The time from the start of the download until etcd is healthy. None if the drill did not reach "restored".
     restore_seconds: float | None = None
-    decryption_skipped: bool = False  # the backup has encrypted values, and none was decrypted
+    decryption_skipped: bool = False  # the backup has encrypted values that were not decrypted
 
 
 class DrillRecord(DrillEntry):

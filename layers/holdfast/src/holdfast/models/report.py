@@ -127,6 +127,12 @@ class ClusterReport(Model):
         )
 
     @property
+    def is_proven(self) -> bool:
+        """Whether a recent drill passed and left no value encrypted."""
+        restored = self.status.last_restored
+        return self.passed_recent_drill and restored is not None and not restored.decryption_skipped
+
+    @property
     def needs_node_access(self) -> bool:
         return self.refusal is not None and self.refusal.code == "restore_needs_nodes"
 
@@ -145,7 +151,7 @@ class FleetReport(Model):
     @property
     def tested(self) -> tuple[ClusterId, ...]:
         """Restorable clusters that also passed last night's drill."""
-        return tuple(each.status.cluster_id for each in self.clusters if each.restorable and each.passed_recent_drill)
+        return tuple(each.status.cluster_id for each in self.clusters if each.restorable and each.is_proven)
 
     @property
     def database_only(self) -> tuple[ClusterId, ...]:

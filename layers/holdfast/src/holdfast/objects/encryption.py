@@ -59,6 +59,10 @@ class EncryptionKey:
     secret: bytes = field(repr=False)
 
     @property
+    def label(self) -> str:
+        return f"{self.provider}:{self.name}"
+
+    @property
     def prefix(self) -> bytes:
         return f"k8s:enc:{self.provider}:v1:{self.name}:".encode(errors="replace")
 
@@ -72,16 +76,25 @@ class EncryptionKey:
         return plaintext if plaintext.startswith(PLAINTEXT_PREFIXES) else None
 
 
+type _Entries = list[dict[str, Any]]  # the list `resources` of an EncryptionConfiguration
+
+
 class Keyring:
     """A set of encryption keys.
 
     Key names need not be unique, because each resource has its own list of keys. `origin` says where the keys came
-    from, for error messages.
+    from, for error messages. `configs` are the configurations that the keys are from, if known.
     """
 
-    def __init__(self, keys: Iterable[EncryptionKey], origin: str) -> None:
+    def __init__(self, keys: Iterable[EncryptionKey], origin: str, configs: Iterable[_Entries] = ()) -> None:
         self.keys = tuple(dict.fromkeys(keys))
+        self.configs = tuple(configs)
         self._origin = origin
+
+    def can_read(self, plural: str, group: str, key: EncryptionKey | None) -> bool:
+        """Return whether an API server with one of `configs` would use `key` (None: plaintext) for this resource."""
+        names = (f"{plural}.{group}".rstrip("."), f"*.{group}", "*.*")
+        return any(key in _keys_for(entries, names, self._origin) for entries in self.configs)
 
     def decrypt(self, etcd_key: bytes, value: bytes) -> bytes:
         """Return the plaintext of a stored value. An unencrypted value is returned unchanged.
@@ -118,13 +131,24 @@ def parse_encryption_config(data: bytes, origin: str) -> Keyring:
     configs = [each for each in documents if isinstance(each, dict) and each.get("kind") in _KINDS]
     if not configs:
         raise _invalid(origin, "its kind is not EncryptionConfiguration")
-    providers = list(_children(_children(configs, "resources"), "providers"))
-    keys = (
-        _parse_key(provider, entry, origin)
-        for provider in _PROVIDERS
-        for entry in _children((each.get(provider) for each in providers), "keys")
-    )
-    return Keyring(keys, origin)
+    entries = list(_children(configs, "resources"))
+    providers = list(_children(entries, "providers"))
+    return Keyring(_keys_of(providers, origin), origin, [entries])
+
+
+def _keys_of(providers: list[dict[str, Any]], origin: str) -> Iterator[EncryptionKey]:
+    for provider in _PROVIDERS:
+        for entry in _children((each.get(provider) for each in providers), "keys"):
+            yield _parse_key(provider, entry, origin)
+
+
+def _keys_for(entries: _Entries, names: Iterable[str], origin: str) -> list[EncryptionKey | None]:
+    """Return the keys of the entries for the first of `names` that has any. None stands for the provider identity."""
+    for name in names:
+        matching = [each for each in entries if isinstance(listed := each.get("resources"), list) and name in listed]
+        if providers := list(_children(matching, "providers")):
+            return [*_keys_of(providers, origin), *(None for each in providers if "identity" in each)]
+    return [None]
 
 
 def _load(data: bytes) -> list[Any]:

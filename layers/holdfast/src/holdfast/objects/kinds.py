@@ -97,6 +97,11 @@ _BY_RESOURCE = {resource: each for each in _BUILT_IN for resource in (each.plura
 _BY_RESOURCE |= {"podsecuritypolicy": _BY_RESOURCE["podsecuritypolicies"], "useridentities": _BY_RESOURCE["identities"]}
 
 
+def built_in_kind(resource: str) -> KnownKind | None:
+    """Return the built-in kind for a key's resource name."""
+    return _BY_RESOURCE.get(resource)
+
+
 def kind_of(resource: str) -> str:
     """Return the kind for a key's resource name, or the name itself if the resource is not built in."""
     return _BY_RESOURCE[resource].kind if resource in _BY_RESOURCE else resource

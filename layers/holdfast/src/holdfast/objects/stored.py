@@ -8,7 +8,6 @@
 (Source: apimachinery `runtime/generated.proto` Unknown; apiserver `storage/value/encrypt`.)
 """
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -19,6 +18,7 @@ from holdfast.errors import PermanentError
 from holdfast.objects.cbor import SELF_DESCRIBED, read_cbor
 from holdfast.objects.decoder import Decoder, read_json
 from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.objects.key_names import ENCRYPTED, key_label, key_name
 from holdfast.objects.kinds import kind_of
 from holdfast.objects.masking import masked_name
 from holdfast.objects.messages import messages_of
@@ -26,11 +26,7 @@ from holdfast.objects.served import as_served
 from holdfast.objects.wire import damaged, fields
 
 _PROTOBUF = b"k8s\0"
-_ENCRYPTED = b"k8s:enc:"
 PLAINTEXT_PREFIXES = (_PROTOBUF, b'{"', SELF_DESCRIBED)
-# The encryption key's name ends at the next colon, unless that colon is part of a timestamp. Rotated keys often have a
-# timestamp in their name.
-_ENCRYPTION = re.compile(rb"k8s:enc:([a-z0-9]{1,32}):v[0-9]{1,2}:([ -9;-~]{1,253}(?::\d\d:\d\d(?:Z|[+-]\d\d:\d\d))?):")
 # The metadata fields that a listing shows: name, namespace, uid, creation and deletion timestamps, labels.
 _LISTING_FIELDS = frozenset((1, 3, 5, 8, 9, 11))
 
@@ -59,10 +55,10 @@ class ListingEntry:
 
 def encryption_of(value: bytes) -> str | None:
     """Return "provider:key name" of an encrypted value, otherwise None."""
-    if not value.startswith(_ENCRYPTED):
+    if not value.startswith(ENCRYPTED):
         return None
-    match = _ENCRYPTION.match(value)
-    return ":".join(part.decode() for part in match.groups()) if match else "unknown"
+    label = key_label(value)
+    return key_name(label) if label else "unknown"
 
 
 def read_envelope(value: bytes) -> tuple[str, str, bytes]:

@@ -16,6 +16,7 @@ from holdfast.testbed.process import Deadline, Process
 
 _READY_TIMEOUT_S = 180
 _POLL_S = 0.2
+_METADATA_LIST = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _OVERLOADED = (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 # The restored data includes the real cluster's webhooks and aggregated APIs. Every connection to them is routed to a
 # proxy socket that does not exist, so this server cannot reach anything but its etcd.
@@ -47,7 +48,7 @@ def configure_apiserver(
         f"--etcd-cafile={CERTIFICATE}",
         f"--etcd-certfile={CERTIFICATE}",
         f"--etcd-keyfile={KEY}",
-        f"--etcd-prefix={prefix}",
+        f"--etcd-prefix={prefix or '/'}",
         "--service-account-issuer=https://drill.invalid",
         f"--service-account-key-file={KEY}",
         f"--service-account-signing-key-file={KEY}",
@@ -85,20 +86,24 @@ class ApiServerClient:
                 raise PermanentError("drill_apiserver_failed", text)
         raise PermanentError("drill_apiserver_failed", self._process.exit_reason())
 
-    def get(self, path: str) -> tuple[int, dict[str, Any]]:
+    def get(self, path: str, *, metadata_only: bool = False) -> tuple[int, dict[str, Any]]:
         try:
-            status, body = self._request(path)
+            status, body = self._request(path, _METADATA_LIST if metadata_only else "application/json")
         except (OSError, HTTPException) as error:
             self._deadline.seconds_left()  # raises `drill_timeout` if the deadline has passed
             reason = f"kube-apiserver: {error}" if self._process.wait(1) is None else self._process.exit_reason()
             raise PermanentError("drill_apiserver_failed", reason) from error
         if status in _OVERLOADED:
             raise TransientError("drill_timeout", f"kube-apiserver is overloaded (HTTP {status})")
-        return status, json.loads(body) if status == HTTPStatus.OK else {}
+        try:
+            return status, json.loads(body.decode(errors="replace")) if status == HTTPStatus.OK else {}
+        except ValueError:
+            # The server streams a list, so it can fail after it has sent the status.
+            return HTTPStatus.INTERNAL_SERVER_ERROR.value, {}
 
-    def _request(self, path: str) -> tuple[int, bytes]:
+    def _request(self, path: str, accept: str = "*/*") -> tuple[int, bytes]:
         timeout = min(self._deadline.seconds_left(), _READY_TIMEOUT_S)
         with closing(HTTPSConnection("127.0.0.1", self._port, timeout=timeout, context=self._tls)) as connection:
-            connection.request("GET", path)
+            connection.request("GET", path, headers={"Accept": accept})
             response = connection.getresponse()
             return response.status, response.read()

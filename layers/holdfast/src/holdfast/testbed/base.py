@@ -39,8 +39,11 @@ class RestoredEtcd(Protocol):
 class ApiServer(Protocol):
     """A running kube-apiserver that has reported ready."""
 
-    def get(self, path: str) -> tuple[int, dict[str, Any]]:
-        """Return the HTTP status and the JSON body, which is empty unless the status is 200."""
+    def get(self, path: str, *, metadata_only: bool = False) -> tuple[int, dict[str, Any]]:
+        """Return the HTTP status and the JSON body, which is empty unless the status is 200.
+
+        With `metadata_only`, the server decodes the objects of a list as usual, but sends only their metadata.
+        """
 
 
 @dataclass(frozen=True)

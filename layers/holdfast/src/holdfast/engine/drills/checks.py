@@ -5,6 +5,7 @@ from http import HTTPStatus
 from itertools import islice
 from urllib.parse import quote
 
+from holdfast.engine.drills.listing import check_lists
 from holdfast.errors import none_on
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.drill import DrillCheck
@@ -28,8 +29,11 @@ def check_data(etcd: RestoredEtcd, database: DatabaseSummary, bump: int) -> Iter
     expected_hash = hash_after_restore(database, bump)
     actual_hash = etcd.hash_kv(revision) if expected_hash and current >= revision else None
     yield compare("health", "no alarms", ", ".join(etcd.alarms()) or "no alarms")
-    if 0 < current - revision <= database.leases:
-        yield DrillCheck(name="revision", status="passed", expected=str(revision), found=f"{current} (leases expired)")
+    if 0 <= current - revision <= database.leases:
+        notes = [f"the backup's {database.head.revision}, bumped as in a real restore"] * bool(bump)
+        notes += ["leases expired"] * (current > revision)
+        found = f"{current} ({'; '.join(notes)})" if notes else str(current)
+        yield DrillCheck(name="revision", status="passed", expected=str(revision), found=found)
     else:
         yield compare("revision", revision, current)
     if expected_hash is None:
@@ -93,11 +97,12 @@ def newest_kubelet(etcd: RestoredEtcd, prefix: str) -> str:
 
 
 def check_api(api: ApiServer, etcd: RestoredEtcd, prefix: str) -> Iterator[DrillCheck]:
-    """List the namespaces and read a Secret through an API server that has reported ready."""
+    """List every kind and read a Secret through an API server that has reported ready."""
     yield DrillCheck(name="readyz", status="passed", expected="ok", found="ok")
     status, body = api.get("/api/v1/namespaces")
     stored = etcd.count(f"{prefix}/namespaces/".encode(), 0, prefix=True)
     yield compare("namespaces", stored, len(body["items"]) if status == HTTPStatus.OK else f"HTTP {status}")
+    yield check_lists(api)
     secret = next(etcd.items(f"{prefix}/secrets/".encode()), None)
     if secret is None:
         yield skipped("secret", "the backup has no Secrets")

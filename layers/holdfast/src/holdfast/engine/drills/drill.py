@@ -6,7 +6,7 @@ A drill takes no lease and never contacts the cluster, so it can run alongside b
 import errno
 import hashlib
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,19 +22,19 @@ from holdfast.engine.drills.checks import check_api, check_data, check_requests,
 from holdfast.engine.drills.history import failed_decryption
 from holdfast.engine.drills.progress import DrillProgress
 from holdfast.engine.drills.records import find_record, write_record
-from holdfast.engine.drills.secrets import check_encryption_keys, encryption_config
+from holdfast.engine.drills.secrets import KeyCheck, check_encryption_keys, encryption_config
 from holdfast.engine.drills.tool_needs import kubernetes_version_of
 from holdfast.engine.drills.tools import Program, install_tool, machine_arch
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.etcd.format.inventory import read_summary
+from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import FileSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.backup import Manifest
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.drill import DrillRecord, DrillRequest, ToolName
 from holdfast.models.run import ErrorInfo
-from holdfast.objects.encryption import Keyring
 from holdfast.planning.drills.record_key import log_key
 from holdfast.planning.drills.tools import add_command, upstream_version
 from holdfast.planning.drills.verdict import compare, skipped
@@ -82,6 +82,14 @@ def run_drill(services: Services, request: DrillRequest, drill_id: str, runner: 
             raise
         return drill.store(error)
     return drill.store(None)
+
+
+def _stored_values(testbed: Testbed, snapshot: Path, manifest: Manifest) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the live keys and values from the file, because etcd counts all remaining keys for each page it returns."""
+    with snapshot.open("rb") as file:
+        for each in live_keys(FileSource(file.fileno(), manifest.snapshot.raw_size - TRAILER_BYTES)):
+            testbed.seconds_left()
+            yield each.key, each.value
 
 
 class _Drill:
@@ -142,13 +150,13 @@ class _Drill:
                 restorer.path, snapshot, token=initial_cluster_token(progress.record.drill_id), bump=bump
             )
             progress.update(restore_flags=flags)
-            snapshot.unlink()
         with progress.step("start"):
             etcd = testbed.start_etcd(server.path)
         with progress.step("check"):
             progress.require(check_data(etcd, database, bump))
             progress.require(check_requests(etcd, progress.record.drill_id))
-            keys = self._check_keys(manifest, database, etcd) if database.encryption_keys else None
+            keys = self._check_values(manifest, database, etcd, _stored_values(testbed, snapshot, manifest))
+            snapshot.unlink()
         seconds = sum(step.seconds for step in progress.record.steps if step.name in _RESTORE_STEPS)
         progress.update(level="restored", restore_seconds=round(seconds, 3))
         with progress.step("serve"):
@@ -214,41 +222,59 @@ class _Drill:
     def _verify(self, signed: SignedManifest, snapshot: Path) -> DatabaseSummary:
         """Return the database summary from the verification report.
 
-        If the report is missing or incomplete, compute the summary by reading every page of the snapshot.
+        If the report is missing or incomplete, compute the summary by reading every page of the snapshot. The report
+        of an older release is incomplete if the cluster has its own --etcd-prefix.
         """
         manifest, stored = signed.manifest, signed.manifest.snapshot
         report = find_report(self._services.reader, manifest.cluster_id, manifest.backup_id)
-        if report and report.database.hash_kv and report.database.living_crc is not None:
-            database = report.database
-        else:
+        database = report.database if report and report.database.hash_kv else None
+        is_complete = database is not None and database.living_crc is not None
+        if database is None or not is_complete or "namespaces" not in database.resources:
             with snapshot.open("rb") as file:
                 source = FileSource(file.fileno(), stored.raw_size - TRAILER_BYTES)
-                database = read_summary(source, stored.sha256, stored.raw_size)
-            compare_with_manifest(manifest, database)
+                summary = read_summary(source, stored.sha256, stored.raw_size)
+            compare_with_manifest(manifest, summary)
+            if database is None or not is_complete or summary.prefixes != database.prefixes:
+                database = summary
         unsigned = skipped("signature", f"the manifest's signature is {signed.signature}")
         signature = compare("signature", "valid", signed.signature) if signed.signature == "valid" else unsigned
         self._progress.require([signature, compare("sha256", database.sha256, stored.sha256)])
         self._progress.update(level="verified")
         return database
 
-    def _check_keys(self, manifest: Manifest, database: DatabaseSummary, etcd: RestoredEtcd) -> Keyring | None:
+    def _check_values(
+        self, manifest: Manifest, database: DatabaseSummary, etcd: RestoredEtcd, values: Iterable[tuple[bytes, bytes]]
+    ) -> KeyCheck:
+        outcome = check_encryption_keys(self._services.secrets_reader, manifest, database, etcd, values)
+        self._progress.require(filter(None, (outcome.check, outcome.values)))
+        self._progress.update(decryption_skipped=outcome.check is not None and outcome.check.status == "skipped")
+        if outcome.lacks_keys:
+            self._refuse_to_pass_without_keys(manifest, denied=outcome.denied)
+        return outcome
+
+    def _refuse_to_pass_without_keys(self, manifest: Manifest, *, denied: bool) -> None:
+        """End the drill as inconclusive if the keys should have been there, or if a pass would hide a failure.
+
+        A pass would clear the alarm of an earlier drill that failed to decrypt, and let retention remove the last
+        backups whose keys work.
+        """
         services, cluster = self._services, manifest.cluster_id
-        outcome = check_encryption_keys(services.secrets_reader, manifest, database, etcd)
-        self._progress.require([outcome.check])
-        self._progress.update(decryption_skipped=outcome.check.status == "skipped")
-        # If an earlier drill failed to decrypt Secrets, a drill that cannot test decryption must not pass. A pass would
-        # clear the alarm and let retention remove the last backups whose keys work.
-        if outcome.denied and (failure := failed_decryption(services.reader, cluster, services.clock())):
+        failure = failed_decryption(services.reader, cluster, services.clock())
+        if failure and denied:
             raise RefusedError(
                 "encryption_keys_denied",
                 f"drill {failure.drill_id} failed to decrypt Secrets, and this drill cannot read the secrets bundle",
                 hint=f"Run it in the drill function: holdfast drill run {cluster} {manifest.backup_id} --wait",
             )
-        return outcome.keyring
+        if not denied and (failure or manifest.bundles):
+            raise RefusedError(
+                "encryption_key_missing",
+                "the backup has encrypted values, but no EncryptionConfiguration for them",
+                hint="Check that the nodes have the file that --encryption-provider-config names, and take a new "
+                f"backup over ssh or ssm: holdfast backup run {cluster} --wait",
+            )
 
-    def _serve(
-        self, testbed: Testbed, etcd: RestoredEtcd, database: DatabaseSummary, keys: Keyring | None
-    ) -> str | None:
+    def _serve(self, testbed: Testbed, etcd: RestoredEtcd, database: DatabaseSummary, keys: KeyCheck) -> str | None:
         """Start and check an API server. If a prerequisite is missing, skip this and return the reason."""
         prefix = kubernetes_prefix(etcd, database)
         if prefix is None:
@@ -257,12 +283,12 @@ class _Drill:
         if not version:
             return "the Kubernetes version is unknown"
         self._progress.update(kubernetes_version=version)
-        if database.encryption_keys and keys is None:
+        if keys.check and keys.keyring is None:
             return "kube-apiserver needs the encryption keys"
         programs = self._install(testbed, "kube-apiserver", version)
         if not programs:
             return f"no kube-apiserver; to add it: {add_command('kube-apiserver', version, machine_arch())}"
-        config = encryption_config(keys, version) if keys else None
+        config = encryption_config(keys.keyring, version, keys.resources) if keys.keyring else None
         api = testbed.start_apiserver(programs[0].path, prefix=prefix, encryption_config=config)
         self._progress.require(check_api(api, etcd, prefix))
         self._progress.update(level="served")

@@ -1,73 +1,132 @@
-"""Check that the keys in a backup's secrets bundles decrypt the Secrets in that backup."""
+"""Check that the EncryptionConfiguration in a backup's secrets bundles can read every value in that backup."""
 
 import base64
 import json
-from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
-from itertools import chain, islice
+from functools import cached_property
 
+from holdfast.engine.drills.checks import kubernetes_prefix
+from holdfast.engine.drills.values import KMS, ValueScan, describe_labels
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
 from holdfast.errors import PermanentError, none_on
 from holdfast.models.backup import Manifest
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.drill import DrillCheck
-from holdfast.objects.encryption import Keyring
-from holdfast.objects.stored import encryption_of
+from holdfast.objects.encryption import Keyring, parse_encryption_config
+from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.objects.kinds import kind_of
+from holdfast.objects.stored import StoredObject
 from holdfast.planning.drills.tools import version_order
 from holdfast.planning.drills.verdict import skipped
 from holdfast.storage.base import ObjectReader
 from holdfast.testbed.base import RestoredEtcd
 
-_CHECK_NAME, _EXPECTED = "decryption", "readable Secrets"
-_KMS_PREFIX = "kms:"
-_SAMPLED_SECRETS = 5000
+_CHECK_NAME, _EXPECTED = "decryption", "readable values"
 _WILDCARDS_SINCE = (1, 27)
+# OpenShift's own API servers have their own keys, which its operators keep in Secrets with this name and data key.
+_CONFIG_SECRET = "encryption-config"  # noqa: S105 - a name
 
 
 @dataclass(frozen=True)
 class KeyCheck:
-    check: DrillCheck
+    check: DrillCheck | None  # None if no value is encrypted
     keyring: Keyring | None = None  # set if an API server can read the data with these keys alone
     denied: bool = False  # the check was skipped only because this caller lacks permission
+    values: DrillCheck | None = None  # whether the plaintexts are well-formed
+    lacks_keys: bool = False  # values were left encrypted for another reason than a KMS plugin
+    resources: tuple[str, ...] = ()  # the encrypted ones, as an EncryptionConfiguration names them
 
 
 def check_encryption_keys(
-    secrets: ObjectReader, manifest: Manifest, database: DatabaseSummary, etcd: RestoredEtcd
+    secrets: ObjectReader,
+    manifest: Manifest,
+    database: DatabaseSummary,
+    etcd: RestoredEtcd,
+    values: Iterable[tuple[bytes, bytes]] | None = None,
 ) -> KeyCheck:
-    """Decrypt a sample of the Secrets in an encrypted database. The check is skipped if the keys are unavailable."""
-    uses_kms = [label.startswith(_KMS_PREFIX) for label in database.encryption_keys]
-    if all(uses_kms):
-        return KeyCheck(skipped(_CHECK_NAME, "a KMS plugin holds the keys"))
-    keyring = none_on("encryption_keys_denied", lambda: keyring_from_bundles(secrets, manifest))
-    if keyring is None:
-        return KeyCheck(skipped(_CHECK_NAME, "not allowed to read the secrets bundle"), denied=True)
-    if not keyring.keys:
-        return KeyCheck(skipped(_CHECK_NAME, "the backup has no EncryptionConfiguration"))
-    return KeyCheck(_decrypt_secrets(keyring, database, etcd), None if any(uses_kms) else keyring)
+    """Decrypt and check every value. `values` is a faster source of the keys and values that `etcd` holds.
+
+    The secrets bundles are read only if a value is encrypted. If they have no keys, decryption is skipped.
+    """
+    keys = _BackupKeys(secrets, manifest, etcd, kubernetes_prefix(etcd, database))
+    scan = ValueScan(etcd, database.prefixes, keys.of_prefix)
+    scan.read(etcd.items(b"") if values is None else values)
+    if not (scan.decrypted or scan.undecrypted or scan.undecryptable.count):
+        return KeyCheck(None, values=scan.check())
+    _check_rules(scan, keys)
+    lacks_keys = not all(label.startswith(KMS) for label in scan.undecrypted)
+    if scan.undecryptable.count:
+        check = DrillCheck(name=_CHECK_NAME, status="failed", expected=_EXPECTED, found=str(scan.undecryptable))
+    elif scan.undecrypted:
+        reason = keys.unavailable_reason if lacks_keys else "a KMS plugin holds the keys"
+        check = skipped(_CHECK_NAME, f"{reason}: {describe_labels(scan.undecrypted)}")
+    else:
+        check = DrillCheck(name=_CHECK_NAME, status="passed", expected=_EXPECTED, found=describe_labels(scan.decrypted))
+    encrypted = {f"{name.partition('.')[0]}.{group}".rstrip(".") for _, name, group, key in scan.usage if key}
+    return KeyCheck(
+        check,
+        keys.bundled if check.status == "passed" else None,
+        denied=lacks_keys and keys.bundled is None,
+        values=scan.check(),
+        lacks_keys=lacks_keys,
+        resources=tuple(sorted(encrypted)),
+    )
 
 
-def _decrypt_secrets(keyring: Keyring, database: DatabaseSummary, etcd: RestoredEtcd) -> DrillCheck:
-    stored = chain.from_iterable(etcd.items(f"{prefix}/secrets/".encode()) for prefix in database.prefixes)
-    decrypted: Counter[str] = Counter()
-    for key, value in islice(stored, _SAMPLED_SECRETS):
-        label = encryption_of(value)
-        if label is None or label.startswith(_KMS_PREFIX):
-            continue
-        try:
-            keyring.decrypt(key, value)
-        except PermanentError as error:
-            problem = "is missing from" if error.code == "object_key_missing" else "has a different value in"
-            found = f"a Secret whose encryption key {label} {problem} the secrets bundle"
-            return DrillCheck(name=_CHECK_NAME, status="failed", expected=_EXPECTED, found=found)
-        decrypted[label] += 1
-    if not decrypted:
-        return skipped(_CHECK_NAME, "found no Secret that is encrypted with a stored key")
-    found = ", ".join(f"{count} with {label}" for label, count in sorted(decrypted.items()))
-    return DrillCheck(name=_CHECK_NAME, status="passed", expected=_EXPECTED, found=found)
+class _BackupKeys:
+    """The keys in a backup. `prefix` is that of kube-apiserver; any other prefix belongs to another API server."""
+
+    def __init__(self, secrets: ObjectReader, manifest: Manifest, etcd: RestoredEtcd, prefix: str | None) -> None:
+        self._secrets, self._manifest, self._etcd, self._prefix = secrets, manifest, etcd, prefix
+
+    @cached_property
+    def bundled(self) -> Keyring | None:
+        """The keys in the secrets bundles, or None if the caller may not read them."""
+        return none_on("encryption_keys_denied", lambda: keyring_from_bundles(self._secrets, self._manifest))
+
+    @property
+    def unavailable_reason(self) -> str:
+        if self.bundled is None:
+            return "not allowed to read the secrets bundle"
+        return "the backup has no EncryptionConfiguration"
+
+    def is_own(self, prefix: str) -> bool:
+        return self._prefix in (None, prefix)
+
+    def of_prefix(self, prefix: str) -> Keyring | None:
+        keyring = self.bundled if self.is_own(prefix) else self._in_secrets
+        return keyring if keyring and keyring.keys else None
+
+    @cached_property
+    def _in_secrets(self) -> Keyring:
+        return Keyring((key for config in self._stored_configs() for key in config.keys), "the backup's Secrets")
+
+    def _stored_configs(self) -> Iterator[Keyring]:
+        for key, value in self._etcd.items(f"{self._prefix}/secrets/".encode()):
+            if self.bundled and (parsed := parse_etcd_key(key)) and parsed.name.startswith(_CONFIG_SECRET):
+                with suppress(PermanentError):  # the scan reports a Secret that cannot be read
+                    secret, _ = StoredObject(key, 0, self.bundled.decrypt(key, value)).decoded()
+                    config = base64.b64decode((secret.get("data") or {}).get(_CONFIG_SECRET, ""))
+                    yield parse_encryption_config(config, parsed.name)
 
 
-def encryption_config(keyring: Keyring, kubernetes_version: str) -> bytes:
-    """Return an EncryptionConfiguration with these keys.
+def _check_rules(scan: ValueScan, keys: _BackupKeys) -> None:
+    """Report the values for which the configuration has the right provider, but not in the entry of their resource."""
+    for (prefix, resource, group, key), example in scan.usage.items():
+        # Allocation ranges go by other names, and older API servers store custom resources in plaintext regardless.
+        is_exempt = ("." in resource and key is None) or ("." not in resource and kind_of(resource) == resource)
+        keyring = keys.of_prefix(prefix) if keys.is_own(prefix) and not is_exempt else None
+        if keyring and not keyring.can_read(resource.partition(".")[0], group, key):
+            provider = f"the key {key.label}" if key else "the provider identity"
+            scan.undecryptable.add(example, f"the EncryptionConfiguration does not list {provider} for {resource}")
+
+
+def encryption_config(
+    keyring: Keyring, kubernetes_version: str, resources: Collection[str] = ("secrets", "configmaps")
+) -> bytes:
+    """Return an EncryptionConfiguration with these keys. `resources` is for versions that have no wildcards.
 
     The cluster's own configuration is not used, because it might refer to the socket of a KMS plugin.
     """
@@ -75,10 +134,10 @@ def encryption_config(keyring: Keyring, kubernetes_version: str) -> bytes:
         {key.provider: {"keys": [{"name": key.name, "secret": base64.b64encode(key.secret).decode()}]}}
         for key in keyring.keys
     ]
-    resources = ["*.*"] if version_order(kubernetes_version) >= _WILDCARDS_SINCE else ["secrets", "configmaps"]
+    names = ["*.*"] if version_order(kubernetes_version) >= _WILDCARDS_SINCE else list(resources)
     config = {
         "apiVersion": "apiserver.config.k8s.io/v1",
         "kind": "EncryptionConfiguration",
-        "resources": [{"resources": resources, "providers": [*providers, {"identity": {}}]}],
+        "resources": [{"resources": names, "providers": [*providers, {"identity": {}}]}],
     }
     return json.dumps(config).encode()

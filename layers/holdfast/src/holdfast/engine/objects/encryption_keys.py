@@ -34,7 +34,7 @@ def keyring_from_bundles(secrets: ObjectReader, manifest: Manifest) -> Keyring:
     A backup without bundles has no keys. Raises RefusedError `encryption_keys_denied` if the caller may not read
     bundles, and any error from `keys_in_bundle`.
     """
-    keys: list[EncryptionKey] = []
+    found: list[Keyring] = []
     for bundle in [each for each in manifest.bundles if each.encryption_keys] or manifest.bundles:
         try:
             data = secrets.read(bundle.key)
@@ -44,9 +44,11 @@ def keyring_from_bundles(secrets: ObjectReader, manifest: Manifest) -> Keyring:
             text = f"not allowed to read the encryption keys in {bundle.key}"
             hint = "Assume the break-glass role, or pass the keys with --encryption-config FILE."
             raise RefusedError("encryption_keys_denied", text, hint=hint) from error
-        keys += keys_in_bundle(bundle, data)
+        found += _configs_in_bundle(bundle, data)
     backup = f"backup {manifest.backup_id}"
-    return Keyring(keys, f"the secrets bundles of {backup}" if manifest.bundles else f"{backup} (no secrets bundle)")
+    origin = f"the secrets bundles of {backup}" if manifest.bundles else f"{backup} (no secrets bundle)"
+    keys = [key for each in found for key in each.keys]
+    return Keyring(keys, origin, (config for each in found for config in each.configs))
 
 
 def keys_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[EncryptionKey]:
@@ -54,6 +56,10 @@ def keys_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[EncryptionKey
 
     Files are recognized by their content, because the path varies by distribution and by installation.
     """
+    return (key for config in _configs_in_bundle(bundle, data) for key in config.keys)
+
+
+def _configs_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[Keyring]:
     hint = "Pass the keys with --encryption-config FILE, or use another backup."
     if hashlib.sha256(data).hexdigest() != bundle.object_sha256:
         raise DamagedError("object_sha256_mismatch", f"{bundle.key} does not match the manifest's SHA-256", hint=hint)
@@ -66,7 +72,7 @@ def keys_in_bundle(bundle: SecretsBundle, data: bytes) -> Iterator[EncryptionKey
         raise DamagedError("object_damaged", f"{bundle.key} is not a tar archive: {error}", hint=hint) from error
 
 
-def _keys_in_file(content: bytes) -> Iterator[EncryptionKey]:
+def _keys_in_file(content: bytes) -> Iterator[Keyring]:
     """Yield the keys in a file.
 
     Exported Secrets are searched too, because a control plane that runs in pods keeps its keys in a Secret.
@@ -77,10 +83,10 @@ def _keys_in_file(content: bytes) -> Iterator[EncryptionKey]:
             yield from _keys_in_config(base64.b64decode(value))
 
 
-def _keys_in_config(content: bytes) -> tuple[EncryptionKey, ...]:
+def _keys_in_config(content: bytes) -> tuple[Keyring, ...]:
     if b"EncryptionConfig" not in content:
         return ()
     try:
-        return parse_encryption_config(content, "the bundle").keys
+        return (parse_encryption_config(content, "the bundle"),)
     except InvalidInputError:  # a script or template that only mentions the kind
         return ()

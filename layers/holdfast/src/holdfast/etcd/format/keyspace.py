@@ -54,7 +54,7 @@ class KeySpace:
         self._prefixes: set[str] = set()
         # Whether a folder outside the default prefixes belongs to Kubernetes is known only after the last key.
         self._other_sizes: dict[str, list[int]] = {}
-        self._other_prefixes: set[str] = set()
+        self._namespace_prefixes: set[str] = set()
         self._encryption_keys: set[str] = set()
 
     def add(self, leaf: Leaf) -> None:
@@ -98,15 +98,15 @@ class KeySpace:
             _add_size(self._sizes, name[0], value_end - value_start)
         elif folder := resource_folder(key):
             _add_size(self._other_sizes, folder, value_end - value_start)
-            if folder.endswith("/namespaces") and folder in self._other_sizes:
-                prefix = namespace_prefix(key, data[value_start:value_end])
-                self._other_prefixes.update(() if prefix is None else (prefix,))
+        if b"/namespaces/" in key and len(self._namespace_prefixes) < MAX_NAMES:
+            prefix = namespace_prefix(key, data[value_start:value_end])
+            self._namespace_prefixes.update(() if prefix is None else (prefix,))
         if data.startswith(ENCRYPTED, value_start) and len(self._encryption_keys) < MAX_NAMES:
             self._encryption_keys.update(filter(None, [key_label(data, value_start, value_end)]))
 
     @property
     def prefixes(self) -> tuple[str, ...]:
-        return tuple(sorted({*self._prefixes, *outermost(self._other_prefixes)}))
+        return tuple(sorted({*self._prefixes, *outermost(self._namespace_prefixes)}))
 
     @property
     def other_keys(self) -> int:
@@ -127,7 +127,7 @@ class KeySpace:
     def _named_sizes(self) -> Iterator[tuple[str, list[int]]]:
         for path, sizes in self._sizes.items():
             yield path.split(b"/", 2)[2].decode(errors="backslashreplace"), sizes
-        prefixes = {f"{each}/" for each in outermost(self._other_prefixes)}
+        prefixes = {f"{each}/" for each in outermost(self._namespace_prefixes)}
         for folder, sizes in self._other_sizes.items():
             parent = folder.rpartition("/")[0]
             for prefix in prefixes & {f"{parent}/", f"{parent.rpartition('/')[0]}/"}:

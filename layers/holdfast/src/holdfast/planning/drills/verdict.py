@@ -1,5 +1,6 @@
 """Derive a drill's result and next step from its checks and errors."""
 
+import re
 from collections.abc import Mapping
 
 from holdfast.errors import DamagedError
@@ -11,6 +12,15 @@ from holdfast.planning.text.name_lists import join_first
 # refuse the backup.
 _UNUSABLE = ("manifest_signature_invalid", "backup_of_other_cluster", "backup_plan_changed", "server_token_missing")
 _OUT_OF_RESOURCES = ("drill_too_large", "drill_disk_full", "drill_killed", "drill_timeout")
+# Failed checks whose cause lies in the cluster, so that a new backup alone would fail too.
+_ADVICE = (
+    (
+        "check health .*NOSPACE",
+        "Free up space in etcd and run `etcdctl alarm disarm`, which a cluster restored from this backup also needs.",
+    ),
+    ("check decryption ", "Add the key to the cluster's EncryptionConfiguration, or replace the objects that need it."),
+    ("check (values|lists) ", "If the cluster cannot list these objects either, delete their keys with etcdctl."),
+)
 
 
 def compare(name: str, expected: object, actual: object) -> DrillCheck:
@@ -47,6 +57,10 @@ def next_step(error: ErrorInfo, cluster_id: str, drill_id: str, backup_id: str |
         return f"Run the drill on a Linux machine with more disk, memory or time: {rerun} --here"
     if error.code in ("drill_apiserver_failed", "drill_restore_failed"):
         return f"Read the log: holdfast drill show {cluster_id} {drill_id} --log"
+    if error.code == "drill_check_failed":
+        for pattern, advice in _ADVICE:
+            if re.match(pattern, error.message):
+                return f"{advice} Then take a new backup: holdfast backup run {cluster_id} --wait"
     if error.family == DamagedError.family:
         return (
             f"Take a new backup and test it: holdfast backup run {cluster_id} --wait && holdfast drill run {cluster_id}"
