@@ -4395,8 +4395,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Some clusters' backups could not be checked for 30 minutes, so their age is unknown. Run holdfast freshness to
-        see the cause.
+        Some clusters' backups could not be checked for 30 minutes, or the table has lost clusters. Run holdfast
+        freshness to see the cause.
       Namespace: Holdfast
       MetricName: FreshnessCheckFailed
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]

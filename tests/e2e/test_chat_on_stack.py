@@ -38,6 +38,7 @@ from holdfast.chat.request import parse_request
 from holdfast.chat.slack import SlackApi
 from holdfast.engine.chat.requests import handle_event
 from holdfast.engine.drills.lookup import wait_for_drill
+from holdfast.engine.registry.clusters import remove_cluster
 from holdfast.engine.restore.approval import request_approval
 from holdfast.engine.restore.run_state import PLAN, put_with_hash, run_of
 from holdfast.models.access import AccessSpec
@@ -217,7 +218,7 @@ def test_scheduler_starts_one_drill_and_it_passes(product: Product) -> None:
     record = wait_for_drill(product.services, cluster, drill_id, time.sleep)
     assert (record.result, record.started_by) == ("passed", "schedule"), record.error
     assert cluster not in invoke(product, "ScheduleDrillsFunction", time=tick)["started"]
-    product.services.clusters.remove(cluster)
+    remove_cluster(product.services, cluster)
 
 
 def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
@@ -261,5 +262,5 @@ def test_drills_of_a_damaged_backup_fail_from_slack_amazon_q_and_the_api(
     invoke(product, "CheckFreshnessFunction", check="freshness")
     assert services.freshness_notes.told()[cluster][0] == "backup_damaged"
     assert "drill_failed" in services.freshness_notes.told()[cluster]
-    services.clusters.remove(cluster)
+    remove_cluster(services, cluster)
     invoke(product, "CheckFreshnessFunction", check="freshness")

@@ -70,8 +70,10 @@ def _warn_about_lost_access(session: "Session", spec: "AccessSpec", *, ask: bool
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def show(context: typer.Context) -> None:
     """Show the stored access file."""
+    from holdfast.engine.recovery.losses import access_unless_lost
+
     session = session_of(context)
-    spec = session.services.access.get()
+    spec = access_unless_lost(session.services)
     print_result({"access": spec}, lambda: access_view(spec) if spec else (_NO_ACCESS_FILE,), as_json=session.as_json)
 
 

@@ -16,6 +16,8 @@ from holdfast.errors import HoldfastError
 from holdfast.models.audit import ACCESS, INSTALLATION, Alert, AuditRecord, Configuration, ManualRun
 
 _LOG = logging.getLogger(__name__)
+# The label of a record that says that its subject vanished. Other configuration records are labelled with a digest.
+_MISSING = "missing"
 
 
 def record(services: Services, entry: AuditRecord, label: str = "record") -> None:
@@ -61,9 +63,18 @@ def reconcile(services: Services, installation: BaseModel) -> None:
     recorded = {entry.subject: entry.label for entry in entries(services.audit_trail, Configuration)}
     for subject in (current.keys() | recorded.keys()) - unreadable.keys():
         settings = _settings(current.get(subject))
-        if _digest(settings) != recorded.get(subject, _digest(None)):
+        label = _MISSING if settings is None else _digest(settings)
+        if recorded.get(subject, _MISSING) not in (label, _digest(settings)):
             observed = Configuration(subject=subject, at=now, settings=settings, observed=True)
-            append(services.audit_trail, observed, _digest(settings))
+            append(services.audit_trail, observed, label)
+
+
+def expected_subjects(services: Services, subject: str = "") -> set[str]:
+    """Return the subjects that were stored and not removed on purpose, using only LIST calls."""
+    if not hasattr(services, "audit_trail"):
+        return set()
+    newest = {entry.subject: entry.label for entry in entries(services.audit_trail, Configuration, subject)}
+    return {name for name, label in newest.items() if label != _digest(None)}
 
 
 def _settings(spec: BaseModel | None) -> dict[str, Any] | None:

@@ -17,6 +17,7 @@ from holdfast.engine.catalogue.presence import continue_round, defect_of, held_d
 from holdfast.engine.catalogue.suspicion import find_suspicions
 from holdfast.engine.drills.history import drill_results, with_causes
 from holdfast.engine.evidence.recording import record_alert
+from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.backup import BackupEntry, DamageReport
@@ -77,10 +78,11 @@ def check_freshness(
 def registered_specs(
     services: Services, clusters: Sequence[str] | None
 ) -> tuple[Sequence[ClusterSpec], dict[str, PermanentError]]:
-    """Return the specs of the named clusters (default: all), and the errors of any unreadable specs."""
+    """Return the specs of the named clusters (default: all), and the errors of any unreadable or lost specs."""
     if clusters is None:
         specs, unreadable = services.clusters.readable()
-        return with_effective_schedules(specs), unreadable
+        lost = lost_clusters(services, {*(spec.id for spec in specs), *unreadable})
+        return with_effective_schedules(specs), unreadable | lost
     requested = [services.clusters.get(name) for name in clusters]
     if not any(spec.group and spec.schedule is None for spec in requested):
         return requested, {}

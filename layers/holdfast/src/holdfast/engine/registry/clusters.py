@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from typing import Literal
 
-from holdfast.engine.evidence.recording import record_configuration
+from holdfast.engine.evidence.recording import expected_subjects, record_configuration
 from holdfast.engine.registry.unfinished import registration_lease
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
@@ -175,14 +175,14 @@ def _change(before: ClusterSpec | None, spec: ClusterSpec) -> Literal["created",
 
 
 def remove_cluster(services: Services, cluster_id: str, *, abandon: str = "") -> None:
-    """Remove a cluster's schedules, then its spec. Its backups are kept.
+    """Remove a cluster's schedules, then its spec. Its backups are kept. Removing a lost cluster clears its finding.
 
     Raises PermanentError `cluster_unknown` or RefusedError `cluster_at_work`.
     """
     with registration_lease(services, cluster_id, abandon=abandon):
         services.schedules.remove(cluster_id, "version-watch")
         services.schedules.remove(cluster_id)
-        if not services.clusters.remove(cluster_id):
+        if not services.clusters.remove(cluster_id) and not expected_subjects(services, cluster_id):
             raise PermanentError(
                 "cluster_unknown",
                 f"no cluster {cluster_id} is registered",

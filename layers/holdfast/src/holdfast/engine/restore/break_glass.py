@@ -6,7 +6,7 @@ has had time to abort the run.
 
 from datetime import datetime, timedelta
 
-from holdfast.engine.optional_services import access_of
+from holdfast.engine.recovery.losses import access_unless_lost
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec, BreakGlass
@@ -33,8 +33,9 @@ def break_glass_reason(
 
     With `announce`, the first call notifies everyone. Raises RefusedError `approval_own_request`,
     `approval_requester_unknown` or `approval_approver_unknown`. During the waiting period, raises `approval_waits`.
+    Raises `access_denied` if the access file is lost, because it says which identities are the same person.
     """
-    access = access_of(services)
+    access = access_unless_lost(services)
     rule = _rule(access, plan, approved_by, reason)
     if rule is None:
         return ""

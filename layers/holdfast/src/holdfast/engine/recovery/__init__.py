@@ -1,0 +1,1 @@
+"""Recovering Holdfast itself: its table, its stack or its region."""

@@ -1,0 +1,55 @@
+"""Detecting what the table has lost.
+
+An empty table looks like a new installation. The audit trail in the bucket tells the two apart, because it records
+every cluster and access file that was stored, and every cluster that was removed on purpose.
+"""
+
+import logging
+from collections.abc import Collection
+
+from holdfast.engine.evidence.recording import expected_subjects
+from holdfast.engine.optional_services import access_of
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, PermanentError, RefusedError
+from holdfast.models.access import AccessSpec
+from holdfast.models.audit import ACCESS, INSTALLATION
+
+_LOG = logging.getLogger(__name__)
+
+
+def access_unless_lost(services: Services) -> AccessSpec | None:
+    """Return the access file, or None if the installation never had one.
+
+    Fails closed: raises RefusedError `access_denied` if the file is lost, and a storage error if that is unknown.
+    """
+    access = access_of(services)
+    if access is None and expected_subjects(services, ACCESS):
+        raise RefusedError(
+            "access_denied",
+            "this installation had an access file, but it is missing from the table",
+            hint="Bring it back: holdfast recover. Or store it again: holdfast access apply -f FILE",
+        )
+    return access
+
+
+def lost_clusters(services: Services, registered: Collection[str]) -> dict[str, PermanentError]:
+    """Return an error for each cluster that is missing from `registered` although it was never removed.
+
+    An unreadable audit trail does not hide the registered clusters. If there are none, its error is raised.
+    """
+    try:
+        expected = expected_subjects(services) - {ACCESS, INSTALLATION}
+    except HoldfastError as error:
+        if not registered:
+            raise
+        _LOG.warning("warning: could not check whether the table has lost clusters: %s", error.message)
+        return {}
+    return {cluster_id: _cluster_lost(cluster_id) for cluster_id in sorted(expected.difference(registered))}
+
+
+def _cluster_lost(cluster_id: str) -> PermanentError:
+    return PermanentError(
+        "cluster_lost",
+        f"{cluster_id} is missing from the table although its removal was never recorded, so it is not backed up",
+        hint=f"Bring it back: holdfast recover. If it was removed on purpose: holdfast cluster remove {cluster_id}",
+    )
