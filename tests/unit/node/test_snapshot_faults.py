@@ -390,6 +390,17 @@ def test_signal_during_the_upload_leaves_no_files(node: SnapshotNode, upload: Pe
     assert is_clean(node, result)
 
 
+def test_the_script_ends_if_the_reader_of_its_pipe_is_gone(node: SnapshotNode, upload: PendingUpload) -> None:
+    """A signal can end the reader and miss a `cat` that is just being forked, which must not wait for it."""
+    node.etcd.put("/incompressible", os.urandom(300_000))  # more than a pipe holds
+    try:
+        result = node.program(upload, stubs={"openssl": "exit 1", "sha256sum": "exit 1"}).run()
+    finally:
+        node.etcd.etcdctl("del", "/incompressible")
+    assert "writing part" in str(result)
+    assert is_clean(node, result)
+
+
 def test_signal_stops_the_container_process_and_removes_its_file(node: SnapshotNode, upload: PendingUpload) -> None:
     """A process in a container is not our child, so signals to the session do not reach it."""
     script = """

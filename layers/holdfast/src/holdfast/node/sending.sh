@@ -155,11 +155,14 @@ seek_table() { # print the frame sizes and a footer (see holdfast/etcd/format); 
 
 compress() { # compress the snapshot, uploading each part as soon as it is full
 	mkfifo work/object || give_up node_tool_failed "mkfifo"
-	sha256 <work/object >work/object.sha256 &
+	# Hold the pipe open read-write only while opening its two ends. Otherwise each open would block, and in some shells
+	# an exiting child interrupts it, which kills the script. A writer that is also a reader would never get SIGPIPE.
+	# shellcheck disable=SC2094 # it is a pipe
+	exec 3<>work/object 4>work/object 5<work/object
+	exec 3<work/snapshot.db
+	(exec <&5 3<&- 4>&- 5<&- && sha256) >work/object.sha256 &
 	object_job=$! jobs="$jobs $!"
-	# Open the pipe read-write. A write-only open blocks until there is a reader, and in some shells an exiting child
-	# interrupts it, which kills the script.
-	exec 3<work/snapshot.db 4<>work/object
+	exec 5<&-
 	: >work/pending
 	: >work/entries
 	raw=0 size=0 pending_bytes=0 frames=0
