@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import io
+import json
 import os
 import subprocess
 import tarfile
@@ -12,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from builders.fault_proxy import HttpFault, fault_proxy
 from builders.node_snapshot import presigned
@@ -190,13 +192,22 @@ def test_certificates_file_contains_no_private_keys(
     ]
 
 
+ODD_NAMES = ("key-2021-12-10T22:54:38Z", "old key", "a, b [c]", "it's", 'say "x" \\', "a #1", "b#2", "schlüssel=1", "7")
+ODD_NAMES_CONFIG = {"providers": [{"aescbc": {"keys": [{"name": name, "secret": "c2Vj"} for name in ODD_NAMES]}}]}
+ODD_NAMES_YAML = yaml.safe_dump(ODD_NAMES_CONFIG, allow_unicode=True)
+ODD_NAMES_FLOW = yaml.safe_dump(ODD_NAMES_CONFIG, allow_unicode=True, default_flow_style=None)
+
+
 @pytest.mark.parametrize(
     ("text", "names"),
     [
         (ENCRYPTION, ("aescbc:key-2026", "aescbc:key1", "kms:vault", "secretbox:box")),
         (ENCRYPTION_JSON, ("aescbc:aescbckey",)),
+        (ODD_NAMES_YAML, tuple(f"aescbc:{name}" for name in ODD_NAMES)),
+        (ODD_NAMES_FLOW, tuple(f"aescbc:{name}" for name in ODD_NAMES)),
+        (json.dumps(ODD_NAMES_CONFIG), tuple(f"aescbc:{name}" for name in ODD_NAMES)),
     ],
-    ids=["yaml", "json"],
+    ids=["yaml", "json", "odd-yaml", "odd-flow", "odd-json"],
 )
 def test_encryption_key_names_are_reported_and_their_file_is_archived(
     machine: Machine, client: Any, bucket: str, stored: Callable[[str], bytes], text: str, names: tuple[str, ...]

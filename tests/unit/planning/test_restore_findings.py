@@ -222,6 +222,27 @@ def test_encryption_keys_can_come_from_the_nodes_or_the_bundles() -> None:
     assert codes(chosen=with_files) == [("refuse", "encryption_key_missing")]
 
 
+@pytest.mark.parametrize(
+    ("label", "listed", "is_complete", "levels"),
+    [
+        ("key-2021-12-10T22:54:38Z", "key-2021-12-10T22:54:38Z", True, []),
+        ("key-2021-12-10T22", "key-2021-12-10T22:54:38Z", True, []),
+        ("a", "a:b", True, []),
+        ("a", "ab", True, ["refuse"]),
+        ("key-2021-12-10T22:54:38Z", "key", True, ["refuse"]),
+        ("key-2021-12-10T22", "key", False, ["warn"]),
+        ("old key", "oldkey", False, ["warn"]),
+        ("key2", "key", False, ["refuse"]),
+    ],
+)
+def test_any_key_name_is_matched_and_an_older_backup_is_not_refused_for_it(
+    label: str, listed: str, levels: list[str], *, is_complete: bool
+) -> None:
+    manifest = backup(SHAPE, **bundles(encryption_keys=(f"aescbc:{listed}",), lists_all_keys=is_complete)).manifest
+    chosen = replace(verified_with(encryption_keys=(f"aescbc:v1:{label}",)), manifest=manifest)
+    assert codes(chosen=chosen, mode="full") == [(level, "encryption_key_missing") for level in levels]
+
+
 def test_bundle_certificates_are_checked_only_if_they_are_restored() -> None:
     old = tuple(Certificate(path=f"{PKI}/{name}", subject="x", not_after=NOW) for name in ("apiserver.crt", "old.crt"))
     expiring = backup(SHAPE, **bundles(certificates=[each.model_dump() for each in old]))

@@ -63,6 +63,7 @@ class SecretsBundle(StoredModel):
     certificates: tuple[Certificate, ...] = ()
     # "provider:name" from the encryption-at-rest configuration; never key material.
     encryption_keys: tuple[str, ...] = ()
+    lists_all_keys: bool = False  # older releases omitted unusual names from `encryption_keys`
 
 
 class Manifest(StoredModel):

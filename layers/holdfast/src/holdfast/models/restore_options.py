@@ -13,6 +13,7 @@ Allowance = Literal[
     "cluster_healthy",
     "backup_not_verified",
     "backup_possibly_dirty",
+    "encryption_key_missing",
     "manifest_unsigned",
     "member_may_return",
     "no_emergency_snapshot",

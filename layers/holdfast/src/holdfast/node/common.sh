@@ -273,13 +273,47 @@ prepare_work_dir() { # create an empty ./work, and choose the tools
 }
 
 encryption_keys() { # FILE: print an EncryptionConfiguration's "provider:name" pairs as JSON, without secrets
-	# shellcheck disable=SC2020 # five separate characters
-	tr '{}[],' '\n\n\n\n\n' <"$1" | awk '
-		{ sub(/^[ \t#]*#.*/, ""); sub(/[ \t]#.*/, ""); gsub(/["\047\r\t ]/, ""); sub(/^-*/, "") }
-		/^(aescbc|aesgcm|secretbox|kms|identity):/ { provider = substr($0, 1, index($0, ":") - 1) }
-		/^name:[A-Za-z0-9._\/-]+$/ && provider != "" {
-			name = provider ":" substr($0, 6)
+	# A name can be any text. Outside quotes, a line ends an entry, and so does punctuation in JSON or flow style.
+	awk '
+		function entry(text, field, name) {
+			sub(/^[ \t-]*/, "", text); sub(/[ \t\r]*$/, "", text)
+			if (!match(text, /^["\047]?[a-z]+["\047]?[ \t]*:[ \t]*/)) return
+			field = substr(text, 1, RLENGTH); name = substr(text, RLENGTH + 1); gsub(/[^a-z]/, "", field)
+			if (field ~ /^(aescbc|aesgcm|secretbox|kms|identity)$/) provider = field
+			if (field != "name" || name == "" || provider == "") return
+			name = provider ":" as_json(name)
 			if (!seen[name]++) { printf "%s\"%s\"", comma, name; comma = "," }
 		}
-	'
+		function as_json(text, mark, out, i, c) {
+			mark = substr(text, 1, 1); out = ""
+			if (mark == "\"" || mark == "\047") text = substr(text, 2, length(text) - 2)
+			if (mark == "\047") gsub(/\047\047/, "\047", text)
+			for (i = 1; i <= length(text); i++) {
+				c = substr(text, i, 1)
+				if (mark == "\"" && substr(text, i) ~ /^\\(["\\\/]|u[0-9a-fA-F][0-9a-fA-F][0-9a-fA-F][0-9a-fA-F])/)
+					c = c substr(text, ++i, 1)
+				else if (c == "\"" || c == "\\") c = "\\" c
+				else if (c ~ /[\001-\037]/) c = " "
+				out = out c
+			}
+			return out
+		}
+		{
+			token = quote = ""
+			for (at = 1; at <= length($0); at++) {
+				char = substr($0, at, 1)
+				if (quote != "") {
+					if (char == "\\" && quote == "\"") char = char substr($0, ++at, 1)
+					else if (char == quote) quote = ""
+				} else if (char == "#" && token ~ /(^|[ \t])$/) break
+				else if (char ~ /["\047]/ && token ~ /(^[ \t-]*|:[ \t]*|\047)$/) quote = char
+				else if (index("{[", char) && (depth || token ~ /(^[ \t-]*|:[ \t]*)$/) || depth && index("]},", char)) {
+					depth += index("{[", char) ? 1 : char == "," ? 0 : -1
+					entry(token); token = char = ""
+				}
+				token = token char
+			}
+			entry(token)
+		}
+	' <"$1"
 }

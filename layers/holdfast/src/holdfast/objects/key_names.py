@@ -13,6 +13,7 @@ ENCRYPTED = b"k8s:enc:"
 _LABEL = re.compile(
     rb"k8s:enc:([a-z0-9]{1,32}:v[0-9]{1,2}:[^\0-\x1f:]{1,1024}(?::\d\d:\d\d(?:Z|[+-]\d\d:\d\d))?):",
 )
+_PLAIN_NAME = re.compile(r"[a-z0-9]+:[A-Za-z0-9._/-]+(?<!-\d\dT\d\d)")
 
 
 def key_label(data: bytes, start: int = 0, end: int | None = None) -> str | None:
@@ -31,3 +32,11 @@ def missing_keys(needed: Iterable[str], configured: Iterable[str]) -> list[str]:
     """Return the needed keys that match no configured key, sorted. Both are given as "provider:name"."""
     prefixes = [f"{each}:" for each in configured]
     return sorted({name for name in needed if not any(each.startswith(f"{name}:") for each in prefixes)})
+
+
+def is_plain_name(name: str) -> bool:
+    """Return whether every release lists this "provider:name" in a secrets bundle's record.
+
+    Older ones omitted names with other characters, and cut a label off at the first colon of a timestamp.
+    """
+    return _PLAIN_NAME.fullmatch(name) is not None

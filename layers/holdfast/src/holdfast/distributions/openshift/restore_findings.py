@@ -14,6 +14,7 @@ from holdfast.distributions.openshift.hosts import (
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse
 from holdfast.models.restore import ChangeRequest
+from holdfast.objects.key_names import key_name, missing_keys
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -136,24 +137,19 @@ def _encryption(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Fin
     """
     if backup.verified is None or not backup.manifest.bundles:
         return
-    needed = {_key_name(label) for label in backup.verified.database.encryption_keys}
+    needed = {key_name(label) for label in backup.verified.database.encryption_keys}
     archived = {key for bundle in backup.manifest.bundles for key in bundle.encryption_keys}
     available = {"the archive": archived}
     if common_generation(hosts(observed)) == "4.18":
         available = {node: {*facts.encryption_keys} for node, facts in observed.facts.items()}
-    missing_keys = {source: sorted(needed - keys) for source, keys in available.items() if needed - keys}
-    if missing_keys:
-        details = "; ".join(f"{source}: {', '.join(keys)}" for source, keys in missing_keys.items())
+    lacking = {source: missing for source, keys in available.items() if (missing := missing_keys(needed, keys))}
+    if lacking:
+        details = "; ".join(f"{source}: {', '.join(keys)}" for source, keys in lacking.items())
         yield refuse(
             "encryption_key_missing",
             f"the backup's Secrets are encrypted with keys that the API servers would lack: {details}",
             "Choose a newer backup: keys rotate weekly, and old ones are eventually deleted.",
         )
-
-
-def _key_name(label: str) -> str:
-    provider, _, rest = label.partition(":")
-    return f"{provider}:{rest.partition(':')[2]}"
 
 
 def _prefer_quorum_restore(spec: ClusterSpec, observed: ObservedCluster) -> Iterator[Finding]:

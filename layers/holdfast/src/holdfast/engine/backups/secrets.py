@@ -139,6 +139,7 @@ class _BundleUploads:
             files=report.files,
             certificates=read_certificates(certificates)[:MAX_CERTIFICATES],
             encryption_keys=report.encryption_keys,
+            lists_all_keys=True,
         )
 
     def clean_up(self, transport: Transport, step_key: str) -> list[str]:

@@ -5,6 +5,7 @@ from typing import Any, Protocol
 
 from holdfast.models.object_restore import ObjectAction, ObjectRequest, ObjectState, PlannedObject
 from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.key_names import is_plain_name, missing_keys
 from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate, Obstacle, undecodable_obstacle
 from holdfast.planning.object_restore.comparison import differences, version_of
 from holdfast.planning.object_restore.generated import GeneratedObjects
@@ -106,7 +107,9 @@ class _Decider:
         key = candidate.encryption
         if not key:
             return None
-        if key.startswith("kms:") or (self._keys is not None and key not in self._keys):
+        if key.startswith("kms:") or (
+            self._keys is not None and is_plain_name(key) and missing_keys([key], self._keys)
+        ):
             return Obstacle("object_key_missing", f"encrypted with {key}, which is not in the backup's secrets bundle")
         return None if self._request.decrypt else Obstacle("object_encrypted", f"encrypted with {key}; add --decrypt")
 

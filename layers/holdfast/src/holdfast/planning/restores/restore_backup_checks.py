@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
+from holdfast.objects.key_names import is_plain_name, key_name, missing_keys
 from holdfast.planning.etcd_versions import same_minor
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, survey_after_restore
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
@@ -124,28 +125,36 @@ def check_encryption_keys(observed: ObservedCluster, backup: ChosenBackup, reque
     """
     if backup.verified is None:
         return
-    needed = {_key_name(label) for label in backup.verified.database.encryption_keys}
+    needed = {key_name(label) for label in backup.verified.database.encryption_keys}
     missing_by_node: dict[str, list[str]] = {}
+    unconfirmed: set[str] = set()
     for survey in observed.surveys:
         if survey_after_restore(request.mode, survey, backup).apiserver is None:
             continue
         bundle = backup.bundle_of(survey.node) if request.mode in FILE_RESTORING_MODES else None
         facts = observed.facts.get(survey.node)
         available = bundle.encryption_keys if bundle else facts.encryption_keys if facts else ()
-        if missing := sorted(needed - set(available)):
+        missing = missing_keys(needed, available)
+        if bundle and not bundle.lists_all_keys:
+            unconfirmed.update(name for name in missing if not is_plain_name(name))
+            missing = list(filter(is_plain_name, missing))
+        if missing:
             missing_by_node[survey.node] = missing
+    if unconfirmed and not missing_by_node:
+        manifest = backup.manifest
+        yield warn(
+            "encryption_key_missing",
+            f"this older backup does not record whether its secrets bundles have {', '.join(sorted(unconfirmed))}",
+            f"Check it with a drill: holdfast drill run {manifest.cluster_id} {manifest.backup_id} --wait",
+        )
     if missing_by_node:
         details = "; ".join(f"{node}: {', '.join(keys)}" for node, keys in missing_by_node.items())
         yield refuse(
             "encryption_key_missing",
             f"the backup's Secrets are encrypted with keys that these nodes would lack: {details}",
-            "Add the keys to the encryption configuration, or choose a mode or backup that restores them.",
+            "Add the keys to the encryption configuration, or choose a mode or backup that restores them. To restore "
+            "data that the API servers cannot read: --allow encryption_key_missing.",
         )
-
-
-def _key_name(label: str) -> str:
-    provider, _, rest = label.partition(":")
-    return f"{provider}:{rest.partition(':')[2]}"
 
 
 def check_certificates(
