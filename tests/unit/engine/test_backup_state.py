@@ -17,6 +17,7 @@ from builders.http_api import HttpApi
 from builders.messages import mentions
 from builders.phases import STOP_API, failing, phase_scene
 from builders.services import MemoryServices
+from builders.single_backup import convert_to_ssh_backup
 from holdfast.engine.backups.download import download
 from holdfast.engine.backups.verification import verify_and_record
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog
@@ -34,7 +35,7 @@ from holdfast.errors import DamagedError, PermanentError
 from holdfast.pages.fleet import fleet_page
 from holdfast.planning.evidence.period import parse_period
 from holdfast.planning.lifecycle.catalog_key import hold_key
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key
+from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
 from holdfast.planning.schedules.freshness import codes
 from holdfast.planning.text.evidence import summary
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied
@@ -194,6 +195,20 @@ def test_a_held_backup_is_checked_by_every_status_and_listing(services: MemorySe
     services.bucket.remove([backup_key(CLUSTER, backup, SNAPSHOT)])
     shown = views(services, backup)
     assert [shown[name] for name in ("list", "show", "status", "API list", "API show", "evidence")] == [True] * 6
+
+
+def test_a_scan_of_the_bucket_finds_a_truncated_snapshot(services: MemoryServices) -> None:
+    services.bucket.put(backup_key(CLUSTER, oldest(services), SNAPSHOT), b"short")
+    listing = holdfast("backup", "list", CLUSTER, "--objects", services=services).stdout
+    assert mentions(listing, oldest(services), "damaged")
+
+
+def test_show_names_a_secrets_bundle_that_is_gone(services: MemoryServices) -> None:
+    backup = oldest(services)
+    convert_to_ssh_backup(services, backup)
+    services.secrets.put(bundle_key(CLUSTER, backup, "n1"), b"bundle")
+    shown = holdfast("backup", "show", CLUSTER, backup, services=services).stdout
+    assert [node for node in ("n1", "n2") if f"bundle of {node} is gone" in shown] == ["n2"]
 
 
 def test_a_backup_that_retention_removes_during_a_check_is_not_reported(services: MemoryServices) -> None:

@@ -45,6 +45,8 @@ def details(backup: BackupDetails) -> "Iterator[RenderableType]":
         yield ""
         yield lock_table(backup.locks)
         yield ""
+    for node in backup.lost_bundles:
+        yield f"warning: the secrets bundle of {node} is gone, so its certificates and keys cannot be restored"
     for warning in backup.manifest.warnings:
         yield f"warning: {warning}"
 

@@ -28,6 +28,14 @@ class BackupDetails:
     copy: CopyState
     failed_drill: str = ""
 
+    @property
+    def lost_bundles(self) -> tuple[str, ...]:
+        """The nodes whose secrets bundle is gone. Empty if the caller may not list the secrets bucket."""
+        keys = {each.key for each in self.locks if each.bucket == "secrets"}
+        if backup_prefix(self.manifest.cluster_id, self.manifest.backup_id) in keys:
+            return ()
+        return tuple(bundle.node for bundle in self.manifest.bundles if bundle.key not in keys)
+
 
 def load_details(services: Services, cluster: str, backup: str) -> BackupDetails:
     """Load a backup's details. Raises RefusedError `manifest_signature_invalid`."""

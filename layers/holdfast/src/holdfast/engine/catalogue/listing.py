@@ -37,7 +37,7 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
     reader = services.reader
     notes: list[str] = []
     if scan_bucket:
-        entries = scan_objects(reader, cluster)
+        entries = _scan(reader, cluster)
         empty = f"no backup objects found under {cluster}/"
     else:
         catalog = read_catalog(reader, cluster)
@@ -61,7 +61,7 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
 
 def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
     """List the backups of all clusters. An unreachable store affects only its own clusters."""
-    list_entries = scan_objects if scan_bucket else list_backups
+    list_entries = _scan if scan_bucket else list_backups
     specs, unreadable = services.clusters.readable()
 
     def entries_or_error(cluster: str) -> list[BackupEntry] | HoldfastError:
@@ -77,6 +77,15 @@ def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
     notes = [f"{name}: {error}" for name, error in results.items() if isinstance(error, HoldfastError)]
     empty = "no cluster has a backup" if cluster_ids else "no cluster is registered: holdfast cluster apply -f FILE"
     return Listing(sorted(entries, key=lambda entry: entry.backup_id, reverse=True), notes, empty)
+
+
+def _scan(reader: ObjectReader, cluster: str) -> list[BackupEntry]:
+    """List the bucket. A snapshot whose size differs from the catalogue's is damaged."""
+    sizes = {entry.backup_id: entry.size for entry in list_backups(reader, cluster)}
+    return [
+        each if each.size == sizes.get(each.backup_id, each.size) else each.model_copy(update={"state": "damaged"})
+        for each in scan_objects(reader, cluster)
+    ]
 
 
 def with_failed_drills(reader: ObjectReader, entries: Sequence[BackupEntry]) -> list[BackupEntry]:
