@@ -55,6 +55,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "s3:GetObject",
         r".*/(verified|damaged)\.json",
         "read when a listing is inconclusive (tests/unit/engine/test_freshness.py, test_damage.py)",
+        timing_dependent=True,
     ),
     UnusedGrant("(AmazonQAnswer|ChatWorker)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
     UnusedGrant(
@@ -162,7 +163,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "CheckFreshnessRole",
         "s3:PutObject",
         ".*",
-        "records alerts, if a cluster is late by then",
+        "records alerts and damage, if a cluster is late or has lost objects by then",
         timing_dependent=True,
     ),
     UnusedGrant("(Api|CheckFreshness)Role", "s3:ListBucket", "ReplicaSnapshotsBucketArn", "only with copies"),
@@ -177,10 +178,10 @@ UNUSED: tuple[UnusedGrant, ...] = (
         timing_dependent=True,
     ),
     UnusedGrant(
-        "BackupVerifyRole",
+        "(RestoreStarted|RestorePhase|BreakGlass)Role",
         "s3:PutObject",
         r".*/damaged\.json|.*/catalog/\*\.d\.\*",
-        "a damaged snapshot (tests/scenario/test_backup.py)",
+        "a restore or download that finds a damaged snapshot (tests/unit/engine/test_backup_state.py)",
     ),
 )
 
