@@ -1985,6 +1985,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/upload.txt
@@ -1995,6 +1996,7 @@ Resources:
                 Action: s3:PutObject
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/runbook.md
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
               # To mark a backup whose snapshot does not match its manifest.

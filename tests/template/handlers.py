@@ -31,7 +31,17 @@ REACHING = {"clock", "etcd", "nodes", "own_snapshots", "webhook_sender", "testbe
 USES = {
     "start_backup": {"clusters", "executions", "fleets"},
     "schedule_drills": {"clusters", "drills", "reader"},
-    "amazon_q_answer": {"access", "restore_executions", "clusters", "copies", "drills", "executions", "reader", "runs"},
+    "amazon_q_answer": {
+        "access",
+        "audit_trail",
+        "restore_executions",
+        "clusters",
+        "copies",
+        "drills",
+        "executions",
+        "reader",
+        "runs",
+    },
     "api": {
         "access",
         "audit_trail",

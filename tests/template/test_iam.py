@@ -839,7 +839,7 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
     runs = "${SnapshotsBucket.Arn}/*/runs/*/"
     sealing = {"${SnapshotsBucket.Arn}/*/manifest.json", SIGNATURE, names("s")}
     assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS} == {
-        runs + name for name in ("plan.json", "runbook.md", "emergency.json", "upload.txt")
+        runs + name for name in ("plan.json", "plan.sig", "runbook.md", "emergency.json", "upload.txt")
     }
     assert {resource for found in putting.values() for resource in found} == {
         runs + name for name in ("approval.json", "steps/*.json", "report.json", "upload.txt")

@@ -59,6 +59,8 @@ class ChangeRequest(ExecutionInput):
     # (docs/reference/iam.md, "Four eyes").
     requested_by: SafeText = ""
     objects: ObjectRequest | None = Field(default=None, exclude_if=lambda value: value is None)
+    # With resume or abort: if the run's record is lost, accept a plan that has no signature.
+    unsigned_plan: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @model_validator(mode="after")
     def _one_purpose(self) -> Self:

@@ -286,6 +286,13 @@ class Progress(StoredModel):
     away: dict[str, UnreachableNode] = Field(default_factory=dict)  # nodes that do not respond, by name
 
 
+class Recovery(StoredModel):
+    """Marks a record that was lost and then rebuilt from the bucket. Its run needs a new approval."""
+
+    action: Literal["resume", "abort"]  # what that approval is for
+    signed: bool  # the plan has a valid signature
+
+
 class RunRecord(StoredModel):
     """A run's record in the table. `Started` creates it, each phase updates it, and the outcome closes it."""
 
@@ -303,6 +310,7 @@ class RunRecord(StoredModel):
     # The SHA-256 of each S3 object written for this run, by name. The hashes are stored in the table, so write access
     # to the bucket is not enough to change them.
     bound: dict[str, Sha256Hex] = Field(default_factory=dict)
+    recovery: Recovery | None = Field(default=None, exclude_if=lambda value: value is None)
     outcome: Outcome | None = None
     # The cluster's spec at the start of the run, stored beside the record; "" in records from older releases. It is
     # kept as text, so that the record still loads if the spec cannot be parsed.

@@ -20,7 +20,7 @@ def ask_and_approve(
 
     Raises InvalidInputError `approval_unattended` without a terminal, and the same errors as `approve`.
     """
-    from holdfast.engine.restore.approval import approve, plan_to_approve
+    from holdfast.engine.restore.approval import approve, plan_to_approve, recovery_notes
     from holdfast.engine.restore.follow import wait_for_plan
 
     services = session.services
@@ -28,15 +28,20 @@ def ask_and_approve(
     def report_planning(phase: str) -> None:
         echo(console(stderr=True), f"run {run} is still planning (phase {phase}); waiting for its plan")
 
-    plan = plan_to_approve(wait_for_plan(services, cluster, run, sleep=session.sleep, on_phase=report_planning))
+    status = wait_for_plan(services, cluster, run, sleep=session.sleep, on_phase=report_planning)
+    plan, recovery = plan_to_approve(status), status.record.recovery
+    verbose = verbose or (recovery is not None and not recovery.signed)
     caller = services.identity.caller()
     if not session.as_json:
         screen = console()
         for part in (*verdict(plan), "", *plan_view(plan, brief=not verbose)):
             echo(screen, part)
         echo(screen, "")
+    for note in recovery_notes(status.record):
+        echo(console(stderr=True), f"warning: {note}")
     if confirmation is None:
-        confirmation = _prompt(session, plan, caller)
+        is_abort = recovery is not None and recovery.action == "abort"
+        confirmation = _prompt(session, f"roll back the run {run}" if is_abort else describe_plan(plan), caller)
     return plan, approve(services, cluster, run, approved_by=caller, confirmation=confirmation, digest=plan.digest)
 
 
@@ -60,7 +65,7 @@ def offer_approval(session: Session, cluster: str, run: str) -> bool:
     return True
 
 
-def _prompt(session: Session, plan: "RestorePlan", caller: str) -> str:
+def _prompt(session: Session, effect: str, caller: str) -> str:
     session.require_interactive("approval_unattended", hint="pass --confirm with the id of the cluster to change")
-    echo(console(stderr=True), f"This will {describe_plan(plan)}. The approval is recorded as {caller}.")
+    echo(console(stderr=True), f"This will {effect}. The approval is recorded as {caller}.")
     return session.ask("Type the cluster id to approve").strip()

@@ -53,6 +53,9 @@ QuorumOption = Annotated[
 VerboseOption = Annotated[
     bool, typer.Option("--verbose", "-v", help="Show each step's script, arguments, completion check and timeout.")
 ]
+UnsignedPlanOption = Annotated[
+    bool, typer.Option("--unsigned-plan", help="If the run's record is lost, accept a plan that has no signature.")
+]
 WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")]
 
 
@@ -231,7 +234,8 @@ def approve(
     if wait:
         watch_change(session, cluster, run)
         return
-    next_steps = steps_after_approval(plan)
+    is_rebuilt = session.services.runs.get(cluster, run).recovery is not None
+    next_steps = (f"follow it: holdfast run watch {run}",) if is_rebuilt else steps_after_approval(plan)
     print_result(
         {"approval": approval, "next": next_steps},
         lambda: (f"approved by {approval.approved_by}", *next_steps),
@@ -240,7 +244,9 @@ def approve(
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
-def abort(context: typer.Context, run: RunArgument, cluster: ClusterOption = None) -> None:
+def abort(
+    context: typer.Context, run: RunArgument, cluster: ClusterOption = None, unsigned_plan: UnsignedPlanOption = False
+) -> None:
     """Stop a run and roll back its changes. Not possible after the point of no return."""
     from holdfast.engine.restore.commands import abort_change
 
@@ -249,10 +255,27 @@ def abort(context: typer.Context, run: RunArgument, cluster: ClusterOption = Non
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
     caller = services.identity.caller()
     with spinner(f"stopping {run}"):
-        rollback = abort_change(services, cluster, run, aborted_by=caller, sleep=session.sleep)
+        rollback = abort_change(
+            services, cluster, run, aborted_by=caller, sleep=session.sleep, unsigned_plan=unsigned_plan
+        )
     value = {"run_id": run, "aborted_by": caller, "execution": rollback.execution if rollback else None}
+    approval = _new_approval_lines(session, cluster, run) if rollback else ()
     print_result(
-        {"aborted": value}, lambda: _abort_lines(run, rolling_back=rollback is not None), as_json=session.as_json
+        {"aborted": value | {"needs_approval": bool(approval)}},
+        lambda: approval or _abort_lines(run, rolling_back=rollback is not None),
+        as_json=session.as_json,
+    )
+
+
+def _new_approval_lines(session: "Session", cluster: str, run: str) -> tuple[str, ...]:
+    """Return the lines for a run that needs a new approval because its record was lost, or ()."""
+    from holdfast.engine.restore.run_state import find_record, needs_new_approval
+
+    if not needs_new_approval(find_record(session.services, cluster, run)):
+        return ()
+    return (
+        f"the record of run {run} was rebuilt from the bucket; nothing happens until the run is approved again",
+        f"to review and approve it: holdfast restore approve {run} --wait",
     )
 
 
@@ -265,7 +288,13 @@ def _abort_lines(run: str, *, rolling_back: bool) -> "Iterator[str]":
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
-def resume(context: typer.Context, run: RunArgument, cluster: ClusterOption = None, wait: WaitOption = False) -> None:
+def resume(
+    context: typer.Context,
+    run: RunArgument,
+    cluster: ClusterOption = None,
+    wait: WaitOption = False,
+    unsigned_plan: UnsignedPlanOption = False,
+) -> None:
     """Resume a failed run from where it stopped."""
     from holdfast.cli.restores.change_watch import watch_change
     from holdfast.engine.restore.commands import resume_change
@@ -273,15 +302,17 @@ def resume(context: typer.Context, run: RunArgument, cluster: ClusterOption = No
     session = session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
     with spinner(f"resuming {run}"):
-        started = resume_change(session.services, cluster, run, sleep=session.sleep)
+        started = resume_change(session.services, cluster, run, sleep=session.sleep, unsigned_plan=unsigned_plan)
+    approval = _new_approval_lines(session, cluster, run)
     if wait:
-        watch_change(session, cluster, run, execution=started.execution, just_started=True)
+        watch_change(
+            session, cluster, run, execution=started.execution, just_started=True, prompt_for_approval=bool(approval)
+        )
         return
     print_result(
         {"started": started},
         lambda: (
-            f"run {run} is resumed; its approval stays valid",
-            f"to follow it: holdfast run watch {run}",
+            approval or (f"run {run} is resumed; its approval stays valid", f"to follow it: holdfast run watch {run}")
         ),
         as_json=session.as_json,
     )

@@ -77,7 +77,7 @@ def signature_state(
     digest, signature = hashlib.sha256(body), _parse_signature(object_key, stored)
     if signature.manifest_sha256 != digest.hexdigest():
         raise _invalid(object_key, "it belongs to another manifest")
-    if not _is_trusted(signing, digest.digest(), _decode_signature(object_key, signature.signature)):
+    if not is_trusted(signing, digest.digest(), _decode_signature(object_key, signature.signature)):
         raise _invalid(object_key, f"it was not made with a trusted key; it names the key {signature.key[:200]!r}")
     return "valid"
 
@@ -107,7 +107,7 @@ def _decode_signature(object_key: str, text: str) -> bytes:
         raise _invalid(object_key, "it is not valid base64") from error
 
 
-def _is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
+def is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
     """Return whether a trusted key made the signature. Configured keys are tried first, because they need no KMS."""
     if any(is_valid_signature(public_key, digest, signature) for public_key in signing.trusted):
         return True

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 
 from holdfast.chat.blocks import Button, Markup, Message, format_markup, message
 from holdfast.chat.dialogs import APPROVE
+from holdfast.engine.restore.approval import recovery_notes
 from holdfast.engine.restore.commands import next_steps
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.journal import Journal, Mark
@@ -95,14 +96,17 @@ def _approval_request(
         format_markup(" Backup {}. Lost: {}.", impact["backup"], impact["lost"]) if "lost" in impact else Markup()
     )
     value = f"{plan.run_id} {question.digest}"
+    notes = recovery_notes(status.record)
+    state = "The run was interrupted." if notes else "Nothing has been changed yet."
     return message(
-        format_markup("{}.{} Nothing has been changed yet.", headline, data_loss),
+        format_markup("{}.{} {}", headline, data_loss, state),
         [
             format_markup("*{}*", headline),
             *(format_markup("*{}:* {}", name[0].upper() + name[1:], text) for name, text in impact.items()),
             *_plan_facts(plan, display_name),
             *_self_approvals(status, display_name),
-            format_markup("Nothing has been changed yet. The request expires at {}.", minute(question.expires_at)),
+            *(format_markup("*Warning:* {}", note) for note in notes),
+            format_markup("{} The request expires at {}.", state, minute(question.expires_at)),
         ],
         buttons=[
             Button("Show the steps", STEPS, value),

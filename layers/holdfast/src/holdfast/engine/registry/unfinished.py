@@ -122,7 +122,7 @@ def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | 
     """Return the status and a hint for a run that ended halfway, otherwise None."""
     from holdfast.engine.restore.journal import Journal
     from holdfast.engine.restore.rollback import is_rolled_back
-    from holdfast.engine.restore.run_state import plan_if_intact, run_of
+    from holdfast.engine.restore.run_state import PLAN, plan_if_intact, record_lost_error, run_of
     from holdfast.engine.restore.step_states import past_no_return
     from holdfast.engine.run_spec import pin_run_storage
 
@@ -135,6 +135,9 @@ def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | 
         if error.code == "bucket_not_found":
             return None
         return f"ended, and its journal cannot be read: {error}", f"{error.hint} {abandon_hint}".strip()
+    if journal.marks and PLAN not in record.bound and record.status != "succeeded":
+        hint = record_lost_error(run.cluster_id, run.run_id).hint
+        return "was interrupted, and its record is lost", f"{hint} {abandon_hint}"
     if plan is None or not journal.marks:
         return None
     if past_no_return(plan, journal) and not journal.rollback_started:

@@ -11,8 +11,10 @@ from holdfast.engine.restore.run_state import (
     ChangeStatus,
     find_approval,
     load_plan,
+    needs_new_approval,
     put_with_hash,
     require_ownership,
+    require_record,
     run_of,
 )
 from holdfast.engine.run_spec import pin_run_storage
@@ -52,10 +54,25 @@ def request_approval(services: Services, run: ChangeRun, token: str) -> Approval
             finished_at=now,
             warnings=(
                 f"needs approval by {question.expires_at:%Y-%m-%d %H:%M} UTC: holdfast restore approve {run.run_id}",
+                *recovery_notes(record),
             ),
         )
     )
     return question
+
+
+def recovery_notes(record: RunRecord) -> tuple[str, ...]:
+    """Return what the approver of a run must know if its record was rebuilt."""
+    if record.recovery is None:
+        return ()
+    effect = (
+        "rolls back its steps" if record.recovery.action == "abort" else "continues it after its last finished step"
+    )
+    notes = (
+        f"the record of this run was lost, and the plan was not checked against the cluster again; approving {effect}",
+    )
+    unsigned = "the plan has no signature, and nodes run it as root: check every step's arguments"
+    return notes if record.recovery.signed else (*notes, unsigned)
 
 
 def approval_hint(run_id: str, question: ApprovalRequest) -> str:
@@ -141,6 +158,9 @@ def accept_approval(
     If only `approval` matches the plan's digest, it replaces the stored approval. That happens when a newer release
     computes a different digest for the same plan and requests approval again. The four-eyes rule is enforced here too,
     regardless of which program sent the approval.
+
+    If the approval is for aborting a run whose record was rebuilt, raises PermanentError `run_aborted`, so that the
+    Failed state rolls the run back.
     """
     stored = find_approval(services, run, record)
     approvals = [each for each in (stored, approval) if each]
@@ -164,6 +184,16 @@ def accept_approval(
             break_glass_reason(services, run, plan, accepted.approved_by, accepted.alone)
         put_with_hash(services, run, APPROVAL, accepted.model_dump_json(indent=2).encode())
         services.runs.ask(run.cluster_id, run.run_id, None)
+    record = record or require_record(services, run.cluster_id, run.run_id)
+    if record.recovery and record.recovery.action == "abort":
+        raise PermanentError("run_aborted", "the run was aborted")
+
+
+def require_new_approval(record: RunRecord) -> None:
+    """Raise PermanentError `approval_missing` if the record was rebuilt and not approved since."""
+    if needs_new_approval(record):
+        text = f"the record of {record.run_id} was lost, so a rollback needs a new approval"
+        raise PermanentError("approval_missing", text, hint=f"Request one: holdfast restore abort {record.run_id}")
 
 
 def _pending_request(record: RunRecord) -> ApprovalRequest:

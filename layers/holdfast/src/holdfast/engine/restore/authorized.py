@@ -11,7 +11,7 @@ from holdfast.engine.idempotency import scoped_key
 from holdfast.engine.permission import authorize
 from holdfast.engine.restore.approval import approve, decline
 from holdfast.engine.restore.commands import abort_change, resume_change, start_change
-from holdfast.engine.restore.run_state import find_plan, run_of
+from holdfast.engine.restore.run_state import find_record, plan_if_intact, run_of
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.models.access import Caller
@@ -90,9 +90,11 @@ def resume_for(
 
 
 def _digest(services: Services, cluster_id: str, run_id: str) -> str | None:
-    record = services.runs.get(cluster_id, run_id)
+    record = find_record(services, cluster_id, run_id)
+    if record is None:
+        return None
     pin_run_storage(services, record)
-    plan = find_plan(services, run_of(record), record)
+    plan = plan_if_intact(services, run_of(record), record)
     return plan.digest if plan else None
 
 

@@ -1,6 +1,7 @@
 """Start, resume and abort runs. These functions only control executions; the state machine does the work."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 from pydantic import ValidationError
@@ -8,13 +9,15 @@ from pydantic import ValidationError
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.acceptance import require_spec_allows
-from holdfast.engine.restore.approval import approval_hint, decline
+from holdfast.engine.restore.approval import approval_hint, decline, recovery_notes
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.outcome import stop_unreported
 from holdfast.engine.restore.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
 from holdfast.engine.restore.run_state import (
     ChangeStatus,
     find_plan,
+    find_record,
+    is_record_lost,
     owning_execution,
     plan_to_resume,
     refuse_past_no_return,
@@ -26,12 +29,12 @@ from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
-from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.errors import InvalidInputError, PermanentError, RefusedError, TransientError
 from holdfast.executions.base import ExecutionView
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.run import RunRecord, StartedRun
 from holdfast.models.text import sanitize
-from holdfast.planning.naming import backup_id, idempotent_run_id, run_id
+from holdfast.planning.naming import backup_id, idempotent_run_id, run_id, run_key
 
 # When an execution is stopped, an event triggers a function that records its outcome. If the outcome has not arrived
 # after this many polls, the event was lost or the function failed.
@@ -68,12 +71,22 @@ def start_change(
     return StartedRun(run_id=name, new=restore_executions(services).start(name, _input(request)))
 
 
-def resume_change(services: Services, cluster_id: str, run: str, *, sleep: Callable[[float], None]) -> StartedRun:
+def resume_change(
+    services: Services, cluster_id: str, run: str, *, sleep: Callable[[float], None], unsigned_plan: bool = False
+) -> StartedRun:
     """Resume a run that failed or was stopped.
 
     Raises RefusedError `nothing_to_resume` if it succeeded or has no plan, `run_at_work` if it is running, and
     `run_taken_back` if it was rolled back. Any other refusal is reported later by the new execution.
+
+    If the run's record is lost, the run needs a new approval, and any error of `rebuilt_record` is raised too.
+    `unsigned_plan` overrides `plan_unsigned`.
     """
+    if is_record_lost(services, cluster_id, run):
+        _stop_executions(services, cluster_id, run, "its record was lost", sleep)
+        return _start_recovery(
+            services, ChangeRequest(cluster=cluster_id, resume=run, unsigned_plan=unsigned_plan), sleep
+        )
     record = services.runs.get(cluster_id, run)
     refuse_succeeded(record)
     pin_run_storage(services, record)
@@ -87,15 +100,33 @@ def resume_change(services: Services, cluster_id: str, run: str, *, sleep: Calla
 
 
 def abort_change(
-    services: Services, cluster_id: str, run: str, *, aborted_by: str, sleep: Callable[[float], None]
+    services: Services,
+    cluster_id: str,
+    run: str,
+    *,
+    aborted_by: str,
+    sleep: Callable[[float], None],
+    unsigned_plan: bool = False,
 ) -> StartedRun | None:
     """Stop a run and roll it back. Return None if it was still planning or awaiting approval.
 
     If the run is past its point of no return, raises RefusedError `past_no_return` and does not stop the run. Raises
     `nothing_to_resume` if the run succeeded, and `run_taken_back` if it was already rolled back.
+
+    If the run's record is lost, the rollback needs a new approval, as in `resume_change`.
     """
+    if is_record_lost(services, cluster_id, run):
+        _stop_executions(services, cluster_id, run, f"{aborted_by} aborted it", sleep)
+        request = ChangeRequest(cluster=cluster_id, abort=run, unsigned_plan=unsigned_plan)
+        return _start_recovery(services, request, sleep) if _has_journal(services, cluster_id, run) else None
     record = services.runs.get(cluster_id, run)
-    if record.question is not None and _try_decline(services, record, aborted_by):
+    if record.question is not None and record.recovery and _has_journal(services, cluster_id, run):
+        # This run awaits approval halfway through, so declining is not enough.
+        refuse_past_no_return(services, record)
+        if _try_decline(services, record, aborted_by):
+            _wait_for_outcome(services, record, sleep)
+            record = services.runs.get(cluster_id, run)
+    elif record.question is not None and _try_decline(services, record, aborted_by):
         return None
     refuse_past_no_return(services, record)
     if record.outcome is not None:
@@ -107,6 +138,51 @@ def abort_change(
         if find_plan(services, run_of(record)) is None:
             return None
     return _start_execution(services, ChangeRequest(cluster=cluster_id, abort=run), run)
+
+
+def _has_journal(services: Services, cluster_id: str, run: str) -> bool:
+    return any(services.reader.list(run_key(cluster_id, run, "steps/")))
+
+
+def _stop_executions(services: Services, cluster_id: str, run: str, cause: str, sleep: Callable[[float], None]) -> None:
+    """Stop the executions of a run whose record is lost. One that awaits approval would otherwise wait for a day."""
+    executions = restore_executions(services)
+    for name in (run, *_execution_names(run)):
+        view = none_if_run_unknown(partial(executions.view, name))
+        if view is None and name != run:
+            break
+        if _is_running(view):
+            executions.stop(name, cause)
+            # Let its outcome arrive now, or it could overwrite the rebuilt record.
+            for _ in range(_MAX_OUTCOME_POLLS):
+                if any((record := find_record(services, cluster_id, each)) and record.outcome for each in (run, name)):
+                    break
+                sleep(_POLL_S)
+
+
+def _start_recovery(services: Services, request: ChangeRequest, sleep: Callable[[float], None]) -> StartedRun:
+    """Start an execution for a run whose record is lost, and wait until it has rebuilt the record.
+
+    Only that execution checks the plan's signature and writes to the table, so its refusal is raised here.
+    """
+    run = request.resume or request.abort or ""
+    remains = find_record(services, request.cluster, run)
+    if remains:
+        refuse_succeeded(remains)
+        if remains.outcome is None:
+            stop_unreported(services, run_of(remains), _execution(services, remains))
+    started = _start_execution(services, request, run)
+    for _ in range(_MAX_OUTCOME_POLLS):
+        if not is_record_lost(services, request.cluster, run):
+            return started
+        refused = find_record(services, request.cluster, started.execution)
+        ended = refused is not None and refused.outcome is not None and refused.outcome.error
+        if ended:
+            family = RefusedError if ended.family == "refused" else PermanentError
+            raise family(ended.code, ended.message, hint=ended.hint)
+        sleep(_POLL_S)
+    text = f"the execution {started.execution} has not rebuilt the record of {run} yet"
+    raise TransientError("plan_unfinished", text, hint=f"Check it again: holdfast restore status {run}")
 
 
 def _refuse_rolled_back(services: Services, record: RunRecord) -> None:
@@ -136,10 +212,15 @@ def _try_decline(services: Services, record: RunRecord, declined_by: str) -> boo
     return True
 
 
-def _start_execution(services: Services, request: ChangeRequest, run: str) -> StartedRun:
+def _execution_names(run: str) -> Iterator[str]:
+    """Yield the names for the executions that resume or abort a run, in the order in which they are used."""
     for number in range(2, 1000):
         suffix = f"-{number}"
-        name = f"{run[: _MAX_NAME_LENGTH - len(suffix)]}{suffix}"
+        yield f"{run[: _MAX_NAME_LENGTH - len(suffix)]}{suffix}"
+
+
+def _start_execution(services: Services, request: ChangeRequest, run: str) -> StartedRun:
+    for name in _execution_names(run):
         if restore_executions(services).start(name, _input(request)):
             return StartedRun(run_id=run, new=True, execution=name)
     raise PermanentError(
@@ -176,6 +257,7 @@ def next_steps(status: ChangeStatus) -> tuple[str, ...]:
     run, outcome = status.record.run_id, status.record.outcome
     if outcome is None and status.record.question is not None:
         return (
+            *recovery_notes(status.record),
             f"it {approval_hint(run, status.record.question)}",
             f"to cancel it: holdfast restore abort {run}",
         )

@@ -14,6 +14,7 @@ from holdfast.engine.object_restore.results import result_warnings
 from holdfast.engine.restore.emergency import clear_urls
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.lost_record import run_without_record
 from holdfast.engine.restore.rollback import current_step_name, refuse_rolled_back
 from holdfast.engine.restore.run_state import (
     REPORT,
@@ -21,6 +22,7 @@ from holdfast.engine.restore.run_state import (
     find_record,
     is_approved,
     is_ended_or_superseded,
+    needs_new_approval,
     owning_execution,
     plan_if_intact,
     plan_to_resume,
@@ -74,6 +76,7 @@ def decide(services: Services, event: ChangeFailedEvent) -> Failure:
             stop_node_steps(services, run.cluster_id, run.run_id)
         plan, journal = plan_if_intact(services, run), Journal(services, run)
         roll_back = plan is not None and bool(journal.marks) and not past_no_return(plan, journal)
+        roll_back = roll_back and not needs_new_approval(find_record(services, run.cluster_id, run.run_id))
     error = caught_error(event.error, phase)
     return Failure(error=error, phase=phase, goes_back=roll_back, redrives=event.execution.redrives)
 
@@ -180,7 +183,7 @@ def stop(services: Services, event: StatusChangeEvent) -> Outcome | None:
     execution = ExecutionContext.model_validate(
         {"Name": event.detail.name, "StartTime": event.detail.started_at, "Input": failure.input}
     )
-    run = find_run(services, execution)
+    run = find_run(services, execution) or run_without_record(services, execution)
     run_ids = (run.cluster_id, run.run_id) if run else (_cluster_id(execution), execution.name)
     record = find_record(services, *run_ids)
     if record and (record.outcome or record.execution != execution.name):

@@ -8,13 +8,13 @@ from contextlib import closing, suppress
 
 from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.object_restore.steps import ObjectSteps
-from holdfast.engine.restore.approval import accept_approval
+from holdfast.engine.restore.approval import accept_approval, require_new_approval
 from holdfast.engine.restore.journal import ALL_NODES, Journal
 from holdfast.engine.restore.rollback import current_step_name as current_step_name
 from holdfast.engine.restore.rollback import is_rolled_back as is_rolled_back
 from holdfast.engine.restore.rollback import is_step_finished
 from holdfast.engine.restore.rollback import steps_to_undo as steps_to_undo
-from holdfast.engine.restore.run_state import enter_phase, find_record, load_plan, require_ownership
+from holdfast.engine.restore.run_state import enter_phase, find_record, load_plan, record_lost_error, require_ownership
 from holdfast.engine.restore.snapshot_check import check_snapshot_after
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.restore.steps import WAIT_WINDOW, NodeFailure, StepRunner, step_error
@@ -44,6 +44,8 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
     """
     run = state.run
     record = find_record(services, run.cluster_id, run.run_id)
+    if record is None:
+        raise record_lost_error(run.cluster_id, run.run_id)
     spec = spec_of_run(services, run, record)
     plan = load_plan(services, run, record)
     journal = Journal(services, run)
@@ -51,6 +53,7 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
     done = sum(1 for step in steps if is_step_finished(journal, step, undo=state.phase == "Rollback"))
     require_ownership(services, run, record)
     if state.phase == "Rollback":
+        require_new_approval(record)
         _refuse_past_no_return(plan, journal)
     else:
         accept_approval(services, run, plan, state.approval, record)

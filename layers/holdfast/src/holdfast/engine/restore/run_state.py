@@ -1,7 +1,8 @@
 """The stored state of a restore: its plan, its approval and the execution that owns it.
 
 Nodes run the plan as root, so objects in the bucket are trusted only if their SHA-256 is in the run's DynamoDB record
-(`RunRecord.bound`). The record also names the only execution that may work on the run.
+(`RunRecord.bound`). The record also names the only execution that may work on the run. If the record is lost,
+lost_record.py rebuilds it.
 
 Many functions take the run's `record` as an optional argument, and read it from DynamoDB if it is omitted.
 """
@@ -23,7 +24,7 @@ from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import Model
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StepRecord
 from holdfast.models.run import Progress, RunRecord
-from holdfast.planning.naming import run_key
+from holdfast.planning.naming import cluster_of_run, run_key
 from holdfast.planning.restores.restore_advice import start_command
 
 # Includes the phases of the emergency backup.
@@ -43,10 +44,14 @@ def put_with_hash(services: Services, run: ChangeRun, name: str, body: bytes) ->
 def load_and_check_hash(services: Services, run: ChangeRun, name: str, record: RunRecord | None = None) -> bytes:
     """Read an object that `put_with_hash` stored.
 
-    Raises RefusedError `plan_changed` if it was modified, or PermanentError `object_not_found`.
+    Raises RefusedError `plan_changed` if it was modified or `run_record_lost` if its hash is lost, and PermanentError
+    `object_not_found`.
     """
     body = services.reader.read(run_key(run.cluster_id, run.run_id, name))
     if not _is_bound(services, run, name, body, record):
+        current = find_record(services, run.cluster_id, run.run_id)
+        if current is None or name not in current.bound:
+            raise record_lost_error(run.cluster_id, run.run_id)
         raise RefusedError(
             "plan_changed",
             f"{run_key(run.cluster_id, run.run_id, name)} was modified after Holdfast stored it",
@@ -54,6 +59,40 @@ def load_and_check_hash(services: Services, run: ChangeRun, name: str, record: R
             "start a new run.",
         )
     return body
+
+
+def record_lost_error(cluster_id: str, run_id: str) -> RefusedError:
+    run = run_id if cluster_of_run(run_id) else f"{run_id} --cluster {cluster_id}"
+    return RefusedError(
+        "run_record_lost",
+        f"the table has lost the record of the run {run_id}; its plan and journal are in the bucket",
+        hint=f"If {cluster_id} is no longer registered, run holdfast recover. With a new approval, you can then resume "
+        f"or abort the run: holdfast restore resume {run}.",
+    )
+
+
+def is_record_lost(services: Services, cluster_id: str, run_id: str) -> bool:
+    """Return whether the bucket has a plan whose hash is not in the table."""
+
+    def lacks_hash() -> bool:
+        record = find_record(services, cluster_id, run_id)
+        return record is None or (record.job != "backup" and PLAN not in record.bound)
+
+    # Ask again after the listing: a run that is planning records the hash first, and then stores the plan.
+    return lacks_hash() and any(services.reader.list(run_key(cluster_id, run_id, PLAN))) and lacks_hash()
+
+
+def require_record(services: Services, cluster_id: str, run_id: str) -> RunRecord:
+    """Return the record. Raises RefusedError `run_record_lost` or PermanentError `run_unknown`."""
+    record = find_record(services, cluster_id, run_id)
+    if record is None and is_record_lost(services, cluster_id, run_id):
+        raise record_lost_error(cluster_id, run_id)
+    return record or services.runs.get(cluster_id, run_id)
+
+
+def needs_new_approval(record: RunRecord | None) -> bool:
+    """Return whether the record was rebuilt and not approved since. No script may run then, not even a rollback."""
+    return record is not None and record.recovery is not None and APPROVAL not in record.bound
 
 
 def _is_bound(services: Services, run: ChangeRun, name: str, body: bytes, record: RunRecord | None) -> bool:
@@ -83,7 +122,7 @@ def plan_if_intact(services: Services, run: ChangeRun, record: RunRecord | None 
     try:
         return find_plan(services, run, record)
     except RefusedError as error:
-        if error.code != "plan_changed":
+        if error.code not in ("plan_changed", "run_record_lost"):
             raise
         return None
 
@@ -153,7 +192,7 @@ def require_ownership(services: Services, run: ChangeRun, record: RunRecord | No
     was stopped. The phase must then change nothing: the lease is free, and another execution may be resuming or rolling
     back the run.
     """
-    record = record or services.runs.get(run.cluster_id, run.run_id)
+    record = record or require_record(services, run.cluster_id, run.run_id)
     if record.outcome is not None:
         raise RefusedError(
             "lease_lost",
@@ -182,7 +221,8 @@ def take_over(services: Services, record: RunRecord, run: ChangeRun) -> None:
 
     Raises RefusedError `run_at_work` if another execution has taken over since `record` was read.
     """
-    reopened = record_of(run, record.spec).model_copy(update={"progress": record.progress, "bound": record.bound})
+    kept = {"progress": record.progress, "bound": record.bound, "recovery": record.recovery}
+    reopened = record_of(run, record.spec).model_copy(update=kept)
     if not services.runs.reopen(reopened, was=record):
         current = services.runs.get(run.cluster_id, run.run_id)
         # The DynamoDB client retries a write whose response was lost, and the retry then conflicts with our own write.
@@ -206,13 +246,15 @@ def _superseded_error(run: ChangeRun, new_owner: str) -> RefusedError:
     )
 
 
-def resume_or_abort(services: Services, request: ChangeRequest, execution: str) -> ChangeState:
-    """Run the Started state of an execution that resumes or aborts a run.
+def resume_or_abort(
+    services: Services, request: ChangeRequest, execution: str, rebuilt: RunRecord | None = None
+) -> ChangeState:
+    """Run the Started state of an execution that resumes or aborts a run. `rebuilt` replaces a lost record.
 
     Raises RefusedError `nothing_to_resume`, `run_at_work`, `run_taken_back` or `past_no_return`.
     """
     run_id = request.resume or request.abort or ""
-    record = services.runs.get(request.cluster, run_id)
+    record = _with_requested_action(rebuilt or services.runs.get(request.cluster, run_id), request)
     pin_run_storage(services, record)
     run = run_of(record)
     plan = plan_to_resume(services, run, record)
@@ -227,9 +269,23 @@ def resume_or_abort(services: Services, request: ChangeRequest, execution: str) 
     run = run.model_copy(update={"execution": execution})
     take_over(services, record, run)
     approved = is_approved(services, run, plan, record)
-    if not approved and not request.abort:
+    # An abort that needs approval goes to the Approval state first; `accept_approval` then starts the rollback.
+    abort = request.abort is not None and not needs_new_approval(record)
+    if not approved and not abort:
         services.leases.release(run.cluster_id, run.run_id)
-    return ChangeState(run=run, approved=approved, abort=request.abort is not None)
+    return ChangeState(run=run, approved=approved, abort=abort)
+
+
+def _with_requested_action(record: RunRecord, request: ChangeRequest) -> RunRecord:
+    """Note in a rebuilt record what the next approval is for. An approval to abort does not cover a resume."""
+    if record.recovery is None:
+        return record
+    bound = dict(record.bound)
+    if request.resume and record.recovery.action == "abort":
+        bound.pop(APPROVAL, None)
+    recovery = record.recovery.model_copy(update={"action": "abort" if request.abort else "resume"})
+    progress = record.progress if APPROVAL in bound else Progress(phase="Started")
+    return record.model_copy(update={"bound": bound, "recovery": recovery, "progress": progress})
 
 
 def refuse_succeeded(record: RunRecord) -> None:
@@ -286,8 +342,8 @@ class ChangeStatus(Model):
 
 
 def change_status(services: Services, cluster_id: str, run_id: str) -> ChangeStatus:
-    """Load the status. Raises PermanentError `run_unknown` or `not_a_change`."""
-    record = services.runs.get(cluster_id, run_id)
+    """Load the status. Raises PermanentError `run_unknown` or `not_a_change`, and RefusedError `run_record_lost`."""
+    record = require_record(services, cluster_id, run_id)
     run = run_of(record)
     pin_run_storage(services, record)
     return ChangeStatus(

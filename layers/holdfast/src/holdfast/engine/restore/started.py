@@ -9,7 +9,9 @@ from holdfast.engine.object_restore.plan import plan_objects
 from holdfast.engine.restore import emergency
 from holdfast.engine.restore.acceptance import require_spec_allows
 from holdfast.engine.restore.emergency import EmergencyPlans
+from holdfast.engine.restore.lost_record import rebuilt_record
 from holdfast.engine.restore.observe import load_chosen_backup, newest_backup_for_node, observe_for_restore
+from holdfast.engine.restore.plan_signature import sign_plan
 from holdfast.engine.restore.run_state import (
     LEASE_DURATION,
     PLAN,
@@ -43,7 +45,7 @@ def start(
     Raises RefusedError with the code of the first failed check, before anything is changed.
     """
     if request.resume or request.abort:
-        return resume_or_abort(services, request, execution)
+        return resume_or_abort(services, request, execution, rebuilt_record(services, request, execution))
     run = _new_run(request, execution, started_at)
     now = services.clock()
     if poll is None:
@@ -169,9 +171,11 @@ def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> Ch
 
 
 def _store_plan(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
-    put_with_hash(services, run, PLAN, plan.model_dump_json(indent=2).encode())
+    body = plan.model_dump_json(indent=2).encode()
+    put_with_hash(services, run, PLAN, body)
     if plan.objects:
         return  # the manual equivalent is `holdfast object extract`
+    sign_plan(services, run.cluster_id, run.run_id, body)
     text = runbook(plan, distribution_of(plan.driver).runbook, services.buckets(run.cluster_id)).encode()
     services.writer.put(run_key(run.cluster_id, run.run_id, RUNBOOK), text, content_type="text/markdown")
 

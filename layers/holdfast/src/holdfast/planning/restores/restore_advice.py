@@ -66,6 +66,8 @@ def with_advice(
     `started` is true once any step has started. If `rollback_started` is true, the run can no longer be resumed.
     `retry_command` starts an equivalent run.
     """
+    if error.code == "run_record_lost":  # the cluster's state is unknown, and the hint already has the commands
+        return error
     start_again = (
         f"start a new one: {retry_command}" if retry_command else f"start {_ANOTHER_RUN_BY_JOB.get(job, 'another run')}"
     )

@@ -1,0 +1,108 @@
+"""Rebuilding the record of a restore from its objects in the bucket.
+
+The record's hashes made the stored plan and approval trustworthy. Without them, the plan's signature vouches for the
+plan. Nothing vouches for the old approval, so no script runs, not even to roll back, until there is a new one.
+"""
+
+import hashlib
+
+from pydantic import ValidationError
+
+from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.plan_signature import plan_signature
+from holdfast.engine.restore.run_state import PLAN, find_record, is_record_lost, record_of
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError, RefusedError, none_on
+from holdfast.models.restore import ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
+from holdfast.models.run import Recovery, RunRecord
+from holdfast.planning.naming import run_key
+from holdfast.planning.restores.restore_advice import rerun_command
+
+_RUNBOOK_HINT = "To finish the restore manually: holdfast explain restore-by-hand"
+
+
+def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -> RunRecord | None:
+    """Return a new record for the run to resume or abort, without storing it. Return None unless its record is lost.
+
+    Raises RefusedError `plan_changed`, `plan_unsigned` or `nothing_to_resume`, and PermanentError `cluster_unknown` or
+    `not_a_change`.
+    """
+    cluster_id, run_id = request.cluster, request.resume or request.abort or ""
+    if not is_record_lost(services, cluster_id, run_id):
+        return None
+    spec = none_on("cluster_unknown", lambda: services.clusters.get(cluster_id))
+    if spec is None:
+        text = f"the record of {run_id} is lost, and {cluster_id} is not registered"
+        raise PermanentError("cluster_unknown", text, hint="Register it first: holdfast recover")
+    body = services.reader.read(run_key(cluster_id, run_id, PLAN))
+    plan = _parse_plan(body, cluster_id, run_id)
+    recovery = Recovery(
+        action="abort" if request.abort else "resume", signed=_check_signature(services, request, plan, body)
+    )
+    # An execution that outlived the record leaves a record with only an outcome.
+    remains = find_record(services, cluster_id, run_id)
+    run = ChangeRun(
+        run_id=run_id,
+        execution=execution,
+        cluster_id=cluster_id,
+        job=plan.job,
+        backup_id=plan.backup_id,
+        started_at=remains.started_at if remains else plan.made_at,
+    )
+    kept = {"execution": remains.execution, "status": remains.status, "outcome": remains.outcome} if remains else {}
+    bound = {PLAN: hashlib.sha256(body).hexdigest()}
+    return record_of(run, spec.model_dump_json()).model_copy(update=kept | {"bound": bound, "recovery": recovery})
+
+
+def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:
+    key = run_key(cluster_id, run_id, PLAN)
+    try:
+        plan = RestorePlan.model_validate_json(body)
+    except ValidationError:
+        text = f"{key} is not a restore plan that this version can read"
+        raise PermanentError("not_a_change", text, hint="Check the run's id and Holdfast's version.") from None
+    if (plan.cluster_id, plan.run_id) != (cluster_id, run_id):
+        text = f"{key} is the plan of another run, {plan.run_id}"
+        raise RefusedError("plan_changed", text, hint=f"Check who wrote to the bucket. {_RUNBOOK_HINT}")
+    if plan.objects:
+        text = f"the record of {run_id} is lost, but a new run can restore the remaining objects"
+        raise RefusedError("nothing_to_resume", text, hint=f"Start one: {rerun_command(plan)}")
+    return plan
+
+
+def _check_signature(services: Services, request: ChangeRequest, plan: RestorePlan, body: bytes) -> bool:
+    """Return whether the plan is signed. An invalid signature is refused, with no override."""
+    key = run_key(plan.cluster_id, plan.run_id, PLAN)
+    state = plan_signature(services.reader, services.signing, plan.cluster_id, plan.run_id, body)
+    if state is None:
+        raise RefusedError(
+            "plan_changed",
+            f"{key} was modified, or signed with a key that this installation does not trust",
+            hint="If the signing key has changed, add the old one to TrustedKeys. Otherwise check who wrote to the "
+            f"bucket, and restore the object's original version. {_RUNBOOK_HINT}",
+        )
+    if state != "valid" and not request.unsigned_plan:
+        raise RefusedError(
+            "plan_unsigned",
+            f"the record of {plan.run_id} is lost, and no signature shows that Holdfast wrote {key}",
+            hint="Nodes run the plan as root. Check that the object has only one version, then repeat the command with "
+            f"--unsigned-plan. {_RUNBOOK_HINT}",
+        )
+    return state == "valid"
+
+
+def run_without_record(services: Services, execution: ExecutionContext) -> ChangeRun | None:
+    """Return the run of a stopped execution if the run has a journal but no record."""
+    try:
+        request = ChangeRequest.model_validate(execution.input)
+        run = ChangeRun(
+            run_id=request.resume or request.abort or execution.name,
+            execution=execution.name,
+            cluster_id=request.cluster,
+            job=request.job,
+            backup_id=request.backup,
+            started_at=execution.started_at,
+        )
+    except ValidationError:
+        return None
+    return run if find_record(services, run.cluster_id, run.run_id) is None and Journal(services, run).marks else None
