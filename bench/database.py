@@ -40,13 +40,16 @@ class _FileWriter(bolt.BoltWriter):
         return page_id
 
 
-def write_snapshot(path: Path, size: int) -> None:
-    """Write a snapshot of about `size` bytes, in which every record is a live Kubernetes object."""
+def write_snapshot(path: Path, size: int, *, omit_every: int = 0) -> None:
+    """Write a snapshot of about `size` bytes, in which every record is a live Kubernetes object.
+
+    `omit_every` leaves out each nth object, so that the snapshot differs slightly from one without it.
+    """
     with path.open("w+b") as file:
         writer = _FileWriter(file)
         buckets = bolt.etcd_buckets([]) | {name: [] for name in _EMPTY_BUCKETS}
         roots = {name: writer.tree(items) for name, items in buckets.items() if name != b"key"}
-        roots[b"key"] = _write_keys(writer, size)
+        roots[b"key"] = _write_keys(writer, size, omit_every)
         entries = [(name, struct.pack("<QQ", root, 0)) for name, root in sorted(roots.items())]
         root = writer.add(bolt.LEAF, len(entries), bolt.leaf_body(entries, kind=1))
         metas = writer.metas(root, bolt.NO_FREELIST, txid=8)
@@ -56,12 +59,12 @@ def write_snapshot(path: Path, size: int) -> None:
         file.write(hashlib.file_digest(file, "sha256").digest())
 
 
-def _write_keys(writer: _FileWriter, size: int) -> int:
+def _write_keys(writer: _FileWriter, size: int, omit_every: int) -> int:
     """Write the tree of the key bucket and return the id of its root page."""
-    records = _records()
+    records = enumerate(_records(), 1)
     level: list[tuple[bytes, int]] = []
     while writer.next_id * writer.page_size < size:
-        leaf = list(islice(records, PER_LEAF))
+        leaf = [each for number, each in islice(records, PER_LEAF) if not omit_every or number % omit_every]
         level.append((leaf[0][0], writer.add(bolt.LEAF, len(leaf), bolt.leaf_body(leaf))))
     while len(level) > 1:
         level = [

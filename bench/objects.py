@@ -1,4 +1,4 @@
-"""Measure a search across many backups, and the read of one object from a large backup.
+"""Measure a search across many backups, the read of one object from a large backup, the history and a diff.
 
 python -m bench.objects -o json
 
@@ -14,7 +14,6 @@ import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
-from datetime import UTC, datetime
 from functools import partial
 from itertools import batched, islice
 from pathlib import Path
@@ -26,10 +25,11 @@ from rich.table import Table
 from bench.catalogue import fill, generate_backups
 from bench.command import describe_machine
 from bench.database import write_snapshot
+from bench.object_changes import measure_diff, measure_history
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from builders.object_backups import back_up
-from builders.services import MemoryServices, services_with
+from builders.services import START, MemoryServices, services_with
 from holdfast.engine.backups.verification import load_report, verify_and_record, verify_backup
 from holdfast.engine.objects.find import find_objects
 from holdfast.engine.objects.history import newest_history, write_history
@@ -109,7 +109,7 @@ def _verify_and_index(backup: str, folder: Path, services: MemoryServices) -> No
 
 def measure_many_backups(target: Target, count: int) -> Figures:
     """Search for an object deleted halfway through the backups. The indexes are synthetic; Holdfast merges them."""
-    entries = generate_backups(CLUSTER, count, datetime.now(UTC))
+    entries = generate_backups(CLUSTER, count, START)
     ids = sorted(entry.backup_id for entry in entries)
     fill(target, ((catalog_key(entry), b"") for entry in entries), Console(stderr=True), "catalogue")
     keys = (b"/registry/pods/team-%d/web-%d" % (number % 40, number) for number in range(OBJECTS + count * REPLACED))
@@ -120,7 +120,7 @@ def measure_many_backups(target: Target, count: int) -> Figures:
             write_sorted(indexes, backup, sorted(lines[number * REPLACED :][:OBJECTS]), str)
         files = {backup: SortedFile(indexes, backup, indexes.head(backup).size) for _, backup in batch}
         newest = write_history(services.writer, CLUSTER, history, files, set(ids))
-        history = newest_history(services.reader, CLUSTER, [newest])
+        history = newest_history(services.reader, CLUSTER, ids[: ids.index(newest) + 1])
     return {"backups": count} | _measure(target, partial(_find, f"web-{count // 2 * REPLACED}", ids[count // 2]))
 
 
@@ -168,6 +168,8 @@ def main() -> int:
                 console.print(f"backing up {megabytes} MB")
                 measured = measure_one_backup(with_bucket(target), megabytes, Path(name))
                 figures |= {f"{label}_{operation}": values for operation, values in measured.items()}
+            console.print("measuring the history and a diff")
+            figures |= {"history": measure_history(arguments.backups), "diff": measure_diff(Path(name))}
     except BenchError as error:
         console.print(f"error: {error}", style="red", markup=False)
         return 1
@@ -177,6 +179,8 @@ def main() -> int:
         "get_within_1_s_and_20_mb": get["seconds"] <= 1 and get["fetched_mb"] <= 20,
         "peak_within_200_mb": max(find["peak_mb"], get["peak_mb"]) <= 200,
         "peak_within_10_percent_at_ten_times_the_size": get["peak_mb"] <= 1.1 * figures["small_get"]["peak_mb"],
+        "history_within_1_mb_per_backup": figures["history"]["mean_mb"] <= 1,
+        "diff_within_a_quarter_of_the_baseline": figures["diff"]["ratio"] <= 0.25,
     }
     if arguments.output == "json":
         print(json.dumps({**figures, "targets": met, "s3": target.name, "machine": describe_machine()}, indent=2))

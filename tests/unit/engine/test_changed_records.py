@@ -25,18 +25,12 @@ def test_the_changed_entries_are_those_of_two_full_scans(seed: int) -> None:
     for _ in range(50):
         shared = [record(revision) for revision in range(2, rng.randrange(2, 60))]
         # Each side lacks some records, as after a compaction, and has others of its own, as after a restore.
-        old, new = (
-            BytesSource(
-                etcd_database(
-                    [
-                        each if rng.random() < 0.95 else record(at)
-                        for at, each in enumerate(shared, 2)
-                        if rng.random() < 0.8
-                    ]
-                )
-            )
+        same = rng.choice((0.8, 0.99))
+        sides = (
+            [each if rng.random() < same else record(at) for at, each in enumerate(shared, 2) if rng.random() < same]
             for _ in range(2)
         )
+        old, new = (BytesSource(etcd_database(records)) for records in sides)
         before, after = ({entry.key: entry for entry in scan(each)} for each in (old, new))
         pairs = {(before.get(key), after.get(key)) for key in KEYS}
         expected = {pair for pair in pairs if len({each and (each.revision, each.digest) for each in pair}) == 2}

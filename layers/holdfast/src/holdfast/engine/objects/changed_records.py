@@ -10,15 +10,44 @@ from dataclasses import dataclass, field
 
 from holdfast.engine.objects.index import Entry, digest_of
 from holdfast.etcd.format.bolt import BoltFile
-from holdfast.etcd.format.page import HEADER
+from holdfast.etcd.format.page import HEADER, LeafElement
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES, main_revision, read_key_value
 from holdfast.etcd.format.source import PageSource
 
-# A record's revision, its message, and the message's position in the database (0 in an inline bucket).
-type _Record = tuple[bytes, bytes, int]
-
-_END: _Record = (b"", b"", 0)
+_PAGE_ID_BYTES = 8
 _OLD, _NEW = 0, 1
+
+
+class _Cursor:
+    """Walks a database's records, newest first. `elements` are those left in the current leaf, `page`."""
+
+    def __init__(self, source: PageSource) -> None:
+        self._bolt = BoltFile(source)
+        self._leaves = (leaf for leaf in self._bolt.leaves(b"key") if leaf[1])
+        self.next_leaf()
+
+    def next_leaf(self) -> None:
+        self.page, self.elements = next(self._leaves, (b"", list[LeafElement]()))
+
+    def advance(self) -> None:
+        self.elements.pop()
+        if not self.elements:
+            self.next_leaf()
+
+    def record(self) -> tuple[bytes, bytes]:
+        """Return the current revision and message, which are empty at the end."""
+        revision, start, end = self.elements[-1] if self.elements else (b"", 0, 0)
+        return revision, self.page[start:end]
+
+    def entry(self) -> Entry | None:
+        """Return the current record's entry, or None for a deletion."""
+        revision, start, end = self.elements[-1]
+        main_revision(revision)  # raises if it is malformed
+        key, mod_revision, start, end = read_key_value(self.page, start, end)
+        if len(revision) == TOMBSTONE_KEY_BYTES:
+            return None
+        position = HEADER.unpack_from(self.page)[0] * self._bolt.meta.page_size  # 0 in an inline bucket
+        return Entry(key, mod_revision, end - start, digest_of(self.page[start:end]), position and position + start)
 
 
 @dataclass(slots=True)
@@ -28,31 +57,36 @@ class _Candidate:
     shared_before: int  # the number of shared records that are newer
     entries: dict[int, Entry | None] = field(default_factory=dict)
 
-    def add(self, side: int, record: _Record) -> None:
+    def add(self, side: int, cursor: _Cursor) -> None:
         if side not in self.entries:
-            self.entries[side] = _entry(record)
+            self.entries[side] = cursor.entry()
 
 
 def changed_entries(old: PageSource, new: PageSource) -> Iterator[tuple[Entry | None, Entry | None]]:
     """Yield the old and new entry of each key whose revision or value differs, unsorted. Raises DamagedError."""
     candidates: dict[bytes, _Candidate] = {}
     shared = array("q")  # the hashes of the shared records' keys; seen.py explains why hashes suffice
-    streams = _records(old), _records(new)
-    before, after = next(streams[_OLD], _END), next(streams[_NEW], _END)
-    while before is not _END or after is not _END:
-        if before[0] == after[0] and before[1] == after[1]:
-            key = _key(before[1])
+    before, after = _Cursor(old), _Cursor(new)
+    while before.elements or after.elements:
+        if before.elements == after.elements and before.page[_PAGE_ID_BYTES:] == after.page[_PAGE_ID_BYTES:]:
+            keys = _keys(before.page, before.elements)
+            if candidates.keys().isdisjoint(keys):
+                shared.extend(map(hash, keys))
+                before.next_leaf()
+                after.next_leaf()
+                continue
+        first, second = before.record(), after.record()
+        side, cursor = (_OLD, before) if first > second else (_NEW, after)
+        (key,) = _keys(cursor.page, cursor.elements[-1:])
+        if first == second:
             shared.append(hash(key))
             if key in candidates:
                 candidates[key].add(_OLD, before)
                 candidates[key].add(_NEW, after)
-            before, after = next(streams[_OLD], _END), next(streams[_NEW], _END)
-        elif before[0] > after[0]:
-            candidates.setdefault(_key(before[1]), _Candidate(len(shared))).add(_OLD, before)
-            before = next(streams[_OLD], _END)
+            before.advance()
         else:
-            candidates.setdefault(_key(after[1]), _Candidate(len(shared))).add(_NEW, after)
-            after = next(streams[_NEW], _END)
+            candidates.setdefault(key, _Candidate(len(shared))).add(side, cursor)
+        cursor.advance()
     candidates.pop(b"", None)  # left by a restore with a revision bump
     by_hash = {hash(key): candidate for key, candidate in candidates.items()}
     for position, key_hash in enumerate(shared):
@@ -60,31 +94,16 @@ def changed_entries(old: PageSource, new: PageSource) -> Iterator[tuple[Entry | 
         if key_hash in by_hash and position < by_hash[key_hash].shared_before:
             del by_hash[key_hash]
     for candidate in by_hash.values():
-        first, second = candidate.entries.get(_OLD), candidate.entries.get(_NEW)
-        if (first and first[:-1]) != (second and second[:-1]):
-            yield first, second
+        was, now = candidate.entries.get(_OLD), candidate.entries.get(_NEW)
+        if (was and (was.revision, was.digest)) != (now and (now.revision, now.digest)):
+            yield was, now
 
 
-def _records(source: PageSource) -> Iterator[_Record]:
-    """Yield a database's records, newest first."""
-    bolt = BoltFile(source)
-    for page, elements in bolt.leaves(b"key"):
-        position = HEADER.unpack_from(page)[0] * bolt.meta.page_size
-        for revision, start, end in reversed(elements):
-            yield revision, page[start:end], position and position + start
-
-
-def _key(message: bytes) -> bytes:
-    """Return a record's key. etcd writes it first, with a one-byte length if it is shorter than 128 bytes."""
-    if len(message) > 2 and message[0] == 0x0A and message[1] < 0x80:
-        return message[2 : 2 + message[1]]
-    return read_key_value(message, 0, len(message))[0]
-
-
-def _entry(record: _Record) -> Entry | None:
-    revision, message, position = record
-    main_revision(revision)  # raises if it is malformed
-    key, mod_revision, start, end = read_key_value(message, 0, len(message))
-    if len(revision) == TOMBSTONE_KEY_BYTES:
-        return None
-    return Entry(key, mod_revision, end - start, digest_of(message[start:end]), position and position + start)
+def _keys(page: bytes, elements: list[LeafElement]) -> list[bytes]:
+    """Return the records' keys. etcd writes the key first, with a one-byte length if it is shorter than 128 bytes."""
+    return [
+        page[start + 2 : start + 2 + size]
+        if end - start > 2 and page[start] == 0x0A and (size := page[start + 1]) < 0x80
+        else read_key_value(page, start, end)[0]
+        for _, start, end in elements
+    ]

@@ -12,6 +12,7 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
+from io import BytesIO
 from itertools import accumulate, batched, chain
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -135,7 +136,7 @@ class SortedFile:
         first = max(bisect_left(self._first_lines, max(short_prefix, start[:_FIRST_LINE_BYTES])) - 1, 0)
         end = bisect_left(self._first_lines, True, key=lambda line: line[: len(short_prefix)] > short_prefix)
         for block in self._decompressed(first, end):
-            lines = _lines_containing(block, needles) if needles else block.splitlines(keepends=True)
+            lines = _lines_containing(block, needles) if needles else BytesIO(block)
             yield from (line for line in lines if line.startswith(prefix)) if prefix else lines
 
     def check(self) -> None:
