@@ -54,6 +54,7 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
         Entry("deploy", "admin.deploy:deploy", "Deploy Holdfast on AWS, or update it."),
         Entry("outputs", "admin.deploy:outputs", "Show the stack's outputs: buckets, keys, addresses."),
         Entry("doctor", "admin.doctor:doctor", "Check the installation."),
+        Entry("recover", "admin.recover:recover", "Rebuild the installation from buckets."),
         Entry("credentials", "clusters.credentials:app", "Store cluster certificates and kubeconfigs."),
         Entry("access", "admin.access:app", "Control who may use the HTTP API and chat commands."),
         Entry("retention", "backups.retention:app", "Show and remove expired backups."),

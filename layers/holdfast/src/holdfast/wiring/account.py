@@ -8,6 +8,7 @@ if TYPE_CHECKING:
     from holdfast.aws import AwsSession
     from holdfast.credentials.writer import SecretWriter
     from holdfast.installation.base import InstallationProbe
+    from holdfast.storage.base import ObjectReader
 
 
 class Account:
@@ -27,6 +28,15 @@ class Account:
         from holdfast.installation.aws import AwsInstallation
 
         return AwsInstallation(self._client)
+
+    def bucket_reader(self, name: str) -> ObjectReader:
+        """Return a reader for any bucket. It asks for no S3 checksums, which some stores reject."""
+        from holdfast.models.storage import StoreAddress
+        from holdfast.storage.s3 import S3Bucket
+        from holdfast.storage.s3_client import s3_client
+
+        client = s3_client(self._session, StoreAddress(checksums="none"), endpoint_url=self._endpoint_url)
+        return S3Bucket(client, name, checksums="none")
 
     def secrets(self, stack: str) -> SecretWriter:
         """Return a writer that encrypts new secrets with the stack's secrets key.

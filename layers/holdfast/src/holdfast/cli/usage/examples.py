@@ -62,6 +62,7 @@ EXAMPLES = {
     "evidence sign-off": "holdfast evidence sign-off q4.html --reviewer NAME --html reviewed.html",
     "evidence accept": "holdfast evidence accept prod-1 --from 2026-11-07 --to 2026-11-08 --reason relocation",
     "evidence sample": "holdfast evidence sample --from 2026-10 --to 2026-12 --seed 7 --zip sample.zip",
+    "recover": "holdfast recover --from old-snapshots --from-secrets old-secrets --trust-key old.pem --dry-run",
     "report": "holdfast report --html fleet.html",
     "restore abort": "holdfast restore abort latest",
     "restore approve": "holdfast restore approve latest",

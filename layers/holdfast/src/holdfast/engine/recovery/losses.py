@@ -12,7 +12,7 @@ from holdfast.engine.optional_services import access_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.access import AccessSpec
-from holdfast.models.audit import ACCESS, INSTALLATION
+from holdfast.models.audit import ACCESS
 
 _LOG = logging.getLogger(__name__)
 
@@ -38,7 +38,7 @@ def lost_clusters(services: Services, registered: Collection[str]) -> dict[str, 
     An unreadable audit trail does not hide the registered clusters. If there are none, its error is raised.
     """
     try:
-        expected = expected_subjects(services) - {ACCESS, INSTALLATION}
+        expected = {subject for subject in expected_subjects(services) if not subject.startswith("_")}
     except HoldfastError as error:
         if not registered:
             raise

@@ -1,6 +1,6 @@
 """Registering and removing clusters. A cluster's spec and schedules change together or not at all."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from typing import Literal
 
@@ -9,7 +9,7 @@ from holdfast.engine.registry.unfinished import registration_lease
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, SshTransport, Transport
+from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, SshTransport
 from holdfast.models.schedule import Purpose, ScheduleRequest
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
@@ -28,8 +28,10 @@ class ApplyResult(Model):
     warnings: tuple[str, ...] = ()
 
 
-def apply_cluster(services: Services, spec: ClusterSpec, *, replace: bool = False, abandon: str = "") -> ApplyResult:
-    """Store a spec and update its schedules. The credentials are read too, to catch a wrong secret name.
+def apply_cluster(
+    services: Services, spec: ClusterSpec, *, replace: bool = False, abandon: str = "", check_credentials: bool = True
+) -> ApplyResult:
+    """Store a spec and update its schedules. `check_credentials` reads its secrets, to catch a wrong secret name.
 
     Unless `replace` is set, raises RefusedError `cluster_exists` if the id belongs to a different cluster, and
     `storage_moved` if the storage location has changed. Also raises `storage_shared` if two clusters' objects would
@@ -39,7 +41,9 @@ def apply_cluster(services: Services, spec: ClusterSpec, *, replace: bool = Fals
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)
     request, watch = schedule_request(spec), watch_request(spec)
-    _read_credentials(services, spec)
+    if check_credentials:
+        for name, read in secret_readers(services, spec):
+            read(name)
     if before is not None and not replace:
         _refuse_different_cluster(before, spec)
         _refuse_moved_storage(before, spec)
@@ -78,27 +82,24 @@ def _refuse_overlap(others: Sequence[ClusterSpec], spec: ClusterSpec) -> None:
         )
 
 
-def _read_credentials(services: Services, spec: ClusterSpec) -> None:
-    _read_credentials_of(services, spec.transport)
-    if spec.storage is not None and spec.storage.credentials and spec.storage.secrets_credentials:
-        services.credentials.store_keys(spec.storage.credentials)
-        services.credentials.store_keys(spec.storage.secrets_credentials)
-
-    if spec.own_snapshots is not None and spec.own_snapshots.credentials:
-        services.credentials.store_keys(spec.own_snapshots.credentials)
-
-
-def _read_credentials_of(services: Services, transport: Transport) -> None:
+def secret_readers(services: Services, spec: ClusterSpec) -> Iterator[tuple[str, Callable[[str], object]]]:
+    """Yield the name of each secret that a cluster needs, with the function that reads it."""
+    credentials, transport = services.credentials, spec.transport
     if isinstance(transport, EtcdTransport):
-        services.credentials.etcd_tls(transport.credentials)
+        yield transport.credentials, credentials.etcd_tls
     elif isinstance(transport, SshTransport):
-        services.credentials.ssh_key(transport.credentials)
+        yield transport.credentials, credentials.ssh_key
         if transport.jump and transport.jump.credentials:
-            services.credentials.ssh_key(transport.jump.credentials)
+            yield transport.jump.credentials, credentials.ssh_key
     elif isinstance(transport, KubernetesTransport):
-        services.credentials.kubernetes(transport.credentials)
+        yield transport.credentials, credentials.kubernetes
         if transport.etcd_credentials:
-            services.credentials.etcd_tls(transport.etcd_credentials)
+            yield transport.etcd_credentials, credentials.etcd_tls
+    if spec.storage is not None and spec.storage.credentials and spec.storage.secrets_credentials:
+        yield spec.storage.credentials, credentials.store_keys
+        yield spec.storage.secrets_credentials, credentials.store_keys
+    if spec.own_snapshots is not None and spec.own_snapshots.credentials:
+        yield spec.own_snapshots.credentials, credentials.store_keys
 
 
 def _stored_spec(services: Services, cluster_id: str, *, replace: bool) -> ClusterSpec | None:

@@ -22,6 +22,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.restore import ChangeRun, RestoreStep, StepRecord
 from holdfast.planning.naming import run_key
+from holdfast.storage.base import ObjectReader
 
 Status = Literal["started", "again", "done", "failed"]
 # The node name used when a record holds the result of comparing all nodes' reports.
@@ -46,10 +47,11 @@ class Mark:
 class Journal:
     """The records of one run: those that existed when the journal was opened, and those written through it since."""
 
-    def __init__(self, services: Services, run: ChangeRun) -> None:
-        self._services, self._run = services, run
+    def __init__(self, services: Services, run: ChangeRun, reader: ObjectReader | None = None) -> None:
+        """Open the journal in `reader` (default: the cluster's store)."""
+        self._services, self._run, self._reader = services, run, reader or services.reader
         prefix = run_key(run.cluster_id, run.run_id, "steps/")
-        parsed = (_parse_mark(info.key.removeprefix(prefix)) for info in services.reader.list(prefix))
+        parsed = (_parse_mark(info.key.removeprefix(prefix)) for info in self._reader.list(prefix))
         self._marks = {mark for mark in parsed if mark}
         self._next_values: dict[tuple[str, str, int], dict[str, str]] = {}
 
@@ -175,7 +177,7 @@ class Journal:
         return run_key(self._run.cluster_id, self._run.run_id, f"steps/{mark.name}")
 
     def _read(self, mark: Mark) -> StepRecord:
-        return StepRecord.model_validate_json(self._services.reader.read(self._key(mark)))
+        return StepRecord.model_validate_json(self._reader.read(self._key(mark)))
 
 
 def refuse_rollback_begun(journal: Journal, run_id: str) -> None:

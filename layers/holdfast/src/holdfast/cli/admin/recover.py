@@ -1,0 +1,187 @@
+"""`holdfast recover`: rebuild an installation from buckets."""
+
+import re
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from holdfast.cli.context import Session, session_of
+from holdfast.cli.errors import FAILED
+from holdfast.cli.output.render import console, echo, print_result, spinner
+from holdfast.errors import InvalidInputError, RefusedError, none_on
+
+if TYPE_CHECKING:
+    from holdfast.engine.recovery.source import Source
+    from holdfast.models.plan import Finding
+    from holdfast.models.recovery import RecoveryPlan
+
+_LOCATION = re.compile(r"(?:s3://|arn:aws[a-z-]*:s3:::)?([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:/(.*))?")
+_MAX_KEY_FILE_BYTES = 64 * 1024
+
+
+def recover(
+    context: typer.Context,
+    clusters: Annotated[
+        list[str] | None, typer.Argument(metavar="[ID]...", help="Cluster ids (default: all clusters).")
+    ] = None,
+    snapshots: Annotated[
+        str | None,
+        typer.Option(
+            "--from",
+            metavar="BUCKET[/FOLDER]",
+            help="Snapshots bucket to copy from (default: the stack's own, without copying).",
+        ),
+    ] = None,
+    secrets: Annotated[
+        str | None, typer.Option("--from-secrets", metavar="BUCKET", help="Secrets bucket to copy from.")
+    ] = None,
+    profile: Annotated[
+        str | None, typer.Option("--from-profile", metavar="NAME", help="AWS profile for reading those buckets.")
+    ] = None,
+    region: Annotated[str | None, typer.Option("--from-region", metavar="REGION", help="Their region.")] = None,
+    endpoint: Annotated[
+        str | None, typer.Option("--from-endpoint", metavar="URL", help="Their S3 endpoint; needs --from-profile.")
+    ] = None,
+    keys: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--trust-key", metavar="FILE", help="Public key of the old installation's signing key; repeatable."
+        ),
+    ] = None,
+    newest: Annotated[
+        int | None,
+        typer.Option(
+            metavar="N", min=1, help="Copy only the newest N verified backups of each cluster, and held ones."
+        ),
+    ] = None,
+    folder: Annotated[
+        Path | None, typer.Option("--save-files", metavar="DIR", help="Also write the recovered cluster files here.")
+    ] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan; change nothing.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+) -> None:
+    """Rebuild the installation from its own bucket, or from the buckets of another one.
+
+    Registers the clusters with their schedules paused, and brings back the access file, backups and holds. Never
+    changes the source. Exit code 1 if something cannot be recovered.
+    """
+    from holdfast.cli.admin.recover_view import plan_view, result_view
+    from holdfast.engine.recovery import execution
+    from holdfast.engine.recovery.plan import plan_recovery
+
+    session = session_of(context)
+    if snapshots is None and any((secrets, profile, region, endpoint, keys, newest)):
+        context.fail("--from is missing: the other --from-… options, --trust-key and --newest apply to its bucket")
+    if endpoint and not profile:
+        context.fail("--from-endpoint needs --from-profile, so that the stack's credentials are not sent to that store")
+    source = None
+    if snapshots is not None:
+        trusted = tuple(key for path in keys or () for key in _read_keys(path))
+        source = replace(_open_source(session, snapshots, secrets, profile, region, endpoint), trusted=trusted)
+    with spinner("reading the buckets"):
+        plan = plan_recovery(session.services, source, clusters=clusters or (), newest=newest)
+    if not session.as_json:
+        for part in plan_view(plan):
+            echo(console(), part)
+    if folder is not None:
+        _save_files(folder, plan)
+    applied = plan.has_work and not dry_run
+    findings: tuple[Finding, ...] = ()
+    if applied:
+        if not yes:
+            _confirm(session)
+        screen = console(stderr=True)
+        findings = execution.recover(session.services, plan, source, on_progress=lambda text: echo(screen, text))
+    print_result(
+        {"plan": plan, "applied": applied, "findings": findings},
+        lambda: result_view(plan, findings, session.options.stack, applied=applied),
+        as_json=session.as_json,
+    )
+    if any(each.level == "refuse" for each in (*plan.findings, *findings)):
+        raise typer.Exit(FAILED)
+
+
+def _open_source(
+    session: Session, snapshots: str, secrets: str | None, profile: str | None, region: str | None, endpoint: str | None
+) -> "Source":
+    from holdfast.cli.connection import account_of
+    from holdfast.engine.recovery.source import Source
+
+    bucket, folder = _parse_location("--from", snapshots)
+    secrets_bucket, secrets_folder = _parse_location("--from-secrets", secrets) if secrets else ("", "")
+    if secrets_folder not in ("", folder):
+        text = f"--from-secrets names the folder {secrets_folder!r}, but --from does not"
+        raise InvalidInputError("input_invalid", text, hint="Use the same folder in both buckets.")
+    own = session.options
+    options = replace(
+        own,
+        profile=profile or own.profile,
+        region=region or (None if profile else own.region),
+        endpoint_url=_checked_endpoint(endpoint) if endpoint else own.endpoint_url,
+    )
+    # A profile may have no region. S3 then redirects to the bucket's, and most other stores accept this one.
+    account = none_on("aws_region_missing", lambda: account_of(options))
+    account = account or account_of(replace(options, region="us-east-1"))
+    return Source(
+        name=f"s3://{bucket}/{folder}".rstrip("/"),
+        snapshots=account.bucket_reader(bucket),
+        secrets=account.bucket_reader(secrets_bucket) if secrets_bucket else None,
+        folder=folder,
+    )
+
+
+def _parse_location(option: str, text: str) -> tuple[str, str]:
+    """Return the bucket and folder in a name, an s3:// URL or an ARN."""
+    match = _LOCATION.fullmatch(text.strip())
+    if match is None:
+        hint = "Pass the bucket's name. The address of a store goes in --from-endpoint."
+        raise InvalidInputError("input_invalid", f"{option}: {text[:100]!r} is not a valid bucket name", hint=hint)
+    return match[1], (match[2] or "").strip("/")
+
+
+def _checked_endpoint(url: str) -> str | None:
+    from pydantic import ValidationError
+
+    from holdfast.models.storage import StoreAddress
+
+    try:
+        return StoreAddress(endpoint=url).endpoint
+    except ValidationError as error:
+        reason = error.errors(include_input=False)[0]["msg"].removeprefix("Value error, ")
+        raise InvalidInputError(
+            "endpoint_invalid", f"--from-endpoint: {reason}", hint="Use a URL such as https://s3.example.com"
+        ) from None
+
+
+def _read_keys(path: Path) -> tuple[bytes, ...]:
+    import json
+
+    from holdfast.signing.public_keys import read_trusted
+
+    hint = "Use the saved output of: holdfast backup signing-key"
+    try:
+        with path.open("rb") as file:
+            data = file.read(_MAX_KEY_FILE_BYTES)
+    except OSError as error:
+        raise InvalidInputError("trusted_keys_invalid", f"{path}: {error.strerror}", hint=hint) from error
+    keys = read_trusted(data.decode(json.detect_encoding(data), errors="replace"))
+    if not keys:
+        raise InvalidInputError("trusted_keys_invalid", f"{path} is empty", hint=hint)
+    return keys
+
+
+def _save_files(folder: Path, plan: "RecoveryPlan") -> None:
+    """Write the cluster files with their original schedules. Existing files are kept."""
+    from holdfast.cli.files.spec_folder import write_spec
+
+    for cluster in plan.clusters:
+        if cluster.spec is not None and not (folder / f"{cluster.cluster_id}.yaml").exists():
+            write_spec(folder, cluster.spec)
+
+
+def _confirm(session: Session) -> None:
+    session.require_interactive("approval_unattended", hint="review the plan with --dry-run, then pass --yes")
+    if session.ask("Recover this? Type yes").strip().lower() != "yes":
+        raise RefusedError("approval_mismatch", "the answer was not yes: nothing was changed")

@@ -1,0 +1,92 @@
+"""Output of `holdfast recover`: the plan, and what the operator must do afterwards."""
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from holdfast.cli.admin.access import access_view
+from holdfast.cli.clusters.check_view import finding_row
+from holdfast.cli.output.render import human_bytes, key_value_table, moment, table
+from holdfast.models.plan import Finding
+from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
+from holdfast.planning.text.figures import plural
+from holdfast.planning.text.step_labels import JOB_NAMES
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+
+def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
+    yield f"source: {plan.source or "the stack's own bucket"}"
+    for cluster in plan.clusters:
+        if cluster.spec or cluster.folder is not None or cluster.interrupted:
+            yield ""
+            yield key_value_table(_cluster_rows(cluster))
+    if plan.access and plan.access_recorded:
+        yield ""
+        yield f"access file to store, {_recorded(plan.access_recorded)}:"
+        yield from access_view(plan.access)
+    if plan.secrets:
+        yield ""
+        rows = ((each.name, each.cluster_id, _secret_state(each)) for each in plan.secrets)
+        yield table(("SECRET", "CLUSTER", "STATE"), rows)
+    yield from _findings(plan.findings)
+    if plan.access or any(each.spec for each in plan.clusters):
+        yield ""
+        yield "The audit trail is not signed: check the addresses, stores and people above."
+
+
+def _cluster_rows(cluster: ClusterRecovery) -> Iterator[tuple[str, str]]:
+    spec = cluster.spec
+    if spec and cluster.recorded:
+        yield cluster.cluster_id, f"register, with schedules paused; {_recorded(cluster.recorded)}"
+        yield "  addresses", f"{', '.join(spec.transport.addresses)} ({spec.driver}, {spec.transport.kind})"
+        if spec.storage and spec.storage.bucket:
+            yield "  backups", f"stay in {spec.storage.bucket} at {spec.storage.endpoint or 'AWS'}"
+    else:
+        yield cluster.cluster_id, "already registered" if cluster.registered else "no cluster file"
+    if cluster.folder is not None:
+        size = human_bytes(sum(each.size for each in cluster.copies))
+        counts = f"{cluster.present} already here, {cluster.omitted} left out"
+        yield "  backups", f"copy {len(cluster.copies)} ({size}); {counts}"
+    if signed := sum(each.sign_again for each in cluster.copies):
+        yield "  signatures", f"sign {plural(signed, 'backup')} again, trusting the key that you passed"
+    if cluster.holds:
+        yield "  holds", ", ".join(cluster.holds)
+    if run := cluster.interrupted:
+        yield "  interrupted", f"the {JOB_NAMES[run.job]} {run.run_id}"
+
+
+def _recorded(recorded: Recorded) -> str:
+    return f"recorded {moment(recorded.at)}" + (f" by {recorded.by}" if recorded.by else "")
+
+
+def _secret_state(secret: NeededSecret) -> str:
+    return {"": "stored", "secret_not_found": "missing"}.get(secret.error, f"unreadable ({secret.error})")
+
+
+def _findings(findings: Sequence[Finding]) -> "Iterator[RenderableType]":
+    if findings:
+        yield ""
+        yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refuse_label="problem") for each in findings))
+
+
+def result_view(
+    plan: RecoveryPlan, findings: Sequence[Finding], stack: str, *, applied: bool
+) -> "Iterator[RenderableType]":
+    yield from _findings(findings)
+    yield ""
+    problems = sum(each.level == "refuse" for each in (*plan.findings, *findings))
+    if not applied:
+        yield "nothing was changed" if plan.has_work or problems else "nothing to recover"
+        return
+    yield f"recovered, except for {plural(problems, 'problem')}" if problems else "recovered"
+    if missing := sorted({each.name for each in plan.secrets if each.error}):
+        yield f"store these secrets: {', '.join(missing)}; see: holdfast explain recover"
+    if plan.source and not all(each.error for each in plan.secrets):
+        yield "if another stack stored a secret, this stack's functions cannot decrypt it until you run:"
+        yield f"  aws secretsmanager update-secret --kms-key-id alias/{stack}-secrets --secret-id SECRET"
+    for cluster in plan.clusters:
+        if run := cluster.interrupted:
+            yield f"to finish the interrupted {JOB_NAMES[run.job]}: holdfast restore resume {run.run_id}"
+    if any(each.spec for each in plan.clusters):
+        yield "schedules are paused; once a cluster is healthy, resume them: holdfast cluster apply -f FILE"

@@ -1,0 +1,139 @@
+"""Copying one cluster's objects from the source into the installation's buckets.
+
+Objects pass through this process, so the two sides need no access to each other. What the installation already has is
+never overwritten, and the object that completes a backup or a run is written last, so a copy is safe to repeat.
+"""
+
+import hashlib
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+
+from holdfast.engine.catalogue.catalog import load_manifest, read_or_none
+from holdfast.engine.catalogue.holds import hold, hold_of
+from holdfast.engine.catalogue.signing import put_signature
+from holdfast.engine.recovery.source import Folder, Source
+from holdfast.engine.restore.plan_signature import plan_signature, sign_plan
+from holdfast.engine.restore.run_state import PLAN
+from holdfast.engine.services import Services
+from holdfast.errors import DamagedError, HoldfastError
+from holdfast.models.backup import Manifest
+from holdfast.models.recovery import BackupCopy
+from holdfast.planning.drills.record_key import drills_prefix, parse_record_key
+from holdfast.planning.lifecycle.catalog_key import backup_keys_prefix, hold_key
+from holdfast.planning.naming import MANIFEST, backup_key, backup_of_bundle_key, backup_prefix, run_key
+from holdfast.signing.base import Signing
+from holdfast.storage.base import ObjectInfo, ObjectReader, ObjectWriter
+
+_PART_BYTES = 16 * 1024**2
+_CONTENT_TYPES = {"json": "application/json", "md": "text/markdown"}
+
+
+class ClusterCopier:
+    def __init__(self, services: Services, source: Source, cluster_id: str, folder: str) -> None:
+        self._services, self._cluster_id, self._trusted = services, cluster_id, source.trusted
+        self._snapshots = Folder(source.snapshots, folder)
+        self._secrets = Folder(source.secrets, folder) if source.secrets else None
+
+    def copy_backup(self, copy: BackupCopy) -> None:
+        """Copy a backup. Raises DamagedError `object_sha256_mismatch` if it differs from the planned manifest."""
+        services, cluster_id, backup = self._services, self._cluster_id, copy.backup_id
+        manifest, body = load_manifest(self._snapshots, cluster_id, backup)
+        manifest_key = backup_key(cluster_id, backup, MANIFEST)
+        _check_sha256(manifest_key, hashlib.sha256(body).hexdigest(), copy.manifest_sha256)
+        self._copy_bundles(manifest)
+        self.copy_run(manifest.run_id)
+        missing = _missing(self._snapshots, services.reader, backup_prefix(cluster_id, backup))
+        # The snapshot goes first: if it is damaged, nothing else of the backup is left behind in this bucket.
+        if snapshot := missing.pop(manifest.snapshot.key, None):
+            _copy(self._snapshots, services.writer, snapshot, manifest.snapshot.object_sha256)
+        is_unsealed = missing.pop(manifest_key, None) is not None
+        self._copy_all(missing.values())
+        if is_unsealed:
+            if copy.sign_again:
+                put_signature(services, cluster_id, backup, body)
+            services.writer.put(manifest_key, body)
+        self._copy_all(_missing(self._snapshots, services.reader, backup_keys_prefix(cluster_id, backup)).values())
+
+    def _copy_bundles(self, manifest: Manifest) -> None:
+        if self._secrets is None:
+            return
+        hashes = {bundle.key: bundle.object_sha256 for bundle in manifest.bundles}
+        prefix = backup_prefix(self._cluster_id, manifest.backup_id)
+        for key, info in _missing(self._secrets, self._services.secrets_reader, prefix).items():
+            if backup_of_bundle_key(key):
+                _copy(self._secrets, self._services.secrets_writer, info, hashes.get(key))
+
+    def copy_run(self, run_id: str) -> None:
+        """Copy a run's objects, unless the installation has its plan: two journals of one run must not be mixed."""
+        services, cluster_id = self._services, self._cluster_id
+        plan_key = run_key(cluster_id, run_id, PLAN)
+        if any(services.reader.list(plan_key)):
+            self._sign_again(run_id, services.reader.read(plan_key))  # the key may be new to this recovery
+            return
+        missing = _missing(self._snapshots, services.reader, run_key(cluster_id, run_id, ""))
+        missing.pop(run_key(cluster_id, run_id, "upload.txt"), None)  # presigned URLs for the source
+        plan = self._snapshots.read(plan_key) if missing.pop(plan_key, None) else None
+        self._copy_all(missing.values())
+        if plan is not None:
+            self._sign_again(run_id, plan)
+            services.writer.put(plan_key, plan)
+
+    def _sign_again(self, run_id: str, plan: bytes) -> None:
+        """Sign a plan that one of the operator's keys has signed in the source."""
+        if plan_signature(self._snapshots, Signing(trusted=self._trusted), self._cluster_id, run_id, plan) == "valid":
+            sign_plan(self._services, self._cluster_id, run_id, plan)
+
+    def copy_drills(self, backups: Collection[str]) -> None:
+        """Copy the drill results of these backups, so that one that failed a drill is not taken for good."""
+        missing = _missing(self._snapshots, self._services.reader, drills_prefix(self._cluster_id))
+        for key, info in missing.items():
+            if (drill := parse_record_key(self._cluster_id, key)) and drill.backup_id in backups:
+                _copy(self._snapshots, self._services.writer, info)
+
+    def copy_hold(self, backup: str) -> bool:
+        """Hold a backup with the original author and reason. Return whether both buckets could set legal holds."""
+        key = hold_key(self._cluster_id, backup)
+        marker = read_or_none(self._snapshots, key)
+        if marker is not None and hold_of(self._services, self._cluster_id, backup) is None:
+            self._services.writer.put(key, marker)
+        return not hold(self._services, self._cluster_id, backup).without_lock
+
+    def _copy_all(self, objects: Iterable[ObjectInfo]) -> None:
+        for info in objects:
+            _copy(self._snapshots, self._services.writer, info)
+
+
+def _missing(source: ObjectReader, target: ObjectReader, prefix: str) -> dict[str, ObjectInfo]:
+    """Return the objects that only the source has. This only lists, because few roles may read secrets bundles."""
+    existing = {info.key for info in target.list(prefix)}
+    return {info.key: info for info in source.list(prefix) if info.key not in existing}
+
+
+def _copy(source: ObjectReader, target: ObjectWriter, info: ObjectInfo, sha256: str | None = None) -> None:
+    """Copy an object, one part at a time. If its hash is not `sha256`, it never becomes visible."""
+    if info.size <= _PART_BYTES:
+        body = source.read(info.key)
+        _check_sha256(info.key, hashlib.sha256(body).hexdigest(), sha256)
+        content_type = _CONTENT_TYPES.get(info.key.rpartition(".")[2], "application/octet-stream")
+        target.put(info.key, body, content_type=content_type)
+        return
+    upload, digest = target.start_upload(info.key), hashlib.sha256()
+    try:
+        for number, start in enumerate(range(0, info.size, _PART_BYTES), start=1):
+            part = source.read(info.key, start=start, end=min(start + _PART_BYTES, info.size))
+            digest.update(part)
+            upload.part(number, part)
+        _check_sha256(info.key, digest.hexdigest(), sha256)
+        upload.complete()
+    except BaseException:
+        with suppress(HoldfastError):  # report the first error; the bucket's lifecycle rule removes the parts
+            upload.abort()
+        raise
+
+
+def _check_sha256(key: str, actual: str, expected: str | None) -> None:
+    if expected not in (None, actual):
+        text = f"{key} in the source has the SHA-256 {actual}, not {expected}"
+        raise DamagedError(
+            "object_sha256_mismatch", text, hint="Use another backup, and check who wrote to the source."
+        )

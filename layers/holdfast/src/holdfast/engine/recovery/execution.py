@@ -1,0 +1,104 @@
+"""Carrying out the plan of a recovery. If it is interrupted, a new plan has the remaining work."""
+
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+from holdfast.engine.evidence.recording import record_configuration
+from holdfast.engine.recovery.copying import ClusterCopier
+from holdfast.engine.recovery.interrupted import record_interrupted
+from holdfast.engine.recovery.source import Source
+from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.engine.services import Services
+from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, RefusedError
+from holdfast.models.audit import ACCESS
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.recovery import BackupCopy, ClusterRecovery, RecoveryPlan
+
+_THREADS = 4
+
+
+def recover(
+    services: Services,
+    plan: RecoveryPlan,
+    source: Source | None = None,
+    *,
+    on_progress: Callable[[str], None] = lambda _: None,
+) -> tuple[Finding, ...]:
+    """Carry out a plan, and return what could not be recovered. `source` is the one that the plan was made from.
+
+    The access file goes first, because the API of a new installation is open to every IAM caller without one.
+    """
+    if plan.access is not None and services.access.get() is None:
+        services.access.put(plan.access)
+        record_configuration(services, ACCESS, plan.access)
+        on_progress("stored the access file")
+    findings: list[Finding] = []
+    clusters: list[ClusterRecovery] = []
+    for cluster in plan.clusters:
+        try:
+            if cluster.spec is not None:
+                apply_cluster(services, _paused(cluster.spec), check_credentials=False)
+                on_progress(f"{cluster.cluster_id}: registered")
+        except (InvalidInputError, RefusedError) as error:
+            findings.append(refuse(error.code, f"{cluster.cluster_id} was not recovered: {error.message}", error.hint))
+        else:
+            clusters.append(cluster)
+    if source is not None:
+        findings += _copy(services, source, [each for each in clusters if each.folder is not None], on_progress)
+    for cluster in clusters:
+        if cluster.interrupted:
+            record_interrupted(services, cluster.cluster_id, cluster.interrupted)
+    return tuple(findings)
+
+
+def _paused(spec: ClusterSpec) -> ClusterSpec:
+    """Pause everything that starts backups: a backup of a broken cluster could make retention remove good ones."""
+    schedules = {"schedule": spec.schedule, "version_watch": spec.effective_version_watch}
+    return spec.model_copy(
+        update={name: each.model_copy(update={"paused": True}) for name, each in schedules.items() if each}
+    )
+
+
+def _copy(
+    services: Services, source: Source, clusters: list[ClusterRecovery], on_progress: Callable[[str], None]
+) -> Iterator[Finding]:
+    copiers = {
+        each.cluster_id: ClusterCopier(services, source, each.cluster_id, each.folder or "") for each in clusters
+    }
+
+    def copy_backup(cluster_id: str, copy: BackupCopy) -> HoldfastError | None:
+        try:
+            copiers[cluster_id].copy_backup(copy)
+        except HoldfastError as error:
+            if not isinstance(error, DamagedError) and error.code not in ("object_not_found", "backup_unknown"):
+                raise
+            return error
+        return None
+
+    for cluster in clusters:
+        copiers[cluster.cluster_id].copy_drills({copy.backup_id for copy in cluster.copies})
+    # Every cluster gets its newest backup before any gets its second.
+    ranked = [(rank, each.cluster_id, copy) for each in clusters for rank, copy in enumerate(each.copies)]
+    work = [(cluster_id, copy) for _, cluster_id, copy in sorted(ranked, key=lambda each: each[:2])]
+    failed: set[tuple[str, str]] = set()
+    pool = ThreadPoolExecutor(max_workers=_THREADS)
+    try:
+        for (cluster_id, copy), error in zip(work, pool.map(lambda each: copy_backup(*each), work), strict=True):
+            if error is None:
+                on_progress(f"{cluster_id}: copied {copy.backup_id}")
+            else:
+                failed.add((cluster_id, copy.backup_id))
+                yield refuse(error.code, f"{cluster_id}: {copy.backup_id} was not copied: {error.message}", error.hint)
+    finally:
+        pool.shutdown(cancel_futures=True)
+    for cluster in clusters:
+        copier = copiers[cluster.cluster_id]
+        if cluster.interrupted:
+            copier.copy_run(cluster.interrupted.run_id)
+        locked = [copier.copy_hold(backup) for backup in cluster.holds if (cluster.cluster_id, backup) not in failed]
+        if not all(locked):
+            text = (
+                f"{cluster.cluster_id}: the store has no Object Lock, so the holds stop only Holdfast's own retention"
+            )
+            yield warn("object_lock_unsupported", text)

@@ -1,0 +1,95 @@
+"""The buckets that a recovery reads. They are typed as readers, so a recovery cannot change them."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from pydantic import TypeAdapter, ValidationError
+
+from holdfast.engine.catalogue.catalog import stored_backup_ids
+from holdfast.engine.evidence.trail import ROOT, entries
+from holdfast.models.audit import Configuration
+from holdfast.models.base import ClusterId
+from holdfast.storage.base import ObjectInfo, ObjectReader
+
+_CLUSTER_ID: TypeAdapter[str] = TypeAdapter(ClusterId)
+
+
+@dataclass(frozen=True)
+class Folder:
+    """An ObjectReader for the objects in one folder of a bucket. "" is the whole bucket."""
+
+    bucket: ObjectReader
+    name: str
+
+    @property
+    def _prefix(self) -> str:
+        return f"{self.name}/" if self.name else ""
+
+    def head(self, key: str) -> ObjectInfo:
+        return replace(self.bucket.head(self._prefix + key), key=key)
+
+    def read(self, key: str, *, start: int = 0, end: int | None = None) -> bytes:
+        return self.bucket.read(self._prefix + key, start=start, end=end)
+
+    def list(self, prefix: str) -> Iterator[ObjectInfo]:
+        listing = self.bucket.list(self._prefix + prefix)
+        return (replace(info, key=info.key.removeprefix(self._prefix)) for info in listing)
+
+    def folders(self, prefix: str) -> Iterator[str]:
+        return (name.removeprefix(self._prefix) for name in self.bucket.folders(self._prefix + prefix))
+
+
+@dataclass(frozen=True)
+class Source:
+    """Another installation's buckets, or copies of them.
+
+    `folder` holds the clusters in both buckets. `trusted` has the public keys (DER) that the operator passed.
+    """
+
+    name: str
+    snapshots: ObjectReader
+    secrets: ObjectReader | None = None
+    folder: str = ""
+    trusted: tuple[bytes, ...] = ()
+
+    def root(self) -> str:
+        """Return the folder with the audit trail: `folder` if whole buckets were copied into it, otherwise ""."""
+        return self.folder if any(Folder(self.snapshots, self.folder).folders(f"{ROOT}/")) else ""
+
+    def cluster_ids(self) -> set[str]:
+        """Return the clusters that have backups in `folder`."""
+        reader = Folder(self.snapshots, self.folder)
+        names = (name.removesuffix("/") for name in reader.folders(""))
+        return {name for name in names if is_cluster_id(name) and stored_backup_ids(reader, name)}
+
+
+def is_cluster_id(name: str) -> bool:
+    try:
+        _CLUSTER_ID.validate_python(name)
+    except ValidationError:
+        return False
+    return True
+
+
+def recorded_subjects(trail: ObjectReader) -> dict[str, list[str]]:
+    """Map each subject of the audit trail to the keys of its configuration records, newest first."""
+    keys: dict[str, list[str]] = defaultdict(list)
+    for entry in entries(trail, Configuration):
+        keys[entry.subject].append(entry.key)
+    return {subject: each[::-1] for subject, each in keys.items()}
+
+
+def last_configuration(trail: ObjectReader, keys: list[str]) -> Configuration | None:
+    """Return the record with a subject's last settings, or None if the subject was removed on purpose.
+
+    A disappearance that only the hourly check noticed is the loss that a recovery undoes. Raises ValidationError
+    instead of falling back to an older record, which could bring back revoked access.
+    """
+    for key in keys:
+        record = Configuration.model_validate_json(trail.read(key))
+        if record.settings is not None:
+            return record
+        if not record.observed:
+            return None
+    return None

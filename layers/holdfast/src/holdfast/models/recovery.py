@@ -1,0 +1,69 @@
+"""The plan of `holdfast recover`."""
+
+from holdfast.models.access import AccessSpec
+from holdfast.models.base import BackupId, ClusterId, Model, RunId, Sha256Hex, Utc
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.plan import Finding
+from holdfast.models.restore import Change
+from holdfast.models.text import SafeText
+
+
+class Recorded(Model):
+    """When a file was stored, and by whom, according to the audit trail."""
+
+    at: Utc
+    by: SafeText = ""
+
+
+class BackupCopy(Model):
+    """A backup to copy from the source."""
+
+    backup_id: BackupId
+    size: int  # of the compressed snapshot
+    manifest_sha256: Sha256Hex  # of the manifest whose signature was checked
+    sign_again: bool = False  # a key that the operator passed vouches for it, so this installation signs the copy
+
+
+class InterruptedRun(Model):
+    """A restore that has changed the cluster, but has neither finished nor been rolled back."""
+
+    run_id: RunId
+    job: Change
+    started_at: Utc
+    backups: tuple[BackupId, ...] = ()  # the backup that it restores, and its emergency backup
+
+
+class ClusterRecovery(Model):
+    cluster_id: ClusterId
+    spec: ClusterSpec | None = None  # the cluster file as recorded, if it is to be registered
+    recorded: Recorded | None = None
+    registered: bool = False  # the cluster is already registered, and stays as it is
+    folder: str | None = None  # its folder in the source ("" for the root); None if its backups stay where they are
+    copies: tuple[BackupCopy, ...] = ()  # newest first
+    present: int = 0  # backups that the installation already has
+    omitted: int = 0  # backups that are damaged, incomplete, untrusted, or older than the newest N
+    holds: tuple[BackupId, ...] = ()
+    interrupted: InterruptedRun | None = None
+
+
+class NeededSecret(Model):
+    """A secret that a recovered cluster needs. `error` is the code of the attempt to read it, or "" if that worked."""
+
+    name: str
+    cluster_id: ClusterId
+    error: str = ""
+
+
+class RecoveryPlan(Model):
+    source: str  # "" for the installation's own bucket
+    clusters: tuple[ClusterRecovery, ...]
+    access: AccessSpec | None = None  # the access file, if it is to be stored
+    access_recorded: Recorded | None = None
+    secrets: tuple[NeededSecret, ...] = ()
+    findings: tuple[Finding, ...] = ()  # level `refuse` marks something that cannot be recovered
+
+    @property
+    def has_work(self) -> bool:
+        return self.access is not None or any(
+            each.spec or each.copies or each.holds or each.interrupted for each in self.clusters
+        )

@@ -1,0 +1,287 @@
+"""Recovering an installation from its own bucket and from the buckets of another one."""
+
+import hashlib
+import random
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from builders.changes import RUN, restore_plan
+from builders.command_line import holdfast
+from builders.drills import drill_record
+from builders.fake_node_backups import three_node_cluster, with_advancing_clock
+from builders.fake_node_restores import RestorableNodes, run_started_state
+from builders.fake_nodes import nodes_spec
+from builders.machine import BackupMachine
+from builders.phases import CLUSTER, STEPS, phase_scene
+from builders.restore_machine import ChangeMachine
+from builders.services import START, MemoryServices, services_with
+from builders.single_backup import rewrite_manifest, tamper_with_manifest
+from builders.specs import cluster_spec
+from builders.stores import storage
+from holdfast.cli.files.spec_file import load_cluster_spec
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.engine.catalogue.holds import hold, hold_of
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.drills.records import write_record
+from holdfast.engine.evidence.recording import reconcile, record_configuration
+from holdfast.engine.recovery.execution import recover
+from holdfast.engine.recovery.plan import plan_recovery
+from holdfast.engine.recovery.source import Source
+from holdfast.engine.restore.plan_signature import sign_plan
+from holdfast.errors import HoldfastError, TransientError
+from holdfast.models.access import AccessSpec
+from holdfast.models.audit import ACCESS
+from holdfast.models.evidence import InstallationFacts
+from holdfast.models.restore import ChangePhase, ChangeRequest
+from holdfast.planning.naming import run_key
+from holdfast.signing.memory import MemorySigningKey
+from holdfast.state.memory import MemoryAccess, MemoryClusters
+from holdfast.storage.memory import MemoryBucket
+
+ANNA = {"name": "anna", "roles": ["admin"], "iam": ["arn:aws:iam::123456789012:user/anna"]}
+FILE = AccessSpec.model_validate({"people": [ANNA]})
+SPEC = nodes_spec(schedule={"rate": "1 hour"})
+
+
+def old_installation(backups: int = 1) -> tuple[MemoryServices, list[str]]:
+    """Return an installation whose audit trail is in its snapshots bucket, and its backups, newest first."""
+    services, _ = three_node_cluster()
+    services.audit_trail = services.bucket
+    services.clusters.put(SPEC, replace=True)
+    services.access.put(FILE)
+    reconcile(services, InstallationFacts())
+    for hour in range(backups):
+        outcome = with_advancing_clock(BackupMachine(services)).execute(CLUSTER, START + timedelta(hours=hour))
+        assert outcome.status == "succeeded", outcome.error
+    return services, [entry.backup_id for entry in list_backups(services.bucket, CLUSTER)]
+
+
+def source_of(old: MemoryServices) -> Source:
+    assert old.signing.key
+    return Source("s3://old", old.bucket, old.secrets, trusted=(old.signing.key.public_key(),))
+
+
+def run_recovery(new: MemoryServices, source: Source, newest: int | None = None) -> list[str]:
+    """Plan and recover, and return the codes of all findings."""
+    plan = plan_recovery(new, source, newest=newest)
+    return [each.code for each in (*plan.findings, *recover(new, plan, source))]
+
+
+def backups_of(services: MemoryServices) -> list[str]:
+    return [entry.backup_id for entry in list_backups(services.bucket, CLUSTER) if entry.state == "verified"]
+
+
+def test_a_new_installation_gets_everything_and_can_plan_a_restore() -> None:
+    (old, backups), new = old_installation(2), MemoryServices()
+    hold(old, CLUSTER, backups[1], reason="the audit", held_by="anna")
+    before = dict(old.bucket.objects), dict(old.secrets.objects), dict(old.bucket.locks)
+    assert run_recovery(new, source_of(old)) == []
+    assert (old.bucket.objects, old.secrets.objects, old.bucket.locks) == before
+    assert (new.access.get(), backups_of(new), new.secrets.objects.keys()) == (
+        FILE,
+        backups,
+        old.secrets.objects.keys(),
+    )
+    assert hold_of(new, CLUSTER, backups[1]) == hold_of(old, CLUSTER, backups[1])
+    assert (new.bucket.locks, new.secrets.locks) == (old.bucket.locks, old.secrets.locks)
+    schedule = new.schedules.get(CLUSTER)
+    assert schedule
+    assert not schedule.enabled
+    new.transport, new.credentials = RestorableNodes(new).transport(polls=1), old.credentials
+    assert run_started_state(new, backup=backups[0], mode="full", allow=["cluster_healthy"]).signature == "valid"
+
+
+def test_the_plan_changes_nothing_and_lists_the_missing_secrets() -> None:
+    new = MemoryServices()
+    plan = plan_recovery(new, source_of(old_installation()[0]))
+    assert [each.error for each in plan.secrets] == ["secret_not_found"]
+    assert (new.bucket.objects, new.audit_trail.objects, new.clusters.list(), new.access.get()) == ({}, {}, [], None)
+
+
+@pytest.mark.parametrize("trusted", [(), (MemorySigningKey().public_key(),)])
+def test_the_old_key_is_trusted_only_if_it_is_passed(trusted: tuple[bytes, ...]) -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    assert run_recovery(new, replace(source_of(old), trusted=trusted)) == ["manifest_signature_invalid"]
+    assert (backups_of(new), new.secrets.objects) == ([], {})
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == ([], backups)
+
+
+def test_a_forged_or_unsigned_manifest_is_never_signed() -> None:
+    (old, (forged, unsigned)), new = old_installation(2), MemoryServices()
+    tamper_with_manifest(old, forged, warnings=["forged"])
+    old.bucket.remove([f"{CLUSTER}/{unsigned}/manifest.sig"])
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["manifest_signature_invalid"], [unsigned])
+    assert load_signed(new, CLUSTER, unsigned).signature == "missing"
+
+
+def test_a_manifest_that_changes_after_the_plan_is_not_signed() -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    plan = plan_recovery(new, source_of(old))
+    tamper_with_manifest(old, backups[0], warnings=["forged"])
+    assert [each.code for each in recover(new, plan, source_of(old))] == ["object_sha256_mismatch"]
+    assert backups_of(new) == []
+
+
+@pytest.mark.parametrize("part", ["snapshot", "bundle"])
+def test_a_damaged_object_costs_only_its_own_backup(part: str) -> None:
+    (old, backups), new = old_installation(2), MemoryServices()
+    manifest, _ = load_manifest(old.bucket, CLUSTER, backups[0])
+    bucket, key = (old.bucket, manifest.snapshot.key) if part == "snapshot" else (old.secrets, manifest.bundles[0].key)
+    bucket.put(key, bucket.read(key)[::-1])
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["object_sha256_mismatch"], backups[1:])
+
+
+@pytest.mark.parametrize("intact", [True, False])
+def test_a_large_snapshot_is_copied_in_parts(*, intact: bool) -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    snapshot = load_manifest(old.bucket, CLUSTER, backups[0])[0].snapshot
+    body = random.Random(1).randbytes(17 * 1024**2)
+    old.bucket.put(snapshot.key, body if intact else body[::-1])
+    changes = {"size": len(body), "object_sha256": hashlib.sha256(body).hexdigest()}
+    rewrite_manifest(old, backups[0], snapshot=snapshot.model_dump(mode="json") | changes)
+    run_recovery(new, source_of(old))
+    stored = new.bucket.objects.get(snapshot.key)
+    assert (stored is not None and stored.body == body, list(new.bucket.unfinished)) == (intact, [])
+
+
+def test_newest_copies_held_backups_too_and_a_repeat_copies_the_rest() -> None:
+    (old, backups), new = old_installation(3), MemoryServices()
+    hold(old, CLUSTER, backups[2])
+    run_recovery(new, source_of(old), newest=1)
+    assert backups_of(new) == [backups[0], backups[2]]
+    (cluster,) = plan_recovery(new, source_of(old)).clusters
+    assert ([each.backup_id for each in cluster.copies], cluster.present, cluster.spec) == ([backups[1]], 2, None)
+
+
+def test_a_failed_drill_comes_along_with_its_backup() -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    write_record(old.writer, drill_record(CLUSTER, backups[0], START, "failed"))
+    run_recovery(new, source_of(old))
+    assert len(list(new.bucket.list(f"{CLUSTER}/drills/"))) == 1
+
+
+def test_bundles_can_be_recovered_later() -> None:
+    (old, _), new = old_installation(), MemoryServices()
+    assert run_recovery(new, replace(source_of(old), secrets=None)) == ["bundle_missing"]
+    assert (run_recovery(new, source_of(old)), new.secrets.objects.keys()) == ([], old.secrets.objects.keys())
+    assert not plan_recovery(new, source_of(old)).has_work
+
+
+class FailingBucket(MemoryBucket):
+    puts_left = -1
+
+    def put(self, key: str, body: bytes, *, content_type: str = "application/json") -> str | None:
+        self.puts_left -= 1
+        if self.puts_left == 0:
+            raise TransientError("storage_unavailable", key)
+        return super().put(key, body, content_type=content_type)
+
+
+def test_a_recovery_that_fails_at_any_write_is_completed_by_the_next() -> None:
+    (old, backups), whole = old_installation(), MemoryServices()
+    run_recovery(whole, source_of(old))
+    for number in range(1, len(whole.bucket.objects) + 1):
+        bucket = FailingBucket()
+        bucket.puts_left = number
+        new = MemoryServices(bucket=bucket)
+        with pytest.raises(TransientError):
+            run_recovery(new, source_of(old))
+        assert (run_recovery(new, source_of(old)), bucket.objects.keys()) == ([], whole.bucket.objects.keys())
+        assert load_signed(new, CLUSTER, backups[0]).signature == "valid"
+
+
+def test_what_the_installation_has_is_kept() -> None:
+    new = services_with(cluster_spec())
+    own = AccessSpec.model_validate({"people": [ANNA | {"roles": ["viewer"]}]})
+    new.access.put(own)
+    assert run_recovery(new, source_of(old_installation()[0])) == ["cluster_exists"]
+    assert (new.clusters.get(CLUSTER), new.access.get()) == (cluster_spec(), own)
+
+
+def test_a_removed_cluster_stays_removed_and_one_with_its_own_store_is_only_registered() -> None:
+    (old, _), new = old_installation(), MemoryServices()
+    record_configuration(old, CLUSTER, None)
+    record_configuration(old, "away", cluster_spec("away", storage=storage().model_dump(mode="json")))
+    assert run_recovery(new, source_of(old)) == ["cluster_removed"]
+    assert ([spec.id for spec in new.clusters.list()], new.bucket.objects) == (["away"], {})
+
+
+def test_an_unreadable_access_file_does_not_bring_back_an_older_one() -> None:
+    (old, _), new = old_installation(), MemoryServices()
+    record_configuration(old, ACCESS, SPEC)
+    assert (run_recovery(new, source_of(old)), new.access.get()) == (["access_unreadable"], None)
+
+
+@pytest.mark.parametrize("with_trail", [True, False])
+def test_backups_are_found_in_a_folder(*, with_trail: bool) -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    snapshots, secrets = MemoryBucket(), MemoryBucket()
+    for bucket, target in ((old.bucket, snapshots), (old.secrets, secrets)):
+        for key in (each for each in bucket.objects if with_trail or not each.startswith("_evidence/")):
+            target.put(f"team/etcd/{key}", bucket.read(key))
+    source = replace(source_of(old), snapshots=snapshots, secrets=secrets)
+    with pytest.raises(HoldfastError, match="recovery_source_empty"):
+        plan_recovery(new, source)
+    codes = run_recovery(new, replace(source, folder="team/etcd"))
+    assert (codes, backups_of(new)) == ([] if with_trail else ["cluster_unreadable", "access_unknown"], backups)
+
+
+@pytest.mark.parametrize(
+    ("phases", "interrupted"),
+    [
+        (("Shutdown",), True),
+        (("Shutdown", "Rollback"), False),
+        (("Shutdown", "Restore", "RestartCluster"), False),
+    ],
+)
+def test_an_interrupted_restore_continues_in_the_new_installation(
+    phases: tuple[ChangePhase, ...], *, interrupted: bool
+) -> None:
+    old, new = old_installation()[0], MemoryServices()
+    scene = phase_scene(restore_plan(steps=STEPS), old)
+    sign_plan(old, CLUSTER, RUN, old.bucket.read(run_key(CLUSTER, RUN, "plan.json")))
+    for phase in phases:
+        scene.run_phase(phase)
+    run_recovery(new, replace(source_of(old), trusted=()))  # the operator forgot the key at first
+    run_recovery(new, source_of(old))
+    assert ("change_unfinished" in holdfast("status", services=new).stdout) == interrupted
+    if interrupted:
+        new.transport = scene.transport
+        machine = ChangeMachine(new, on_wait=lambda _: None)
+        assert machine.execute(f"{RUN}-2", ChangeRequest(cluster=CLUSTER, resume=RUN)).status == "succeeded"
+        assert [name for name, _ in scene.nodes.ran].count("stop_pods") == 6
+
+
+def test_the_command_recovers_an_emptied_table_only_after_confirmation(tmp_path: Path) -> None:
+    services, _ = old_installation()
+    services.clusters, services.access = MemoryClusters(), MemoryAccess()
+    reconcile(services, InstallationFacts())
+    dry_run = holdfast("recover", "--dry-run", services=services)
+    assert (dry_run.code, SPEC.transport.addresses[0] in dry_run.stdout, "anna" in dry_run.stdout) == (0, True, True)
+    assert "approval_unattended" in holdfast("recover", services=services).stderr
+    assert holdfast("recover", services=services, on_prompt=lambda _: "no").code == 3
+    assert services.clusters.list() == []
+    assert holdfast("recover", "--save-files", str(tmp_path), services=services, on_prompt=lambda _: "yes").code == 0
+    assert (load_cluster_spec(tmp_path / f"{CLUSTER}.yaml"), services.access.get()) == (SPEC, FILE)
+    assert holdfast("status", "-o", "json", services=services).value["clusters"][0]["state"] == "paused"
+    assert "nothing to recover" in holdfast("recover", services=services).stdout
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("--newest 1", "--from is missing"),
+        ("--from old --from-endpoint https://s3.example.com", "--from-profile"),
+        ("--from https://s3.example.com/old", "--from-endpoint"),
+        ("--from old --from-profile copies --from-endpoint http://s3.example.com", "https://"),
+        ("--from old/a --from-secrets secrets/b", "folder"),
+        ("--from old --trust-key nowhere.pem", "nowhere.pem"),
+        ("nobody", "nothing to recover for nobody"),
+    ],
+)
+def test_a_wrong_argument_is_named(arguments: str, message: str) -> None:
+    result = holdfast("recover", *arguments.split(), services=services_with())
+    assert (result.code != 0, message in result.stderr) == (True, True), result.stderr
