@@ -28,8 +28,8 @@ _ROUNDS = 2
 
 
 def measure_history(retained: int) -> dict[str, float]:
-    """Fill the history, then take a quarter as many backups again, each of which displaces the oldest."""
-    ids = sorted(entry.backup_id for entry in generate_backups(CLUSTER, retained + max(retained // 4, 1), START))
+    """Fill the history, then take half as many backups again, each of which displaces the oldest."""
+    ids = sorted(entry.backup_id for entry in generate_backups(CLUSTER, retained + max(retained // 2, 1), START))
     bucket = MemoryBucket()
     for batch in batched(enumerate(ids[:retained]), 100, strict=False):
         indexes = {backup: _index(number) for number, backup in batch}
