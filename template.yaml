@@ -1127,7 +1127,7 @@ Resources:
               - ec2:UnassignPrivateIpAddresses
             Resource: "*"
 
-  # For backup-seal and restore-started (the emergency backup), which sign manifests, and for the evidence function.
+  # For backup-seal and restore-started (the emergency backup), which sign manifests, and for evidence and drill.
   SignPolicy:
     Type: AWS::IAM::ManagedPolicy
     Condition: Signs
@@ -1685,6 +1685,10 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/damaged.json
+              # A drill lets retention continue only if its record bears out the result in its key.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
               - Effect: Allow
                 Action: s3:DeleteObjectVersion
                 Resource:
@@ -2469,6 +2473,8 @@ Resources:
         Variables:
           HOLDFAST_STACK_NAME: !Ref AWS::StackName
           HOLDFAST_FOUR_EYES: !Ref FourEyes
+          HOLDFAST_SCHEDULED_DRILLS: !Ref ScheduledDrills
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
           HOLDFAST_SNAPSHOTS_KEY_ARN: !GetAtt SnapshotsKey.Arn
           HOLDFAST_SECRETS_KEY_ARN: !GetAtt SecretsKey.Arn
           HOLDFAST_COPY_BUCKET: !If [CopiesSnapshots, !Select [5, !Split [":", !Ref ReplicaSnapshotsBucketArn]], ""]
@@ -3673,6 +3679,7 @@ Resources:
       ManagedPolicyArns:
         - !Ref TelemetryPolicy
         - !Ref DrillPolicy
+        - !If [Signs, !Ref SignPolicy, !Ref AWS::NoValue]
         - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [HasStoreInVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]

@@ -35,6 +35,9 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "ApiRole", "s3:GetObject", r".*/objects\.history", "for deleted objects on the fleet page (GET /report)"
     ),
     UnusedGrant("ApiObjectsRole", "s3:PutObject", ".*", "needs an access file (tests/unit/api/test_objects.py)"),
+    UnusedGrant(
+        "BackupRetainRole", "s3:GetObject", r".*/drills/.*", "for a backup after a passed drill", timing_dependent=True
+    ),
     UnusedGrant("DrillPolicy", "s3:GetObject", r".*/emergency\.json", "for drills of a restore's emergency backup"),
     UnusedGrant("DrillPolicy", "s3:GetObject", r".*/drills/.*", "for a retry after the record was stored"),
     UnusedGrant(

@@ -195,6 +195,10 @@ def test_a_drill_passes_exactly_when_an_api_server_can_list_everything(
         assert next(iter(changes)).rpartition("/")[2] in record.error.message
 
 
+def test_listing_that_runs_out_of_time_is_skipped_not_passed(judges: Callable[[str], Judge]) -> None:
+    assert check_lists(judges("/registry"), seconds_left=lambda: 1).status == "skipped"
+
+
 @pytest.mark.parametrize("flips", [100, pytest.param(1500, marks=pytest.mark.exhaustive)])
 @pytest.mark.parametrize(
     ("path", "url"),

@@ -90,6 +90,8 @@ def test_environment_has_the_settings_of_every_service_that_is_used(name: str, m
 
 # Valid values for the settings that reject arbitrary text. The list of trusted keys may be empty.
 VALID_VALUES = {"HOLDFAST_FOUR_EYES": "no", "FourEyes": "no", "HOLDFAST_TRUSTED_KEYS": "", "TrustedKeys": ""} | {
+    "HOLDFAST_SCHEDULED_DRILLS": "yes",
+    "ScheduledDrills": "yes",
     "HOLDFAST_COPY_REGION": "eu-west-1",
     "CopyRegion": "eu-west-1",
 }
@@ -105,8 +107,7 @@ def test_signers_get_the_key_and_verifiers_also_get_the_trusted_keys() -> None:
     using = {name for name, used in USES.items() if "signing" in used}
     assert {name for name, variables in environments.items() if "HOLDFAST_SIGNING_KEY_ARN" in variables} == using
     assert {name for name, variables in environments.items() if "HOLDFAST_TRUSTED_KEYS" in variables} == using - {
-        "backup_seal",
-        "evidence",
+        "backup_seal"
     }
 
 
@@ -136,6 +137,7 @@ def test_every_setting_that_the_cli_needs_is_a_stack_output() -> None:
         "snapshots_key_arn",
         "notify_secret",
         "retain_function",
+        "scheduled_drills",
         "short_timeouts",
         "work_dir",
     }

@@ -652,11 +652,11 @@ def test_replication_uses_both_keys_only_through_s3(owner: str) -> None:
     }
 
 
-def test_only_sealing_and_evidence_roles_can_sign_and_only_digests() -> None:
+def test_only_sealing_drill_and_evidence_roles_can_sign_and_only_digests() -> None:
     (signs,) = [each for each in ALL if "kms:Sign" in each.actions]
     assert signs.owner == "SignPolicy"
     assert signs.condition == {"StringEquals": {"kms:SigningAlgorithm": "ECDSA_SHA_256", "kms:MessageType": "DIGEST"}}
-    assert attached("SignPolicy") == {"BackupSealRole", "EvidenceRole", "RestoreStartedRole"}
+    assert attached("SignPolicy") == {"BackupSealRole", "DrillRole", "EvidenceRole", "RestoreStartedRole"}
 
 
 def test_verifiers_can_only_read_the_public_key() -> None:

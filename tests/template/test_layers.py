@@ -121,7 +121,7 @@ def test_every_adapter_can_be_created_with_only_the_layers(unpacked: Path) -> No
 from functools import cached_property
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
-text_fields = set(Settings.model_fields) - {"storage", "four_eyes", "trusted_keys"}
+text_fields = set(Settings.model_fields) - {"storage", "four_eyes", "scheduled_drills", "trusted_keys"}
 services = AwsServices(Settings(**dict.fromkeys(text_fields, "x")))
 names = [name for name, value in vars(AwsServices).items() if isinstance(value, cached_property | property)]
 for name in names:

@@ -1,6 +1,7 @@
 """`holdfast drill`."""
 
 import json
+import re
 from datetime import timedelta
 from functools import partial
 from http.server import SimpleHTTPRequestHandler
@@ -83,6 +84,18 @@ def test_a_drill_without_a_record_is_running_or_aborted(scene: DrillScene) -> No
 )
 def test_invalid_input_is_reported_and_starts_nothing(scene: DrillScene, command: str, code: str) -> None:
     assert (drill(scene, *command.split()).error["code"], scene.services.drills.payloads) == (code, {})
+
+
+def test_a_record_is_signed_and_cannot_be_changed(scene: DrillScene) -> None:
+    record, bucket = scene.run(), scene.services.bucket
+    assert re.search(r"record +signed", holdfast("drill", "show", CLUSTER, services=scene.services).stdout)
+    bucket.put(record_key(record), bucket.read(record_key(record)).replace(b'"test"', b'"lambda"'))
+    assert "changed after it was signed" in drill(scene, "show", CLUSTER).error["message"]
+
+
+def test_an_earlier_record_is_shown_as_unsigned(scene: DrillScene) -> None:
+    write_record(scene.services.writer, drill_record(CLUSTER, scene.backup, START))
+    assert re.search(r"record +unsigned", holdfast("drill", "show", CLUSTER, services=scene.services).stdout)
 
 
 def test_drills_are_listed_newest_first_and_a_renamed_record_is_rejected(scene: DrillScene) -> None:

@@ -111,6 +111,24 @@ def test_a_failure_counts_however_old_or_unreadable_its_record_is() -> None:
     assert site.kept == ALL
 
 
+@pytest.mark.parametrize("content", [b"", b"{", b"{}"])
+def test_an_empty_or_malformed_record_is_no_pass(content: bytes) -> None:
+    site = Site()
+    site.drill(0, "failed")
+    site.services.bucket.put(record_key(site.drill(0, "passed")), content)
+    assert {"drill_failed", "drill_inconclusive"} <= set(site.codes)
+    assert (site.kept, fleet_report(site.services).tested) == (ALL, ())
+    assert holdfast("backup", "list", CLUSTER, "-o", "json", services=site.services).value["backups"][0]["failed_drill"]
+
+
+def test_a_drill_that_did_not_decrypt_proves_nothing() -> None:
+    site = Site()
+    site.drill(0, "passed", decryption_skipped=True)
+    assert fleet_report(site.services).tested == ()
+    site.drill(0, "passed")
+    assert fleet_report(site.services).tested == (CLUSTER,)
+
+
 @pytest.mark.parametrize("command", ["status", "freshness"])
 def test_commands_show_the_restore_time_only_while_the_last_drill_passed(command: str) -> None:
     site = Site()

@@ -16,7 +16,7 @@ from builders.services import MemoryServices
 from builders.specs import cluster_spec
 from holdfast.engine.backups.start_backup import start_manual
 from holdfast.engine.catalogue.removal import remove_backup
-from holdfast.engine.drills.records import write_record
+from holdfast.engine.drills.records import sign_record, write_record
 from holdfast.engine.evidence.recording import reconcile, record_configuration
 from holdfast.engine.evidence.report import build_report
 from holdfast.engine.objects.reveal import record_reveal
@@ -25,7 +25,7 @@ from holdfast.engine.registry.clusters import remove_cluster
 from holdfast.errors import InvalidInputError, TransientError
 from holdfast.models.access import AccessSpec
 from holdfast.models.approval import Approval
-from holdfast.models.audit import ACCESS
+from holdfast.models.audit import ACCESS, INSTALLATION
 from holdfast.models.evidence import ClusterEvidence, Facts, InstallationFacts, Period
 from holdfast.models.restore import ChangeReport
 from holdfast.pages.evidence import evidence_page
@@ -248,6 +248,25 @@ def test_any_text_is_parsed_as_a_period_or_refused() -> None:
         except InvalidInputError as error:
             codes.add(error.code)
     assert codes == {"period_invalid"}
+
+
+def test_a_drill_with_a_false_signature_is_reported_and_not_counted(services: MemoryServices) -> None:
+    backup = str(back_up(services, at("10-01 02:00")).backup_id)
+    unsigned, signed, changed = (drill_record("prod-1", backup, at(day)) for day in ("10-02", "10-03", "10-04"))
+    signed, changed = (sign_record(services.signing, each) for each in (signed, changed))
+    for record in (unsigned, signed, changed.model_copy(update={"raw_size": 1})):
+        write_record(services.writer, record)
+    services.clock.now = at("10-09")
+    facts = build_report(services, QUARTER).facts
+    assert facts.clusters[0].drills == (unsigned, signed)
+    assert [changed.drill_id in each for each in facts.unreadable] == [True]
+
+
+def test_no_next_drill_is_announced_if_drills_are_not_scheduled(services: MemoryServices) -> None:
+    apply_at(services, at("10-02 12:00"), schedule={"cron": "0 2 * * *"})
+    record_configuration(services, INSTALLATION, InstallationFacts(scheduled_drills="no"))
+    services.clock.now = at("10-09")
+    assert build_report(services, QUARTER).facts.clusters[0].next_drill_due is None
 
 
 def test_a_backup_counts_as_restored_until_it_fails_a_drill(services: MemoryServices) -> None:

@@ -235,7 +235,7 @@ def test_a_cluster_with_a_thousand_backups_and_a_recent_drill_takes_three_lists(
     counted = CountingBucket(site.services.bucket)
     site.services.store = counted
     assert check(site).state == "fresh"
-    assert (counted.lists, counted.reads) == (3, 0)
+    assert (counted.lists, counted.reads) == (3, 1)  # the one read is the drill's record
 
 
 def test_clusters_can_be_checked_by_name_and_an_unknown_one_is_an_error(site: BackupStore) -> None:

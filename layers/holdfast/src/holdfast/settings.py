@@ -46,6 +46,7 @@ class Settings(Model):
     storage: Annotated[StorageSpec, BeforeValidator(_from_json)] = StorageSpec()
     stack_name: str = "holdfast"
     four_eyes: Literal["yes", "no"] = "no"
+    scheduled_drills: Literal["yes", "no"] = "yes"
     notify_secret: str = ""
     chat_secret: str = ""
     chat_channel: str = ""

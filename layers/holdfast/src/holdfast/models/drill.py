@@ -2,13 +2,14 @@
 
 from typing import Annotated, Any, Literal
 
-from pydantic import StringConstraints
+from pydantic import Field, StringConstraints
 
 from holdfast.models.base import BackupId, ClusterId, ExecutionInput, Model, Sha256Hex, StoredModel, Utc
 from holdfast.models.run import CaughtError, ErrorInfo, ExecutionName
 from holdfast.models.text import SafeText
 
 DrillId = Annotated[str, StringConstraints(pattern=r"^[0-9]{8}T[0-9]{6}Z-d-[0-9a-f]{6}$")]
+_Base64 = Annotated[str, StringConstraints(pattern=r"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$")]
 # failed: the backup is at fault. inconclusive: the drill could not finish, which proves nothing about the backup.
 DrillResult = Literal["passed", "failed", "inconclusive"]
 # How far a drill got, in ascending order. Only the last two levels count as restore tests.
@@ -109,6 +110,8 @@ class DrillRecord(DrillEntry):
     error: ErrorInfo | None = None  # None if and only if the drill passed
     cleaned_up: bool = False  # the drill confirmed that its processes exited and its files were removed
     log_sha256: Sha256Hex | None = None  # of the programs' output
+    # ECDSA over the rest of the record. Omitted if there is none, so that earlier evidence keeps its hash.
+    signature: _Base64 = Field(default="", max_length=200, exclude_if=lambda value: not value)
 
 
 class StoredTool(Model):

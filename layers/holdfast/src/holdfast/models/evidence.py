@@ -181,6 +181,7 @@ class InstallationFacts(StoredModel):
     copy_region: str = ""
     copy_account: str = ""
     four_eyes: str = ""
+    scheduled_drills: str = Field(default="yes", exclude_if=lambda value: value == "yes")
     storage: dict[str, Any] = Field(default_factory=dict)  # for clusters without their own storage settings
 
 

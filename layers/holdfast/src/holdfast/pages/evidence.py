@@ -315,7 +315,7 @@ def _appendix(facts: Facts) -> Iterator[Markup]:
     for cluster in facts.clusters:
         expected = ((slot.due_at, _local_due_time(slot), slot.state, slot.backup_id) for slot in cluster.expected)
         removals = ((each.at, each.backup_id, each.reason, each.by or _UNKNOWN) for each in cluster.removals)
-        drill_columns = "Drill|Backup|Chosen as|Backup age|Size|etcd|Result|Level|Restore time|Started by"
+        drill_columns = "Drill|Backup|Chosen as|Backup age|Size|etcd|Result|Level|Restore time|Started by|Record"
         tables: dict[str, tuple[str, list[Row]]] = {
             "expected backups": ("Due|In the schedule's time zone|State|Backup", [*expected]),
             "backups": ("Backup|Size|Level|Now|Lock|Locked until|In the replica", [*_backup_rows(cluster)]),
@@ -350,6 +350,7 @@ def _drill_rows(cluster: ClusterEvidence) -> Iterator[Row]:
             *(human_bytes(drill.raw_size) if drill.raw_size else None, drill.etcd_version, drill.result),
             drill.level + decryption_caveat(drill),
             *(_restore_time(drill.restore_seconds, cluster.restore_target_seconds), drill.started_by),
+            "signed" if drill.signature else "unsigned",
         )
 
 

@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_der_public_key
 
 from holdfast.errors import InvalidInputError
+from holdfast.signing.base import Signing
 
 _BLOCK = re.compile(r"-----BEGIN PUBLIC KEY-----([A-Za-z0-9+/=\s]*)-----END PUBLIC KEY-----")
 
@@ -73,3 +74,10 @@ def is_valid_signature(public_key: bytes, digest: bytes, signature: bytes) -> bo
 def pem(public_key: bytes) -> str:
     """Return the key as PEM, with a trailing newline."""
     return load_der_public_key(public_key).public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+def is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
+    """Return whether a trusted key made the signature. Configured keys are tried first, because they need no KMS."""
+    if any(is_valid_signature(public_key, digest, signature) for public_key in signing.trusted):
+        return True
+    return signing.key is not None and is_valid_signature(signing.key.public_key(), digest, signature)

@@ -80,3 +80,4 @@ def _lines(record: DrillRecord) -> Iterator[tuple[str, str]]:
     yield "started", moment(record.started_at) + (f" by {record.started_by}" if record.started_by else "")
     cleanup = "cleaned up" if record.cleaned_up else "clean-up not confirmed"
     yield "ran on", f"{record.runner}, attempt {record.attempt}, {cleanup}"
+    yield "record", "signed" if record.signature else "unsigned"

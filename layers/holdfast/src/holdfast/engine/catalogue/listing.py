@@ -7,7 +7,7 @@ from itertools import takewhile
 
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects, stored_backup_ids
 from holdfast.engine.catalogue.presence import held_defects
-from holdfast.engine.drills.records import list_drills
+from holdfast.engine.drills.records import confirmed, list_drills
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -93,8 +93,9 @@ def with_failed_drills(reader: ObjectReader, entries: Sequence[BackupEntry]) -> 
     if not entries:
         return []
     since = min(entry.taken_at for entry in entries) - CLOCK_SKEW
-    drills = list_drills(reader, entries[0].cluster_id)
-    failed = failed_drills(takewhile(lambda drill: drill.requested_at >= since, drills))
+    drills = list(takewhile(lambda drill: drill.requested_at >= since, list_drills(reader, entries[0].cluster_id)))
+    suspect = {drill.backup_id for drill in drills if drill.result == "failed"}
+    failed = failed_drills(confirmed(reader, drill) for drill in drills if drill.backup_id in suspect)
     return [
         each.model_copy(update={"failed_drill": failed[each.backup_id]}) if each.backup_id in failed else each
         for each in entries

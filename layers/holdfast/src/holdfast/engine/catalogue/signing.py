@@ -19,7 +19,7 @@ from holdfast.models.plan import Finding, info
 from holdfast.models.signature import ManifestSignature, PublicKeyInfo, SignatureState
 from holdfast.planning.naming import SIGNATURE, backup_key
 from holdfast.signing.base import Signing
-from holdfast.signing.public_keys import is_valid_signature, pem
+from holdfast.signing.public_keys import is_trusted, pem
 from holdfast.storage.base import ObjectReader
 
 # A genuine signature file is smaller than 600 bytes plus the length of an ARN.
@@ -105,13 +105,6 @@ def _decode_signature(object_key: str, text: str) -> bytes:
         return base64.b64decode(text, validate=True)
     except binascii.Error as error:
         raise _invalid(object_key, "it is not valid base64") from error
-
-
-def is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
-    """Return whether a trusted key made the signature. Configured keys are tried first, because they need no KMS."""
-    if any(is_valid_signature(public_key, digest, signature) for public_key in signing.trusted):
-        return True
-    return signing.key is not None and is_valid_signature(signing.key.public_key(), digest, signature)
 
 
 def _invalid(object_key: str, reason: str) -> RefusedError:

@@ -1,6 +1,7 @@
 """The checks of a restored etcd, and of an API server on top of it."""
 
-from collections.abc import Iterator
+import math
+from collections.abc import Callable, Iterator
 from http import HTTPStatus
 from itertools import islice
 from urllib.parse import quote
@@ -96,13 +97,15 @@ def newest_kubelet(etcd: RestoredEtcd, prefix: str) -> str:
     return max(filter(None, versions), key=version_order, default="")
 
 
-def check_api(api: ApiServer, etcd: RestoredEtcd, prefix: str) -> Iterator[DrillCheck]:
+def check_api(
+    api: ApiServer, etcd: RestoredEtcd, prefix: str, seconds_left: Callable[[], float] = lambda: math.inf
+) -> Iterator[DrillCheck]:
     """List every kind and read a Secret through an API server that has reported ready."""
     yield DrillCheck(name="readyz", status="passed", expected="ok", found="ok")
     status, body = api.get("/api/v1/namespaces")
     stored = etcd.count(f"{prefix}/namespaces/".encode(), 0, prefix=True)
     yield compare("namespaces", stored, len(body["items"]) if status == HTTPStatus.OK else f"HTTP {status}")
-    yield check_lists(api)
+    yield check_lists(api, seconds_left)
     secret = next(etcd.items(f"{prefix}/secrets/".encode()), None)
     if secret is None:
         yield skipped("secret", "the backup has no Secrets")

@@ -21,7 +21,7 @@ from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.drills.checks import check_api, check_data, check_requests, kubernetes_prefix, newest_kubelet
 from holdfast.engine.drills.history import failed_decryption
 from holdfast.engine.drills.progress import DrillProgress
-from holdfast.engine.drills.records import find_record, write_record
+from holdfast.engine.drills.records import find_record, sign_record, write_record
 from holdfast.engine.drills.secrets import KeyCheck, check_encryption_keys, encryption_config
 from holdfast.engine.drills.tool_needs import kubernetes_version_of
 from holdfast.engine.drills.tools import Program, install_tool, machine_arch
@@ -120,7 +120,7 @@ class _Drill:
         if self._log:
             self._services.writer.put(log_key(self._progress.record), self._log, content_type="text/plain")
             self._progress.update(log_sha256=hashlib.sha256(self._log).hexdigest())
-        record = self._progress.finish(ErrorInfo.of(error) if error else None)
+        record = sign_record(self._services.signing, self._progress.finish(ErrorInfo.of(error) if error else None))
         write_record(self._services.writer, record)
         return record
 
@@ -290,7 +290,7 @@ class _Drill:
             return f"no kube-apiserver; to add it: {add_command('kube-apiserver', version, machine_arch())}"
         config = encryption_config(keys.keyring, version, keys.resources) if keys.keyring else None
         api = testbed.start_apiserver(programs[0].path, prefix=prefix, encryption_config=config)
-        self._progress.require(check_api(api, etcd, prefix))
+        self._progress.require(check_api(api, etcd, prefix, testbed.seconds_left))
         self._progress.update(level="served")
         return None
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from holdfast.engine.drills.drill import Runner, run_drill
 from holdfast.engine.drills.progress import DrillProgress
-from holdfast.engine.drills.records import find_record, write_record
+from holdfast.engine.drills.records import find_record, sign_record, write_record
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, TransientError
 from holdfast.models.drill import DrillEvent, DrillRecord, DrillRequest
@@ -42,7 +42,7 @@ def handle_event(
         raise InvalidInputError(error.code, error.message, hint=error.hint)
     progress = DrillProgress(services.clock, request, drill_id)
     progress.update(started_at=event.started_at, attempt=event.retries + 1)
-    record = progress.finish(error)
+    record = sign_record(services.signing, progress.finish(error))
     write_record(services.writer, record)
     return record
 

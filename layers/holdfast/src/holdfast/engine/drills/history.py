@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from holdfast.engine.drills.records import list_drills, load_record
+from holdfast.engine.drills.records import confirmed, entries_below, list_drills, load_record
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord
-from holdfast.planning.drills.record_key import parse_record_key, period_prefixes
+from holdfast.planning.drills.record_key import period_prefixes
 from holdfast.planning.drills.results import OVERDUE_AFTER, DrillResults, is_overdue, summarize
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
@@ -18,18 +18,20 @@ from holdfast.storage.base import ObjectReader
 def recent_drills(reader: ObjectReader, cluster_id: str, now: datetime, period: timedelta) -> Iterator[DrillEntry]:
     """Yield the drills of the last `period`, newest first. Listing a week takes one or two short LIST calls."""
     for prefix in period_prefixes(cluster_id, now - period, now + CLOCK_SKEW):
-        entries = (parse_record_key(cluster_id, info.key) for info in reader.list(prefix))
-        yield from (entry for entry in entries if entry and entry.requested_at > now - period)
+        yield from (each for each in entries_below(reader, cluster_id, prefix) if each.requested_at > now - period)
 
 
 def drill_results(reader: ObjectReader, cluster_id: str, now: datetime) -> DrillResults:
-    """Summarize a cluster's drills. Older records are listed only if no recent drill passed."""
+    """Summarize a cluster's drills. Older records are listed only if no recent drill passed.
+
+    The record of each pass that counts is read, which is usually one.
+    """
 
     def drills() -> Iterator[DrillEntry]:
         yield from recent_drills(reader, cluster_id, now, OVERDUE_AFTER)
         yield from (each for each in list_drills(reader, cluster_id) if each.requested_at <= now - OVERDUE_AFTER)
 
-    return summarize(drills())
+    return summarize(confirmed(reader, each) for each in drills())
 
 
 def failed_drill_of(reader: ObjectReader, cluster_id: str, backup_id: str, now: datetime) -> str:

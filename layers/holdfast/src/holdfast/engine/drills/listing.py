@@ -1,16 +1,20 @@
 """List every kind of object through a drill's API server."""
 
-from collections.abc import Iterator
+import math
+from collections.abc import Callable, Iterator
 from http import HTTPStatus
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from holdfast.models.drill import DrillCheck
+from holdfast.planning.drills.verdict import skipped
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.testbed.base import ApiServer
 
 _PAGE_OBJECTS = 250
+_RESERVE_S = 30
+_EVENTS_GROUP = "events.k8s.io"  # serves the core group's Events a second time
 _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _API_SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 
@@ -25,14 +29,20 @@ class _ListError(Exception):
     """The API server answered a request with an error. Its message is left out, because it can quote a value."""
 
 
-def check_lists(api: ApiServer) -> DrillCheck:
-    """List every stored kind. Those that need a server of the real cluster are named as not listed."""
+def check_lists(api: ApiServer, seconds_left: Callable[[], float] = lambda: math.inf) -> DrillCheck:
+    """List every stored kind. Those that need a server of the real cluster are named as not listed.
+
+    Listing gigabytes can take longer than a drill may run. The check is then skipped, and says how far it got.
+    """
     objects = kinds = 0
     unlisted: list[str] = []
     try:
         for kind in _kinds(api, unlisted):
             try:
-                objects += sum(1 for _ in _items(api, kind.path, metadata_only=True))
+                for _ in _items(api, kind.path, metadata_only=True):
+                    objects += 1
+                    if seconds_left() < _RESERVE_S:
+                        return skipped("lists", f"out of time after {plural(objects, 'object')}, at {kind.name}")
                 kinds += 1
             except _ListError:
                 if not kind.may_need_webhook:
@@ -66,7 +76,7 @@ def _kinds(api: ApiServer, unlisted: list[str]) -> list[_Kind]:
     unlisted += filter(None, aggregated)
     kinds += _built_in_kinds(api, ["/api/v1"])
     for group in _ok("/apis", *api.get("/apis"))["groups"]:
-        if group["name"] not in aggregated and group["name"] not in custom_groups:
+        if group["name"] not in {*aggregated, *custom_groups, _EVENTS_GROUP}:
             kinds += _built_in_kinds(api, [f"/apis/{each['groupVersion']}" for each in group["versions"]])
     return kinds
 

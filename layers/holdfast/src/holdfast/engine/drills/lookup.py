@@ -38,7 +38,7 @@ def resolve_drill(services: Services, cluster_id: str, typed: str) -> DrillRecor
             "id_ambiguous", f"{text} matches {len(matches)} drills: {ids}", hint="Type more of the id."
         )
     if matches:
-        return load_record(services.reader, matches[0])
+        return load_record(services.reader, matches[0], services.signing)
     services.clusters.get(cluster_id)
     if part == LATEST:
         hint = f"Run one: holdfast drill run {cluster_id} --wait"

@@ -1,13 +1,47 @@
-"""Write, list and read drill records in the snapshots bucket."""
+"""Write, list and read drill records in the snapshots bucket.
 
+A record's signature covers its JSON without the field `signature`, with sorted keys and no whitespace. It does not
+depend on the model, so it stays valid when later releases add fields.
+"""
+
+import base64
+import hashlib
+import json
 from collections.abc import Iterator
 
 from pydantic import ValidationError
 
-from holdfast.errors import PermanentError
+from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.planning.drills.record_key import drills_prefix, parse_record_key, record_key, record_prefix
+from holdfast.signing.base import Signing
+from holdfast.signing.public_keys import is_trusted
 from holdfast.storage.base import ObjectReader, ObjectWriter
+
+# The same key signs manifests and evidence. This keeps their signatures apart.
+_CONTEXT = b"holdfast-drill-record\n"
+
+
+class _UnreadablePass(DrillEntry):
+    """A drill whose key says `passed`, but whose record does not bear that out. It counts as inconclusive."""
+
+    @classmethod
+    def of(cls, entry: DrillEntry) -> "_UnreadablePass":
+        return cls.model_validate(dict(entry) | {"result": "inconclusive", "level": "none", "restore_seconds": None})
+
+
+def sign_record(signing: Signing, record: DrillRecord) -> DrillRecord:
+    """Return the record with a signature, or unchanged if there is no key or the caller may not use it.
+
+    A result must not be lost because KMS fails, so any other error of the key also leaves the record unsigned.
+    """
+    if signing.key is None:
+        return record
+    try:
+        signature = signing.key.sign(_digest(record.model_dump_json().encode()))
+    except HoldfastError:
+        return record
+    return record.model_copy(update={"signature": base64.b64encode(signature).decode()})
 
 
 def write_record(writer: ObjectWriter, record: DrillRecord) -> None:
@@ -16,30 +50,62 @@ def write_record(writer: ObjectWriter, record: DrillRecord) -> None:
 
 def list_drills(reader: ObjectReader, cluster_id: str) -> Iterator[DrillEntry]:
     """Yield a cluster's drills lazily, newest first. Makes one LIST call per 1,000 entries consumed, and no GET."""
-    return _entries(reader, cluster_id, drills_prefix(cluster_id))
+    return entries_below(reader, cluster_id, drills_prefix(cluster_id))
 
 
-def load_record(reader: ObjectReader, entry: DrillEntry) -> DrillRecord:
-    """Return the full record of an entry. Raises PermanentError `drill_record_unreadable`."""
-    key = record_key(entry)
-    hint = f"Run a new drill: holdfast drill run {entry.cluster_id}"
+def load_record(reader: ObjectReader, entry: DrillEntry, signing: Signing | None = None) -> DrillRecord:
+    """Return the full record of an entry. With `signing`, check its signature if it has one.
+
+    Raises PermanentError `drill_record_unreadable`, and the errors in signing/base.py.
+    """
+    if isinstance(entry, _UnreadablePass):
+        raise _unreadable(entry, "its key says that it passed, but it is empty or malformed")
+    body = reader.read(record_key(entry))
     try:
-        record = DrillRecord.model_validate_json(reader.read(key))
+        record = DrillRecord.model_validate_json(body)
     except ValidationError as error:
-        problem = error.errors(include_input=False, include_url=False)[0]["msg"]
-        raise PermanentError("drill_record_unreadable", f"{key}: {problem}", hint=hint) from error
-    if record_key(record) != key:
-        raise PermanentError(
-            "drill_record_unreadable", f"{key}: the drill record does not match its object key", hint=hint
-        )
+        raise _unreadable(entry, error.errors(include_input=False, include_url=False)[0]["msg"]) from error
+    if record_key(record) != record_key(entry):
+        raise _unreadable(entry, "it does not match its object key")
+    signature = base64.b64decode(record.signature)
+    if signing and signing.is_required and signature and not is_trusted(signing, _digest(body), signature):
+        raise _unreadable(entry, "it was changed after it was signed, or signed with a key that is not trusted")
     return record
+
+
+def confirmed(reader: ObjectReader, entry: DrillEntry) -> DrillEntry:
+    """Return the entry, but as inconclusive if it passed and its record is malformed. Makes one GET for a pass."""
+    if entry.result != "passed":
+        return entry
+    try:
+        load_record(reader, entry)
+    except PermanentError as error:
+        if error.code in ("drill_record_unreadable", "object_not_found"):
+            return _UnreadablePass.of(entry)
+        if error.code != "storage_access_denied":  # a caller who may only list sees what the keys say
+            raise
+    return entry
 
 
 def find_record(reader: ObjectReader, cluster_id: str, drill_id: str) -> DrillRecord | None:
     """Return a drill's record, or None if the drill is unknown or still running."""
-    entry = next(_entries(reader, cluster_id, record_prefix(cluster_id, drill_id)), None)
+    entry = next(entries_below(reader, cluster_id, record_prefix(cluster_id, drill_id)), None)
     return load_record(reader, entry) if entry else None
 
 
-def _entries(reader: ObjectReader, cluster_id: str, prefix: str) -> Iterator[DrillEntry]:
-    return (entry for info in reader.list(prefix) if (entry := parse_record_key(cluster_id, info.key)))
+def entries_below(reader: ObjectReader, cluster_id: str, prefix: str) -> Iterator[DrillEntry]:
+    for info in reader.list(prefix):
+        if entry := parse_record_key(cluster_id, info.key):
+            yield _UnreadablePass.of(entry) if entry.result == "passed" and not info.size else entry
+
+
+def _digest(body: bytes) -> bytes:
+    signed = {name: value for name, value in json.loads(body).items() if name != "signature"}
+    return hashlib.sha256(_CONTEXT + json.dumps(signed, sort_keys=True, separators=(",", ":")).encode()).digest()
+
+
+def _unreadable(entry: DrillEntry, problem: str) -> PermanentError:
+    text = f"the record of drill {entry.drill_id} is invalid: {problem}"
+    return PermanentError(
+        "drill_record_unreadable", text, hint=f"Run a new drill: holdfast drill run {entry.cluster_id}"
+    )

@@ -8,7 +8,7 @@ from typing import Any
 from pydantic import model_validator
 
 from holdfast.engine.catalogue.catalog import scan_objects
-from holdfast.engine.drills.records import list_drills
+from holdfast.engine.drills.records import list_drills, load_record
 from holdfast.engine.evidence.trail import Loader, TrailEntry, entries
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, none_on
@@ -16,11 +16,10 @@ from holdfast.models.approval import Approval
 from holdfast.models.audit import AcceptedException, Alert, AuditRecord, ManualRun, Removal
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import StoredModel, Utc
-from holdfast.models.drill import DrillRecord
+from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.models.evidence import BackupEvidence, Period, RestoreEvidence, Reveal
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.run import Outcome
-from holdfast.planning.drills.record_key import record_key
 from holdfast.planning.evidence.population import verified_by_run
 from holdfast.planning.evidence.report import LEVELS, AuditContext, StoreRecords, TrailRecords
 from holdfast.planning.naming import (
@@ -89,6 +88,18 @@ def read_trail(
     )
 
 
+def _load_drills(services: Services, loader: Loader, entries: list[DrillEntry]) -> list[DrillRecord]:
+    """Return the drills' records. One that is malformed or has a false signature is reported as unreadable."""
+
+    def load(entry: DrillEntry) -> DrillRecord | None:
+        return none_on("drill_record_unreadable", lambda: load_record(services.reader, entry, services.signing))
+
+    records = list(loader.pool.map(load, entries))
+    invalid = (entry for entry, record in zip(entries, records, strict=True) if record is None)
+    loader.unreadable += (f"drill {each.drill_id} of {each.cluster_id}: invalid record" for each in invalid)
+    return [record for record in records if record]
+
+
 def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_id: str) -> StoreRecords:
     reader, window = services.reader, audit.window
     existing = [entry for entry in scan_objects(reader, cluster_id) if entry.state in LEVELS]
@@ -109,7 +120,7 @@ def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_
             for each in reports
             if each.outcome.job != "backup" and each.outcome.started_at in audit.period
         ],
-        drills=loader.load(reader, DrillRecord, [record_key(each) for each in drills if each.requested_at in window]),
+        drills=_load_drills(services, loader, [each for each in drills if each.requested_at in window]),
         existing=frozenset(entry.backup_id for entry in existing),
         reveals=[
             each

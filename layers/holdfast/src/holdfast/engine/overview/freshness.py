@@ -4,7 +4,7 @@ The check reads the bucket and does not rely on what the runs reported.
 
 A healthy cluster needs three LIST calls: one each for its catalogue, the objects of its newest verified backup, and its
 recent drills. Replication adds one call, as do held backups and each backup with missing objects. The objects
-themselves are fetched only to explain a finding.
+themselves are fetched only to explain a finding. The record of the last passed drill is read.
 """
 
 from collections.abc import Callable, Mapping, Sequence

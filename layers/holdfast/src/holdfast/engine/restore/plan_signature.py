@@ -8,12 +8,12 @@ import hashlib
 import logging
 
 from holdfast.engine.catalogue.catalog import read_or_none
-from holdfast.engine.catalogue.signing import is_trusted
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.signature import SignatureState
 from holdfast.planning.naming import run_key
 from holdfast.signing.base import Signing
+from holdfast.signing.public_keys import is_trusted
 from holdfast.storage.base import ObjectReader
 
 _SIGNATURE = "plan.sig"

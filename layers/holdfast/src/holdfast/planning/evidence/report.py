@@ -97,7 +97,7 @@ def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, 
         drills=tuple(drills),
         restore_times=_restore_times(drills),
         restore_target_seconds=settings.get("drill", {}).get("target_seconds"),
-        next_drill_due=None if removed_at else _next_drill(settings, period.end),
+        next_drill_due=None if removed_at else _next_drill(settings, audit.installation, period.end),
         encryption=_encryption(settings.get("storage", audit.installation.storage), audit.installation),
         removals=tuple(each for each in removals if each.at in period),
         restores=tuple(sorted(store.restores, key=lambda each: each.outcome.started_at)),
@@ -191,10 +191,10 @@ def _restore_times(drills: Sequence[DrillRecord]) -> RestoreTimes | None:
     return RestoreTimes(best=min(times), median=median(times), worst=max(times)) if times else None
 
 
-def _next_drill(settings: Mapping[str, Any], after: datetime) -> datetime | None:
-    """Return the next nightly drill, or None if drills or backups are paused."""
+def _next_drill(settings: Mapping[str, Any], installation: InstallationFacts, after: datetime) -> datetime | None:
+    """Return the next nightly drill, or None if drills are not scheduled, or drills or backups are paused."""
     drill, schedule = settings.get("drill", {}), settings.get("schedule", {})
-    if not settings or drill.get("paused") or schedule.get("paused"):
+    if not settings or installation.scheduled_drills == "no" or drill.get("paused") or schedule.get("paused"):
         return None
     hour = str(drill.get("hour", DrillSpec().hour))
     return Cron(("0", hour, "*", "*", "?", "*"), schedule.get("timezone", "UTC")).next_firing(after)
