@@ -19,7 +19,7 @@ from holdfast.errors import InvalidInputError
 from holdfast.models.backup import Manifest
 from holdfast.models.base import BackupId, Model
 from holdfast.models.object_restore import ExtractedObject
-from holdfast.models.objects import ObjectSearch
+from holdfast.models.objects import ObjectSearch as SearchResult
 from holdfast.models.plan import Finding
 from holdfast.objects.kinds import KindName, split_list
 from holdfast.planning.access import format_caller
@@ -38,6 +38,7 @@ _MAX_VERSIONS = 8_000
 _Items = list[Annotated[str, Field(max_length=1000)]] | None
 _LIST = "The parameter may be repeated or comma-separated."
 
+Namespace = Annotated[str, Query(max_length=253, description="Namespaces or patterns, comma-separated (default: all).")]
 Namespaces = Annotated[_Items, Query(description=f"Namespaces or patterns such as `team-*` (default: all). {_LIST}")]
 ExcludedNamespaces = Annotated[_Items, Query(description=f"Namespaces or patterns to leave out. {_LIST}")]
 Kinds = Annotated[_Items, Query(description=f"Kinds as for kubectl (default: all). {_LIST}")]
@@ -107,8 +108,8 @@ class ChangePage(Page):
     complete: bool = Field(description="Whether everything on this page could be compared.")
 
 
-class FoundPage(ObjectSearch, Page):
-    pass
+class ObjectSearch(SearchResult, Page):
+    """A page of a search. The backups in `unindexed` and `future_dated` were not searched."""
 
 
 class ObjectResponse(Model):
@@ -133,13 +134,13 @@ def find_objects(
     cluster: Cluster,
     name: Name,
     namespace: Namespaces = None,
-    exclude_namespace: ExcludedNamespaces = None,
     kind: Kinds = None,
-    exclude_kind: ExcludedKinds = None,
     deleted: Annotated[bool, Query(description="Only objects missing from the newest backup.")] = False,
-    cursor: KeyCursor = "",
     limit: Limit = 50,
-) -> FoundPage:
+    cursor: KeyCursor = "",
+    exclude_namespace: ExcludedNamespaces = None,
+    exclude_kind: ExcludedKinds = None,
+) -> ObjectSearch:
     """The name may contain the wildcards `*` and `?`.
 
     If the objects have many versions, a page holds fewer than `limit`. Continue until `next` is empty.
@@ -151,7 +152,7 @@ def find_objects(
     wanted = _filter(finder.kind_name, namespace, exclude_namespace, kind, exclude_kind)
     (after,) = decode_cursor(cursor, 1) if cursor else ("",)
     search, last = finder.search(name, wanted, deleted=deleted, limit=limit, max_versions=_MAX_VERSIONS, after=after)
-    return FoundPage(**dict(search), next=encode_cursor(last) if search.truncated else "")
+    return ObjectSearch(**dict(search), next=encode_cursor(last) if search.truncated else "")
 
 
 @router.get(f"{_BACKUP_PATH}/objects", summary="List the objects in a backup", tags=_TAGS)
@@ -159,12 +160,12 @@ def list_objects(
     cluster: Cluster,
     backup: Backup,
     namespace: Namespaces = None,
-    exclude_namespace: ExcludedNamespaces = None,
     kind: Kinds = None,
-    exclude_kind: ExcludedKinds = None,
     selector: Labels = "",
     cursor: Cursor = "",
     limit: Limit = 50,
+    exclude_namespace: ExcludedNamespaces = None,
+    exclude_kind: ExcludedKinds = None,
 ) -> ObjectPage:
     """Each request examines `limit` keys, so it may return fewer objects. Continue until `next` is empty."""
     from holdfast.engine.objects import listing
@@ -183,13 +184,13 @@ def compare_objects(
     backup: Backup,
     other: Annotated[BackupId, Path(description="The id of the later backup.")],
     namespace: Namespaces = None,
-    exclude_namespace: ExcludedNamespaces = None,
     kind: Kinds = None,
-    exclude_kind: ExcludedKinds = None,
     selector: Labels = "",
     everything: Annotated[bool, Query(alias="all", description="Include Events, Leases and status changes.")] = False,
     cursor: Cursor = "",
     limit: Limit = 50,
+    exclude_namespace: ExcludedNamespaces = None,
+    exclude_kind: ExcludedKinds = None,
 ) -> ChangePage:
     """Each request examines `limit` changed keys, so it may return fewer changes. Continue until `next` is empty."""
     from holdfast.engine.objects.diff import changed_keys, compare
@@ -204,14 +205,12 @@ def compare_objects(
 
 
 @router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with secrets masked", tags=_TAGS)
-def get_object(
-    cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespaces = None
-) -> ObjectResponse:
+def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespace: Namespace = "") -> ObjectResponse:
     from holdfast.objects.masking import masked
 
     current_request().require("restore", "approve")
     with _open(cluster, backup) as snapshot:
-        content, unknown_fields = snapshot.get(kind, name, split_list(namespace or ())).decoded()
+        content, unknown_fields = snapshot.get(kind, name, split_list([namespace])).decoded()
     return ObjectResponse(object=masked(content), unknown_fields=tuple(unknown_fields))
 
 
