@@ -2,11 +2,14 @@
 
 import json
 import os
+import ssl
 import subprocess
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import cached_property
+from http import HTTPStatus
+from http.client import HTTPSConnection
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +19,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from builders.real_etcd import RealEtcd, running_etcd, two_free_ports
 from builders.waiting import wait_for
-from holdfast.errors import HoldfastError
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.transports.kubernetes.client import KubernetesApi
 
@@ -85,11 +87,13 @@ class ControlPlane:
         wait_for(lambda: bool(condition()), what, _TIMEOUT_S)
 
     def is_ready(self) -> bool:
-        """Return whether the server has created its namespaces, which is the last thing it does when it starts."""
+        """Return whether the server is ready and has its namespaces. A controller manager gives up after 10 s."""
         try:
-            with closing(self.connect()) as api:
-                return api.request("GET", "/api/v1/namespaces/default").ok
-        except (HoldfastError, OSError, ValueError):
+            context = ssl.create_default_context(cafile=self.folder / "apiserver.crt")
+            with closing(HTTPSConnection(self.server.removeprefix("https://"), timeout=20, context=context)) as server:
+                server.request("GET", "/readyz", headers={"Authorization": f"Bearer {TOKEN}"})
+                return server.getresponse().status == HTTPStatus.OK and bool(self.get("/api/v1/namespaces/default"))
+        except OSError:
             return False
 
 
