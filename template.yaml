@@ -1946,7 +1946,7 @@ Resources:
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
       MemorySize: 1024
-      # An object restore checks the whole snapshot against its signed manifest.
+      # An object restore downloads the snapshot if the backup has no index.
       EphemeralStorage: {Size: 10240}
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -1986,6 +1986,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/objects.index
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
@@ -1993,6 +1994,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/upload.txt
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn
@@ -2081,7 +2083,7 @@ Resources:
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
-      # An object restore decodes its objects, and downloads the snapshot if the backup has no index.
+      # An object restore decodes its objects, and checks the whole snapshot against its signed manifest.
       MemorySize: 1024
       EphemeralStorage: {Size: 10240}
       VpcConfig:
@@ -2146,8 +2148,14 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SecretsBucket.Arn}/*/bundle.tar
+              # The objects that an object restore overwrites. Those with secrets go into the secrets bucket.
               - Effect: Allow
-                Action: kms:Decrypt
+                Action: [s3:GetObject, s3:PutObject]
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects
+                  - !Sub ${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects
+              - Effect: Allow
+                Action: [kms:Decrypt, kms:GenerateDataKey]
                 Resource: !GetAtt SecretsKey.Arn
                 Condition:
                   StringEquals:
@@ -2607,6 +2615,10 @@ Resources:
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/_evidence/runs/*.json
+              # A restore into another cluster is recorded as a reveal of the source's Secrets.
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/reveals/*.json
               - Effect: Allow
                 Action: [dynamodb:GetItem, dynamodb:Query]
                 Resource: !GetAtt Table.Arn
@@ -4009,6 +4021,7 @@ Resources:
             Action: s3:GetObject
             Resource:
               - !Sub ${SnapshotsBucket.Arn}/*/objects.index
+              - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects
               - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
               - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
 

@@ -29,6 +29,8 @@ def plural(kind: str) -> str:
 class MemoryApiServer:
     """Serves the kinds of the objects that it starts with.
 
+    In place of controllers, an object that is created again gets back the status that it had at the start.
+
     `admit` may reject an object. `after_write` runs when a write is stored, and may raise to lose the response.
     """
 
@@ -36,6 +38,7 @@ class MemoryApiServer:
         self.objects = {_key(each): deepcopy(each) for each in objects}
         self.kinds = {("v1", "Namespace"): False}
         self.kinds |= {(each["apiVersion"], key[0]): bool(key[1]) for key, each in self.objects.items()}
+        self.statuses = {key: each["status"] for key, each in self.objects.items() if "status" in each}
         self.writes: list[tuple[str, str, str]] = []  # method, kind, name
         self.admit: Callable[[Object], ApiResponse | None] = lambda _: None
         self.after_write: Callable[[], None] = lambda: None
@@ -96,7 +99,7 @@ class MemoryApiServer:
         if not dry_run:
             revision = str(next(self._revisions))
             new["metadata"] |= {"resourceVersion": revision} | ({} if old else {"uid": f"uid-{revision}"})
-            self.objects[key] = new
+            self.objects[key] = ({"status": self.statuses[key]} if key in self.statuses else {}) | new
             self.writes.append((method, kind, name))
             self.after_write()
         return ApiResponse(200 if old else 201, deepcopy(new))

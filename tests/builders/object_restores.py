@@ -44,16 +44,23 @@ class ObjectScene:
         return {each.label: each for each in plan.objects.items}
 
     def restore(self, *, before_approval: Callable[[], object] = lambda: None, **selection: Any) -> Outcome:
-        def approve(services: Services, run: ChangeRun) -> None:
+        return self.execute(self.request(**selection), before_approval=before_approval)
+
+    def execute(
+        self,
+        request: ChangeRequest,
+        approve: Callable[[Services, ChangeRun], None] = approve_plan,
+        *,
+        name: str = "",
+        before_approval: Callable[[], object] = lambda: None,
+    ) -> Outcome:
+        def decide(services: Services, run: ChangeRun) -> None:
             before_approval()
-            approve_plan(services, run)
+            approve(services, run)
 
-        return self.execute(self.request(**selection), approve)
-
-    def execute(self, request: ChangeRequest, approve: Callable[[Services, ChangeRun], None] = approve_plan) -> Outcome:
         self.runs += 1
-        machine = ChangeMachine(self.services, on_wait=self._wait, approve=approve)
-        return machine.execute(f"objects-{self.runs}", request)
+        machine = ChangeMachine(self.services, on_wait=self._wait, approve=decide)
+        return machine.execute(name or f"objects-{self.runs}", request)
 
     def results(self, outcome: Outcome) -> dict[str, RestoredObject]:
         return _results(self.services, outcome)
@@ -82,7 +89,7 @@ def sample_scene(snapshot: Path = SNAPSHOT) -> ObjectScene:
 
 def scene_with(*objects: Object, values: Mapping[str, bytes] = {}) -> ObjectScene:
     """Return a backup of these objects and raw `values`. The cluster serves their kinds, and has only namespaces."""
-    namespaces = [stored_object("v1", "Namespace", name, namespace="") for name in ("default", "shop")]
+    namespaces = [stored_object("v1", "Namespace", name, namespace="") for name in ("default", "kube-system", "shop")]
     keys = {_etcd_key(each): json.dumps(each).encode() for each in (*namespaces, *objects)} | dict(values)
     records = [put(revision, key.encode(), value) for revision, (key, value) in enumerate(keys.items(), start=2)]
     scene = _scene(with_checksum(etcd_database(records)), (*namespaces, *objects))

@@ -111,6 +111,7 @@ class MemoryServices:
     default_storage: StorageSpec = field(default_factory=StorageSpec)
     transport: Transport | None = None
     api_server: ClusterApi | None = None
+    other_api_servers: dict[str, ClusterApi] = field(default_factory=dict)  # by URL
     pinned_specs: dict[str, ClusterSpec] = field(default_factory=dict)
 
     def pin_storage(self, spec: ClusterSpec) -> None:
@@ -177,9 +178,10 @@ class MemoryServices:
 
     @property
     def cluster_api(self) -> Callable[[KubernetesAccess], ClusterApi]:
-        def connect(_access: KubernetesAccess) -> ClusterApi:
-            assert self.api_server, "the test has no API server"
-            return self.api_server
+        def connect(access: KubernetesAccess) -> ClusterApi:
+            server = self.other_api_servers.get(access.server, self.api_server)
+            assert server, "the test has no API server"
+            return server
 
         return connect
 

@@ -38,6 +38,10 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant(
         "BackupRetainRole", "s3:GetObject", r".*/drills/.*", "for a backup after a passed drill", timing_dependent=True
     ),
+    UnusedGrant(
+        "ApiRole", "s3:PutObject", r".*/reveals/.*", "for a restore into a second cluster, which has no nodes here"
+    ),
+    UnusedGrant("ObjectReaderPolicy", "s3:GetObject", r".*/overwritten/.*", "for holdfast object undo --dry-run"),
     UnusedGrant("DrillPolicy", "s3:GetObject", r".*/emergency\.json", "for drills of a restore's emergency backup"),
     UnusedGrant("DrillPolicy", "s3:GetObject", r".*/drills/.*", "for a retry after the record was stored"),
     UnusedGrant(

@@ -193,6 +193,34 @@ def test_a_deleted_object_is_restored_through_the_api_after_its_approval(
     assert (outcome.status, config_maps.read(namespace, name)) == ("succeeded", data), outcome.error
 
 
+def test_an_overwritten_object_with_a_secret_is_saved_and_put_back(
+    restores: Restores, callers: dict[str, HttpClient]
+) -> None:
+    config_maps, place = ConfigMaps(restores.site.cluster.nodes[0]), ("kube-system", "kubeadm-config")
+    data, edited = config_maps.read(*place), {"key": "-----BEGIN PRIVATE KEY-----\n" + "A" * 64}
+
+    def replace(new_data: dict[str, str]) -> None:
+        config_maps.delete(*place)
+        config_maps.create(*place, new_data)
+
+    def restore(body: dict[str, Any]) -> str:
+        run = str(callers["lead"].post(RUNS, body).value["run_id"])
+        restores.wait_for_approval_request(run)
+        digest = callers["manager"].get(f"{RUNS}/{run}").value["digest"]
+        callers["manager"].post(f"{RUNS}/{run}/approval", {"cluster": CLUSTER, "digest": digest})
+        outcome = restores.wait_for_outcome(run)
+        assert outcome.status == "succeeded", outcome.error
+        return run
+
+    replace(edited)
+    objects = {"namespace": place[0], "names": [f"cm/{place[1]}"], "overwrite": True}
+    run = restore({"backup": restores.backup, "objects": objects})
+    assert config_maps.read(*place) == data
+    restore({"objects": {"undo": run}})
+    assert config_maps.read(*place) == edited
+    replace(data or {})
+
+
 def test_restore_that_fails_before_the_point_of_no_return_is_rolled_back(restores: Restores) -> None:
     """The snapshot is missing from the bucket when the nodes fetch it."""
     restores.change()

@@ -174,12 +174,17 @@ def test_a_deleted_namespace_is_restored_over_ssh_and_its_pod_runs_with_its_data
     outcome = scene.restore(backup, objects={"namespace": "shop"})
 
     assert (outcome.status, outcome.warnings) == ("succeeded", ()), outcome.error
-    written = {label: result for label, result in outcomes(scene.services, outcome).items() if result != "skipped"}
+    results = outcomes(scene.services, outcome)
+    written = {
+        label: result
+        for label, result in results.items()
+        if result not in ("skipped", "unchanged") and not label.startswith("ReplicaSet/")
+    }
+    assert kubectl("get", "deploy/web", "-o=jsonpath={.status.readyReplicas}") == "1", "the run waits for the pod"
     created = ("Namespace/shop", "Deployment/web", "Service/web", "ConfigMap/settings", "Secret/login", "Coupon/spring")
     assert written == dict.fromkeys((*created, "PersistentVolumeClaim/orders"), "created") | {
         "PersistentVolume/orders": "rebound"
     }
-    wait_for_pod()
     starts = scene.node.path("/var/lib/orders/starts")
     wait_for(lambda: starts.read_text().splitlines() == ["EUR swordfish"] * 2, "a second start on the volume", 30)
     assert scene.node.run("find", "/run", "-maxdepth", "1", "-name", "holdfast-api.*") == ""
@@ -200,21 +205,21 @@ def test_api_server_accepts_the_sample_kinds_and_a_quota_blocks_only_affected_ob
     admin = parse_kubernetes_access("admin.conf", scene.node.run("cat", "/etc/kubernetes/admin.conf"))
     with KubernetesApi(admin.model_copy(update={"server": f"https://127.0.0.1:{scene.cluster.api_port}"})) as api:
         sample.services.api_server, sample.on_wait = api, lambda: time.sleep(1)
+        sample.allow = ("cluster_mismatch",)  # the sample comes from another cluster
         outcome = sample.restore(names=("crd/moorings.quay.example.com", "mooring/slip"))
         assert outcome.status == "succeeded", outcome.error
 
-        outcome = sample.restore(namespace="harbour")
+        outcome = sample.restore(namespace="harbour", ready_timeout_s=0)  # its images are not here
         assert outcome.status == "succeeded", outcome.error
         owner = kubectl("get", "-n", "harbour", "secret/east-1-rope-lock", "-o=jsonpath={..ownerReferences[0].uid}")
         assert owner == kubectl("get", "-n", "harbour", "mooring/east-1", "-o=jsonpath={.metadata.uid}")
-        # Holdfast has no field table for this kind.
         template = json.loads(kubectl("get", "-n", "harbour", "resourceclaimtemplate/sonar", "-o=json"))
         assert template["spec"] == sample.api.objects["ResourceClaimTemplate", "harbour", "sonar"]["spec"]
 
         kubectl("create", "quota", "no-secrets", "-n", "ferry", "--hard=secrets=0")
         kubectl("wait", "quota/no-secrets", "-n", "ferry", "--for=jsonpath={.status.used.secrets}=0")
         assert sample.plan(namespace="ferry")["Secret/till"].dry_run == "rejected"
-        results = sample.results(sample.restore(namespace="ferry"))
+        results = sample.results(sample.restore(namespace="ferry", ready_timeout_s=0))
         assert (results["Secret/till"].result, results["Secret/till"].reason) == (
             "failed",
             "exceeded quota: no-secrets",

@@ -577,16 +577,18 @@ def test_only_restores_and_drills_read_a_secrets_bundle() -> None:
         ("BackupSecretsRole", "${SecretsBucket.Arn}/*/certificates.pem"),
         ("DrillRole", "${SecretsBucket.Arn}/*/bundle.tar"),
         ("RestorePhaseRole", "${SecretsBucket.Arn}/*/bundle.tar"),
+        ("RestorePhaseRole", "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects"),
         ("BreakGlassRole", "${SecretsBucket.Arn}/*"),
     }
 
 
 def test_no_role_writes_to_both_buckets() -> None:
+    """The exception is the copies of overwritten objects, which are not part of any backup."""
     writing = {
         (each.owner, text_of(resource).partition(".")[0])
         for each in ALL
         for resource in each.resources
-        if "s3:PutObject" in each.actions
+        if "s3:PutObject" in each.actions and not text_of(resource).endswith("/overwritten/*.objects")
     }
     owners = {bucket: {owner for owner, prefix in writing if prefix == bucket} for _, bucket in writing}
     assert owners["${SecretsBucket"] == {"BackupSecretsRole"}
@@ -842,7 +844,11 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
         runs + name for name in ("plan.json", "plan.sig", "runbook.md", "emergency.json", "upload.txt")
     }
     assert {resource for found in putting.values() for resource in found} == {
-        runs + name for name in ("approval.json", "steps/*.json", "report.json", "upload.txt")
+        *(
+            runs + name
+            for name in ("approval.json", "steps/*.json", "report.json", "upload.txt", "overwritten/*.objects")
+        ),
+        "${SecretsBucket.Arn}/*/runs/*/overwritten/*.objects",
     }
 
 

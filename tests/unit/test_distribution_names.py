@@ -32,6 +32,7 @@ EXCEPTIONS = {
     "rancher": "parses Rancher's names for distributions",
     "cli/clusters/discover.py": "the option that names an admin cluster",
     "etcd/format/keyspace.py": "the keys of OpenShift's own resources in etcd",
+    "planning/object_restore": "kinds, namespaces and annotations, which are recognized in any cluster's objects",
     "objects": "the keys, names, schemas and secret fields of OpenShift's own kinds",
 }
 

@@ -17,6 +17,7 @@ from builders.drills import drill_record
 from builders.fake_node_restores import restorable_cluster
 from builders.machine import BackupMachine
 from builders.object_backups import backups_of
+from builders.object_restores import scene_with, stored_object
 from builders.services import START, MemoryServices, services_with
 from builders.specs import cluster_spec
 from builders.ssh_keys import CLIENT
@@ -106,6 +107,7 @@ KEYS = {
     "object get": {"apiVersion", "kind", "metadata"},
     "object extract": {"directory", "objects", "warnings"},
     "object restore": {"started"},
+    "object undo": {"started"},
     "object diff": {"changes", "unreadable", "other_keys", "undecrypted", "missing_namespaces", "complete"},
     "local up": {"stack"},
     "local down": {"stopped"},
@@ -248,6 +250,7 @@ ARGUMENTS = {
     "object diff": ["prod-1", "latest", "latest"],
     "object extract": ["prod-1", "latest", "-n", "ferry", "-o", "DIR"],
     "object restore": ["prod-1", "latest", "-n", "ferry"],
+    "object undo": ["RUN", "--cluster", "prod-1"],
     "object find": ["prod-1", "ns/harbour"],
     "object get": ["prod-1", "latest", "sa/default", "-n", "harbour"],
     "object list": ["prod-1", "latest"],
@@ -270,6 +273,9 @@ def test_json_output_has_the_recorded_keys(command: str, tmp_path: Path, monkeyp
         services = csr_services()
     if command.startswith("object"):
         services, _ = backups_of("a")
+    if command == "object undo":
+        scene = scene_with(stored_object("v1", "ConfigMap", "settings"))
+        services, names = scene.services, {"RUN": scene.restore(namespace="shop").run_id}
     if command == "backup adopt":
         place = {"bucket": "rancher", "credentials": "holdfast-store/rancher"}
         services.clusters.put(cluster_spec(own_snapshots=place), replace=True)

@@ -32,7 +32,7 @@ def test_extract_writes_clean_manifests_in_order_without_the_cluster(tmp_path: P
     scene.services.api_server = None
     result = run(scene, "extract", "-n", "ferry", "-o", str(tmp_path / "new" / "ferry"))
     assert result.code == 0, result.stderr
-    manifests = [yaml.safe_load(path.read_text()) for path in sorted(tmp_path.rglob("*.yaml"))]
+    manifests = [yaml.safe_load(path.read_text()) for path in sorted(tmp_path.glob("new/ferry/*.yaml"))]
     assert [each["kind"] for each in manifests] == ["Namespace", "ConfigMap", "Service", "Deployment", "Mooring"]
     for name in ("status", "uid", "resourceVersion", "managedFields", "clusterIP"):
         assert f'"{name}"' not in json.dumps(manifests)
@@ -78,7 +78,12 @@ def test_names_stay_text_in_terminals_paths_and_urls(tmp_path: Path) -> None:
     ("arguments", "code"),
     [
         ((), "input_invalid"),
-        (("secret", "login"), "input_invalid"),
+        (("secret/login", "settings"), "usage"),
+        (("-n", "shop", "--into-namespace", "copy"), "input_invalid"),
+        (("-n", "shop", "--into-namespace", "shop=Copy"), "input_invalid"),
+        (("--into-namespace", "a=c,b=c"), "input_invalid"),
+        (("-n", "shop", "--storage-class", "fast=slow"), "input_invalid"),
+        (("-n", "shop", "--ready-timeout", "soon"), "input_invalid"),
         (("secret/login", "--kind", "cm"), "input_invalid"),
         (("-n", "shop", "-l", "a in ("), "selector_invalid"),
     ],

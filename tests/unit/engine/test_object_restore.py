@@ -61,8 +61,8 @@ def test_a_deleted_namespace_is_restored_in_order_and_nothing_else_changes() -> 
     scene.api.delete_namespace("ferry")
     outcome = scene.restore(namespace="ferry")
     assert (outcome.job, outcome.status, outcome.warnings) == ("restore-objects", "succeeded", ())
-    kinds = ["Namespace", "Secret", "ConfigMap", "Service", "Deployment", "Mooring"]
-    assert [write[:2] for write in scene.api.writes] == [("POST", kind) for kind in kinds]
+    kinds = ["Namespace", "Secret", "ConfigMap", "Service", "ReplicaSet", "Deployment", "Mooring"]
+    assert [write[:2] for write in scene.api.writes] == [*(("POST", kind) for kind in kinds), ("PATCH", "ReplicaSet")]
     assert code(scene.restore(namespace="ferry")) == "nothing_to_restore"
 
 
@@ -92,7 +92,7 @@ def test_existing_objects_change_only_with_overwrite() -> None:
     add(scene, config_map("newer", data={"color": "blue"}, metadata={"uid": "another"}))
     plan = scene.plan(namespace="shop", kind="cm")
     assert all(each.state == each.name for each in plan.values() if each.kind == "ConfigMap")
-    assert plan["ConfigMap/different"].fields == ("data.color", "data.size")
+    assert plan["ConfigMap/different"].fields == ("data.size", "data.color")
     assert "ConfigMap/newer" in scene.restore(namespace="shop").warnings[0]
     assert scene.api.writes == [("POST", "ConfigMap", "missing")]
     assert scene.restore(namespace="shop", overwrite=True).status == "succeeded"
@@ -198,10 +198,10 @@ def test_a_rejection_is_reported_without_contents_and_the_rest_continues(rejecti
 def test_a_custom_resource_needs_its_definition_and_waits_until_that_is_served() -> None:
     scene = scene_with(DEFINITION, COUPON, config_map("a"))
     del scene.api.kinds["shop.example/v1", "Coupon"]
-    results = scene.results(scene.restore(namespace="shop"))
+    results = scene.results(scene.restore(namespace="shop", no_dependencies=True))
     assert (results["ConfigMap/a"].result, results["Coupon/spring"].code) == ("created", "object_version_unserved")
     scene.on_wait = lambda: scene.api.kinds.update({("shop.example/v1", "Coupon"): True})
-    assert scene.restore(names=("coupon/spring", "crd/coupons.shop.example")).status == "succeeded"
+    assert scene.restore(namespace="shop").status == "succeeded"
     assert [name for _, _, name in scene.api.writes] == ["a", "coupons.shop.example", "spring"]
 
 

@@ -120,6 +120,9 @@ class ObjectResponse(Model):
 class Manifests(Model):
     objects: tuple[ExtractedObject, ...]
     files: dict[str, dict[str, Any]] = Field(description="Manifests by file name, in the order to apply them.")
+    dependencies: dict[str, dict[str, Any]] = Field(
+        default_factory=dict, description="Cluster-wide objects that the others need. Create only the missing ones."
+    )
     warnings: tuple[Finding, ...]
 
 
@@ -214,28 +217,42 @@ def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespa
     return ObjectResponse(object=masked(content), unknown_fields=tuple(unknown_fields))
 
 
-@router.get(f"{_BACKUP_PATH}/manifests", summary="Extract a namespace as manifests, without Secrets", tags=_TAGS)
+@router.get(f"{_BACKUP_PATH}/manifests", summary="Extract objects as manifests, without Secrets", tags=_TAGS)
 def extract_objects(
     cluster: Cluster,
     backup: Backup,
-    namespace: Annotated[str, Query(min_length=1, max_length=253, description="The namespace.")],
-    kind: Kind = "",
+    namespace: Annotated[_Items, Query(description=f"Namespaces or patterns; `*` selects all. {_LIST}")] = None,
+    kind: Kinds = None,
     selector: Labels = "",
+    name: Annotated[_Items, Query(description=f"Objects as KIND/NAME. {_LIST}")] = None,
+    exclude_namespace: ExcludedNamespaces = None,
+    exclude_kind: ExcludedKinds = None,
+    no_dependencies: Annotated[bool, Query(description="Leave out CRDs, classes and cluster RBAC.")] = False,
+    into_namespace: Annotated[_Items, Query(description=f"OLD=NEW: copy into another namespace. {_LIST}")] = None,
+    into: Annotated[str, Query(max_length=48, description="Copy for this registered cluster.")] = "",
+    storage_class: Annotated[_Items, Query(description=f"OLD=NEW, for copied claims. {_LIST}")] = None,
 ) -> Manifests:
-    from holdfast.engine.object_restore.request import object_request
+    from holdfast.engine.object_restore.request import object_request, selection_fields
     from holdfast.engine.object_restore.selection import select
-    from holdfast.planning.object_restore.export import export
-    from holdfast.planning.object_restore.summary import selection_warnings
+    from holdfast.planning.object_restore.export import export, export_warnings
 
     current_request().require("restore", "approve")
-    request = object_request(namespace=namespace, kind=kind, selector=selector)
+    target = current_request().services.clusters.get(into).id if into else cluster
+    names = split_list(name or ())
+    request = object_request(
+        **selection_fields(names, namespace, kind, exclude_namespace, exclude_kind, into_namespace, storage_class),
+        selector=selector,
+        no_dependencies=no_dependencies,
+        from_cluster=cluster if target != cluster else None,
+    )
     with _open(cluster, backup) as snapshot:
         selected = select(snapshot, request, max_bytes=_MAX_EXTRACT_BYTES)
     exported = list(export(selected.candidates, request, include_secrets=False))
     return Manifests(
         objects=tuple(each.entry for each in exported),
-        files={each.file: each.manifest for each in exported if each.file},
-        warnings=tuple(selection_warnings(cluster, selected.candidates, selected.hidden)),
+        files={each.file: each.manifest for each in exported if each.file and not each.is_dependency},
+        dependencies={each.file: each.manifest for each in exported if each.is_dependency},
+        warnings=tuple(export_warnings(cluster, request, selected.candidates, exported, selected.hidden)),
     )
 
 

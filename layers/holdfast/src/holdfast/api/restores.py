@@ -23,7 +23,7 @@ Overrides = Annotated[tuple[Allowance, ...], Field(max_length=20, description="C
 
 
 class RestoreWish(RequestBody):
-    """A restore request. Set either `backup` or `quorum`."""
+    """A restore request. Set `backup`, `quorum` or `objects.undo`."""
 
     backup: BackupId | Annotated[str, Field(pattern="^latest$")] | None = Field(
         default=None, description="A backup id, or `latest` for the newest verified backup."
@@ -72,17 +72,21 @@ class Aborted(Model):
 def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest:
     """Build the engine's request. Raises the same errors as `change_request` and `resolve_backup_id`."""
     from holdfast.engine.idempotency import earlier_input
+    from holdfast.engine.object_restore.request import backup_of_run
     from holdfast.engine.restore.commands import change_request
     from holdfast.engine.short_ids import LATEST, resolve_backup_id
 
     arguments = {"cluster": cluster, "allow": body.allow, "quorum": body.quorum, "objects": body.objects}
-    if body.backup is None:
-        return change_request(**arguments)
     backup = body.backup
+    if body.objects and body.objects.undo:
+        backup = backup_of_run(current_request().services, cluster, body.objects.undo)
+    if backup is None:
+        return change_request(**arguments)
     if backup == LATEST:
         # A repeated request must select the same backup, even if a newer one exists by then.
         earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}
-        backup = earlier.get("backup") or resolve_backup_id(current_request().services, cluster, backup)
+        source = (body.objects and body.objects.from_cluster) or cluster
+        backup = earlier.get("backup") or resolve_backup_id(current_request().services, source, backup)
     return change_request(**arguments, backup=backup, mode=body.mode)
 
 

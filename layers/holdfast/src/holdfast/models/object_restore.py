@@ -1,10 +1,11 @@
 """The request, plan and report of an object restore. They name objects and fields, but never contain values."""
 
-from typing import Annotated, Literal, Self
+from collections import Counter
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field, StringConstraints, model_validator
 
-from holdfast.models.base import Model, Sha256Hex, StoredModel
+from holdfast.models.base import ClusterId, Model, RunId, Sha256Hex, StoredModel
 from holdfast.models.text import SafeText
 
 # `newer`: the live object differs, and was recreated after the backup.
@@ -16,30 +17,66 @@ ObjectState = Literal["missing", "unchanged", "different", "newer", "present", "
 ObjectAction = Literal["create", "overwrite", "rebind", "keep", "skip", "blocked", "lost"]
 ObjectResult = Literal["created", "overwritten", "rebound", "unchanged", "kept", "skipped", "failed", "lost"]
 
-_Text = Annotated[str, StringConstraints(strip_whitespace=True, max_length=600)]
+READY_TIMEOUT_S = 300
+
+_Text = Annotated[str, StringConstraints(strip_whitespace=True, max_length=4000)]
+_Namespace = Annotated[str, StringConstraints(pattern=r"^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$")]
+_ClassName = Annotated[str, StringConstraints(pattern=r"^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$")]
+
+
+def _omitted(default: Any, **options: Any) -> Any:
+    """Return a field that is left out of JSON while it has its default, so that older plans keep their digest."""
+    return Field(default=default, exclude_if=lambda value: bool(value == default), **options)
 
 
 class ObjectRequest(Model):
-    """Which objects to restore, and how. Select a whole namespace, named objects, or named objects in a namespace."""
+    """Which objects to restore, and how. Select namespaces, named objects, or named objects in namespaces."""
 
-    namespace: _Text = ""
+    namespace: _Text = Field(default="", description="Namespaces or patterns, separated by commas.")
     names: tuple[_Text, ...] = Field(default=(), max_length=100, description="Each as KIND/NAME.")
-    kind: _Text = ""
+    kind: _Text = Field(default="", description="Kinds as for kubectl, separated by commas.")
     selector: _Text = Field(default="", description="A label selector.")
     overwrite: bool = Field(default=False, description="Also change objects that exist and differ.")
     decrypt: bool = Field(default=False, description="After the approval, decrypt objects with the backup's keys.")
     allow_unknown_fields: bool = Field(
         default=False, description="Drop unknown fields instead of skipping the objects that have them."
     )
+    all_namespaces: bool = _omitted(default=False, description="Select every namespace.")
+    exclude_namespace: _Text = _omitted("", description="Namespaces or patterns to leave out, separated by commas.")
+    exclude_kind: _Text = _omitted("", description="Kinds to leave out, separated by commas.")
+    no_dependencies: bool = _omitted(default=False, description="Leave out missing CRDs, classes and cluster RBAC.")
+    into_namespace: dict[_Namespace, _Namespace] = _omitted(
+        {}, max_length=100, description="Restore a copy of each namespace under a new name."
+    )
+    from_cluster: ClusterId | None = _omitted(None, description="The cluster that the backup belongs to, if another.")
+    storage_class: dict[_ClassName, _ClassName] = _omitted(
+        {}, max_length=100, description="The storage classes that copied claims use instead of their own."
+    )
+    ready_timeout_s: int = _omitted(
+        READY_TIMEOUT_S, ge=0, le=3600, description="How long to wait for claims and workloads; 0 skips the check."
+    )
+    undo: RunId | None = _omitted(None, description="Instead of a selection: put back what this run overwrote.")
 
     @model_validator(mode="after")
     def _selects_something(self) -> Self:
-        if not self.namespace and not self.names:
-            raise ValueError("specify a namespace, or list objects as KIND/NAME")
+        if self.undo:
+            if self.model_dump(exclude_defaults=True).keys() - {"undo", "ready_timeout_s"}:
+                raise ValueError("undo cannot be combined with a selection or its options")
+        elif not (self.namespace or self.names or self.all_namespaces or self.into_namespace):
+            raise ValueError("specify a namespace, all namespaces, or objects as KIND/NAME")
         if not all(all(each.partition("/")) for each in self.names):
             raise ValueError("name each object as KIND/NAME, for example configmap/settings")
         if self.names and (self.kind or self.selector):
             raise ValueError("KIND/NAME cannot be combined with a kind or a label selector")
+        return self
+
+    @model_validator(mode="after")
+    def _copies_have_their_own_place(self) -> Self:
+        uses = Counter((*self.into_namespace, *self.into_namespace.values()))
+        if twice := [name for name, count in uses.items() if count > 1]:
+            raise ValueError(f"each copy needs a namespace of its own, but {twice[0]} is named twice")
+        if self.storage_class and not (self.into_namespace or self.from_cluster):
+            raise ValueError("only a copy in another namespace or cluster can use other storage classes")
         return self
 
 
@@ -59,10 +96,16 @@ class PlannedObject(ObjectEntry):
     state: ObjectState
     action: ObjectAction
     api_version: SafeText = ""  # the API version to write, which may be newer than the one in the backup
-    fields: tuple[SafeText, ...] = ()  # paths that differ
+    fields: tuple[SafeText, ...] = ()  # paths that differ, starting with those that an overwrite removes
     live_version: SafeText = ""  # the live object's version when planned; it is overwritten only if this still matches
     new_volume: bool = False  # this is a claim whose volume is gone, so it needs a new one
-    dry_run: Literal["", "passed", "rejected", "deferred"] = ""
+    # `partial`: the dry run passed, but could not check everything that may reject the real write.
+    dry_run: Literal["", "passed", "partial", "rejected", "deferred"] = ""
+    more_fields: int = _omitted(0)  # the number of differing paths that are not in `fields`
+    removed_fields: int = _omitted(0)  # the number of differing paths that only the live object has
+    needed_by: SafeText = _omitted("")  # for a cluster-wide dependency: what needs it, or what it grants
+    # For a claim or workload: whether it was ready in the backup. The run waits for those that were.
+    was_ready: bool | None = _omitted(None)
 
     @property
     def writes(self) -> bool:
@@ -74,6 +117,9 @@ class ObjectPlan(Model):
     route: SafeText  # how the API server was reached
     contents_sha256: Sha256Hex  # one hash over all selected objects, so that the approval covers their contents
     items: tuple[PlannedObject, ...]  # in the order in which they are written
+    # The uid of the namespace kube-system, which identifies the cluster; "" if it cannot be read. None in older plans.
+    cluster_uid: SafeText | None = _omitted(None)
+    server: SafeText = _omitted("")  # the API server's URL; "" if it was reached through a node
 
 
 class ExtractedObject(ObjectEntry):
@@ -82,6 +128,8 @@ class ExtractedObject(ObjectEntry):
 
 class RestoredObject(ObjectEntry):
     result: ObjectResult
+    ready: bool | None = _omitted(None)  # None unless this is a claim or workload that was checked
+    not_ready: SafeText = _omitted("")  # why, according to Kubernetes
 
     @property
     def written(self) -> bool:
@@ -93,3 +141,4 @@ class ObjectReport(StoredModel):
 
     objects: dict[int, RestoredObject] = Field(default_factory=dict)
     cursor: int = 0  # the position at which the step continues
+    saved: tuple[int, ...] = ()  # the positions of the objects whose live state was saved

@@ -26,6 +26,8 @@ from holdfast.models.text import SafeText
 Change = Literal["restore", "replace-member", "restore-quorum", "approve-csrs", "restore-objects"]
 ChangePhase = Literal["Shutdown", "Restore", "RestartCluster", "Finished", "Rollback"]
 CHANGE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "Restore", "RestartCluster", "Finished")
+# The phases in which an object restore has nothing to do, because the cluster keeps running.
+CONTROL_PLANE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "RestartCluster")
 # Each request sets exactly one of these fields.
 _PURPOSES = ("backup", "replace", "quorum", "csrs", "resume", "abort")
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9-]{1,40}$")]
@@ -71,6 +73,8 @@ class ChangeRequest(ExecutionInput):
             raise ValueError("`nodes` is only allowed with `csrs`")
         if self.objects and (not self.backup or self.mode != "etcd"):
             raise ValueError("`objects` requires `backup`, and cannot be combined with `mode`")
+        if self.objects and self.objects.from_cluster == self.cluster:
+            raise ValueError("`objects.from_cluster` must be another cluster than `cluster`")
         return self
 
     @property

@@ -19,9 +19,14 @@ def require_empty(folder: Path) -> None:
         )
 
 
-def write_files(folder: Path, files: Iterable[tuple[str, str]], *, private: bool) -> None:
+def write_files(
+    folder: Path, files: Iterable[tuple[str, str]], *, private: bool, subfolders: Iterable[str] = ()
+) -> None:
     """Write (name, text) pairs; `private` files are readable by their owner only. Raises OSError."""
     folder.mkdir(parents=True, exist_ok=True)
+    created = [folder / name for name in subfolders]
+    for path in created:
+        path.mkdir()
     opener = partial(open_descriptor, mode=0o600 if private else 0o666)
     written: list[Path] = []
     try:
@@ -32,4 +37,6 @@ def write_files(folder: Path, files: Iterable[tuple[str, str]], *, private: bool
     except BaseException:
         for path in written:
             path.unlink(missing_ok=True)
+        for path in created:
+            path.rmdir()
         raise

@@ -1,21 +1,25 @@
-"""`holdfast object extract` and `holdfast object restore`."""
+"""`holdfast object extract`, `holdfast object restore` and `holdfast object undo`."""
 
 import shlex
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from holdfast.cli.backups.run_commands import ClusterOption, RunArgument
 from holdfast.cli.context import session_of
-from holdfast.cli.ids import resolve_backup, resolve_cluster
+from holdfast.cli.ids import resolve_backup, resolve_cluster, resolve_run
 from holdfast.cli.objects.options import (
     BackupArgument,
     ClusterArgument,
     DecryptOption,
     EncryptionConfigOption,
-    KindOption,
+    ExcludeKindsOption,
+    ExcludeNamespacesOption,
+    KindsOption,
+    NamespacesOption,
     SelectorOption,
     open_backup_snapshot,
 )
@@ -25,26 +29,54 @@ from holdfast.planning.text.figures import plural
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
+    from holdfast.cli.context import Session
+    from holdfast.models.object_restore import ObjectRequest
     from holdfast.models.plan import Finding
     from holdfast.planning.object_restore.export import ExportedObject
 
 
 class OverrideCode(StrEnum):
     backup_not_verified = "backup_not_verified"
+    cluster_mismatch = "cluster_mismatch"
     manifest_unsigned = "manifest_unsigned"
 
 
 NamesArgument = Annotated[
     list[str] | None,
-    typer.Argument(metavar="KIND/NAME", help="Objects, such as deploy/web (default: the whole namespace)."),
+    typer.Argument(metavar="KIND/NAME", help="Objects, such as deploy/web or ns/shop (default: the whole namespace)."),
 ]
-NamespaceOption = Annotated[
-    str | None, typer.Option("--namespace", "-n", metavar="NAME", help="Namespace of the objects.")
-]
+AllOption = Annotated[bool, typer.Option("--all-namespaces", "-A", help="Select every namespace.")]
 UnknownFieldsOption = Annotated[
     bool,
     typer.Option("--allow-unknown-fields", help="Drop unknown fields instead of skipping the objects that have them."),
 ]
+NoDependenciesOption = Annotated[
+    bool, typer.Option("--no-dependencies", help="Leave out the CRDs, classes and cluster RBAC that the objects need.")
+]
+IntoNamespaceOption = Annotated[
+    list[str] | None,
+    typer.Option("--into-namespace", metavar="OLD=NEW", help="Make a copy in another namespace; repeatable."),
+]
+IntoOption = Annotated[
+    str | None, typer.Option("--into", metavar="ID", help="Make a copy for another registered cluster.")
+]
+StorageClassOption = Annotated[
+    list[str] | None,
+    typer.Option("--storage-class", metavar="OLD=NEW", help="Give copied claims another storage class; repeatable."),
+]
+AllowOption = Annotated[
+    list[OverrideCode] | None,
+    typer.Option("--allow", metavar="CODE", help="Override the check with this code; repeatable."),
+]
+ReadyTimeoutOption = Annotated[
+    str,
+    typer.Option(
+        "--ready-timeout", metavar="TIME", help="How long to wait for claims and workloads; 0 skips the check."
+    ),
+]
+DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only show the plan.")]
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="With --dry-run, show every object and field.")]
+WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")]
 
 
 def extract(
@@ -53,9 +85,16 @@ def extract(
     backup: BackupArgument,
     folder: Annotated[Path, typer.Option("--output-dir", "-o", metavar="DIR", help="New or empty directory.")],
     names: NamesArgument = None,
-    namespace: NamespaceOption = None,
-    kind: KindOption = None,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllOption = False,
+    kind: KindsOption = None,
     selector: SelectorOption = "",
+    exclude_namespace: ExcludeNamespacesOption = None,
+    exclude_kind: ExcludeKindsOption = None,
+    no_dependencies: NoDependenciesOption = False,
+    into_namespace: IntoNamespaceOption = None,
+    into: IntoOption = None,
+    storage_class: StorageClassOption = None,
     reveal: Annotated[bool, typer.Option("--reveal", help="Include Secrets (access is audited).")] = False,
     decrypt: DecryptOption = False,
     encryption_config: EncryptionConfigOption = None,
@@ -67,23 +106,17 @@ def extract(
     """
     from holdfast.cli.files.new_folder import require_empty, write_files
     from holdfast.cli.output.as_yaml import yaml_text
-    from holdfast.engine.object_restore.request import object_request
+    from holdfast.engine.object_restore.request import selection_fields
     from holdfast.engine.object_restore.selection import select
     from holdfast.engine.objects.reveal import record_reveal
-    from holdfast.planning.object_restore.export import export
-    from holdfast.planning.object_restore.summary import cli_arguments, selection_warnings
+    from holdfast.planning.object_restore.export import DEPENDENCIES_FOLDER, export, export_warnings
+    from holdfast.planning.object_restore.summary import cli_arguments
 
-    request = object_request(
-        names=names,
-        namespace=namespace,
-        kind=kind,
-        selector=selector,
-        decrypt=decrypt or encryption_config is not None,
-        allow_unknown_fields=allow_unknown_fields,
-    )
+    fields = selection_fields(names, namespace, kind, exclude_namespace, exclude_kind, into_namespace, storage_class)
+    fields |= {"all_namespaces": all_namespaces, "selector": selector, "no_dependencies": no_dependencies}
+    fields |= {"decrypt": decrypt or encryption_config is not None, "allow_unknown_fields": allow_unknown_fields}
     require_empty(folder)
-    session = session_of(context)
-    cluster = resolve_cluster(session, cluster)
+    session, cluster, _, request = _resolve(context, cluster, into, fields, mutating=False)
     backup = resolve_backup(session, cluster, backup)
     if reveal:
         record_reveal(session.services, cluster, backup, f"the Secrets of {cli_arguments(request)}")
@@ -93,26 +126,44 @@ def extract(
         selected = select(snapshot, request)
     exported = list(export(selected.candidates, request, include_secrets=reveal))
     files = ((each.file, yaml_text(each.manifest)) for each in exported if each.file)
-    write_files(folder, files, private=reveal or request.decrypt)
-    warnings = list(selection_warnings(cluster, selected.candidates, selected.hidden))
+    subfolders = [DEPENDENCIES_FOLDER] if any(each.is_dependency for each in exported) else []
+    write_files(folder, files, private=reveal or request.decrypt, subfolders=subfolders)
+    warnings = list(export_warnings(cluster, request, selected.candidates, exported, selected.hidden))
     print_result(
         {"directory": str(folder), "objects": [each.entry for each in exported], "warnings": warnings},
-        lambda: _extract_summary(folder, exported, warnings),
+        lambda: _extract_summary(folder, exported, warnings, subfolders),
         as_json=session.as_json,
     )
     if any(each.item.action == "blocked" for each in exported):
         raise typer.Exit(1)
 
 
+def _resolve(
+    context: typer.Context, cluster: str, into: str | None, fields: dict[str, Any], *, mutating: bool
+) -> "tuple[Session, str, str, ObjectRequest]":
+    """Return the session, the backup's cluster, the cluster to write to, and the request.
+
+    An invalid request is refused before anything is contacted. The id of a cluster to change is never completed.
+    """
+    from holdfast.engine.object_restore.request import object_request
+
+    object_request(**fields, from_cluster="another" if into else None)
+    session = session_of(context)
+    source = cluster if mutating and not into else resolve_cluster(session, cluster)
+    target = (into if mutating else resolve_cluster(session, into)) if into else source
+    return session, source, target, object_request(**fields, from_cluster=source if source != target else None)
+
+
 def _extract_summary(
-    folder: Path, exported: "Sequence[ExportedObject]", warnings: "Sequence[Finding]"
+    folder: Path, exported: "Sequence[ExportedObject]", warnings: "Sequence[Finding]", subfolders: Sequence[str]
 ) -> "Iterator[RenderableType]":
-    yield table(
-        ("OBJECT", "FILE", "DETAILS"), ((each.item.label, each.file or "-", each.item.reason) for each in exported)
-    )
+    rows = ((each.item.label, each.file or "-", each.item.reason or each.item.needed_by) for each in exported)
+    yield table(("OBJECT", "FILE", "DETAILS"), rows)
     yield from (f"warning: {each.text}. {each.hint}" for each in warnings)
     written = sum(bool(each.file) for each in exported)
     yield f"wrote {written} of {plural(len(exported), 'object')} to {folder}"
+    for name in subfolders:
+        yield f"if the cluster lacks what they need: kubectl create -f {shlex.quote(str(folder / name))}"
     if written:
         yield f"to create them: kubectl apply -f {shlex.quote(str(folder))}"
 
@@ -122,9 +173,16 @@ def restore(
     cluster: ClusterArgument,
     backup: BackupArgument,
     names: NamesArgument = None,
-    namespace: NamespaceOption = None,
-    kind: KindOption = None,
+    namespace: NamespacesOption = None,
+    all_namespaces: AllOption = False,
+    kind: KindsOption = None,
     selector: SelectorOption = "",
+    exclude_namespace: ExcludeNamespacesOption = None,
+    exclude_kind: ExcludeKindsOption = None,
+    no_dependencies: NoDependenciesOption = False,
+    into_namespace: IntoNamespaceOption = None,
+    into: IntoOption = None,
+    storage_class: StorageClassOption = None,
     overwrite: Annotated[
         bool, typer.Option("--overwrite", help="Also revert existing objects that differ from the backup.")
     ] = False,
@@ -132,35 +190,65 @@ def restore(
         bool, typer.Option("--decrypt", help="Restore encrypted objects, with the keys in the backup's secrets bundle.")
     ] = False,
     allow_unknown_fields: UnknownFieldsOption = False,
-    allow: Annotated[
-        list[OverrideCode] | None,
-        typer.Option("--allow", metavar="CODE", help="Override the check with this code; repeatable."),
-    ] = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the plan.")] = False,
-    wait: Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")] = False,
+    allow: AllowOption = None,
+    ready_timeout: ReadyTimeoutOption = "5m",
+    dry_run: DryRunOption = False,
+    verbose: VerboseOption = False,
+    wait: WaitOption = False,
 ) -> None:
-    """Restore a namespace or individual objects into the running cluster.
+    """Restore namespaces or individual objects into a running cluster.
 
     Changes nothing until the plan is approved with `holdfast restore approve`, and never deletes anything.
     """
+    from holdfast.engine.object_restore.request import parse_timeout, selection_fields
+
+    fields = selection_fields(names, namespace, kind, exclude_namespace, exclude_kind, into_namespace, storage_class)
+    fields |= {"all_namespaces": all_namespaces, "selector": selector, "no_dependencies": no_dependencies}
+    fields |= {"overwrite": overwrite, "decrypt": decrypt, "allow_unknown_fields": allow_unknown_fields}
+    fields |= {"ready_timeout_s": parse_timeout(ready_timeout)}
+    session, source, target, objects = _resolve(context, cluster, into, fields, mutating=not dry_run)
+    backup = resolve_backup(session, source, backup, mutating=not dry_run)
+    _run(session, target, backup, objects, allow, dry_run=dry_run, verbose=verbose, wait=wait)
+
+
+def undo(
+    context: typer.Context,
+    run: RunArgument,
+    cluster: ClusterOption = None,
+    allow: AllowOption = None,
+    ready_timeout: ReadyTimeoutOption = "5m",
+    dry_run: DryRunOption = False,
+    verbose: VerboseOption = False,
+    wait: WaitOption = False,
+) -> None:
+    """Put back the objects that an object restore overwrote.
+
+    Needs approval like any restore. Objects that the run created stay in place.
+    """
+    from holdfast.engine.object_restore.request import backup_of_run, object_request, parse_timeout
+
+    timeout_s, session = parse_timeout(ready_timeout), session_of(context)
+    cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=not dry_run)
+    objects, backup = object_request(undo=run, ready_timeout_s=timeout_s), backup_of_run(session.services, cluster, run)
+    _run(session, cluster, backup, objects, allow, dry_run=dry_run, verbose=verbose, wait=wait)
+
+
+def _run(
+    session: "Session",
+    cluster: str,
+    backup: str,
+    objects: "ObjectRequest",
+    allow: list[OverrideCode] | None,
+    *,
+    dry_run: bool,
+    verbose: bool,
+    wait: bool,
+) -> None:
     from holdfast.cli.restores.restore import show_preview, start_run
-    from holdfast.engine.object_restore.request import object_request
     from holdfast.engine.restore.commands import change_request
 
-    objects = object_request(
-        names=names,
-        namespace=namespace,
-        kind=kind,
-        selector=selector,
-        overwrite=overwrite,
-        decrypt=decrypt,
-        allow_unknown_fields=allow_unknown_fields,
-    )
-    session = session_of(context)
-    cluster = resolve_cluster(session, cluster) if dry_run else cluster
-    backup = resolve_backup(session, cluster, backup, mutating=not dry_run)
     request = change_request(cluster=cluster, backup=backup, objects=objects, allow=sorted(set(map(str, allow or ()))))
     if dry_run:
-        show_preview(session, request)
+        show_preview(session, request, verbose=verbose)
     else:
         start_run(session, request, wait=wait)

@@ -21,7 +21,7 @@ from holdfast.engine.restore.approval import approval_hint, deadline_text
 from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
 from holdfast.engine.restore.step_states import State, StepState, step_states
-from holdfast.models.restore import CHANGE_PHASES
+from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
 from holdfast.planning.restores.lost_nodes import describe_unreachable
 from holdfast.planning.text.step_labels import STATE_LABELS
 
@@ -88,7 +88,7 @@ def progress_lines(observation: ObservedChange) -> Iterator[str]:
 def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -> Iterator[tuple[datetime | None, str]]:
     """Yield each line with its time, which is None if it was not recorded."""
     execution = observation.execution
-    for phase in PHASES:
+    for phase in _phases_of(observation):
         if phase == observation.phase or (execution and execution.entered_at(phase)):
             yield execution.entered_at(phase) if execution else None, phase
     if observation.phase and observation.phase not in PHASES:
@@ -119,6 +119,13 @@ def _timed_lines(observation: ObservedChange, records: "Sequence[StepRecord]") -
                 yield None, f"{name}: {node}: {message}"
             for line in unreachable_lines(state, observation.record.progress):
                 yield None, f"{name}: {line}"
+
+
+def _phases_of(observation: ObservedChange) -> tuple[str, ...]:
+    """Return the phases to show. Until the run has a record, its job is unknown, and so are its later phases."""
+    keeps_running = observation.record is None or observation.record.job == "restore-objects"
+    hidden = set(CONTROL_PLANE_PHASES) - {observation.phase} if keeps_running else set()
+    return tuple(each for each in PHASES if each not in hidden)
 
 
 def wait_reason(progress: "Progress") -> str:
@@ -178,7 +185,7 @@ class _ChangeTable:
             placeholder.add_row(self._spinner, "waiting")
             return placeholder
         rows = Table.grid(Column(width=1), Column(), Column(overflow="fold"), padding=(0, 1))
-        phases = (*PHASES, "Rollback") if self._has_rollback(observation) else PHASES
+        phases = (*_phases_of(observation), *(["Rollback"] if self._has_rollback(observation) else []))
         for phase in phases:
             rows.add_row(*self._phase(phase, phases, observation))
             for state in states_of(observation):

@@ -1,49 +1,177 @@
-"""Tables of an object restore: the planned action and the result for each object."""
+"""Tables of an object restore: the planned action and the result for each object, one line each."""
 
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
 
+from rich.cells import cell_len, set_cell_size
 from rich.text import Text
 
-from holdfast.cli.output.render import table
-from holdfast.engine.object_restore.results import results_of
+from holdfast.cli.output.table import GAP
+from holdfast.engine.object_restore.results import conclusion, results_of
 from holdfast.planning.object_restore.summary import tally
+from holdfast.planning.text.safe_text import printable
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
+    from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 
-    from holdfast.models.object_restore import ObjectPlan
+    from holdfast.models.object_restore import ObjectEntry, ObjectPlan, PlannedObject, RestoredObject
     from holdfast.models.restore import StepRecord
 
 _STYLES = {
     **dict.fromkeys(("create", "created", "rebind", "rebound"), "green"),
     **dict.fromkeys(("overwrite", "overwritten"), "yellow"),
-    **dict.fromkeys(("blocked", "failed", "lost"), "red"),
+    **dict.fromkeys(("blocked", "failed", "lost", "not ready"), "red"),
 }
+# A longer name pushes its own details to the right, rather than those of every row.
+_MAX_NAME_COLUMN = 34
+_SHORTENED = "To see the details in full, add --verbose."
 
 
-def planned_objects(plan: "ObjectPlan") -> "RenderableType":
-    rows = (
-        (
-            _styled(each.action),
-            each.namespace or "-",
-            each.label,
-            "-" if each.state == "unchecked" else each.state,
-            each.dry_run or "-",
-            "; ".join(filter(None, (each.reason, ", ".join(each.fields)))),
-        )
-        for each in plan.items
+class _Row(NamedTuple):
+    word: str
+    entry: "ObjectEntry"
+    details: Sequence[str]  # alternatives, the most complete first
+
+
+@dataclass(frozen=True)
+class _ObjectTable:
+    """Sections of rows under their headings, followed by summary lines. Details are shortened to fit, if `brief`."""
+
+    heading: str
+    sections: Sequence[tuple[str, Sequence[_Row]]]
+    summary: Sequence[str]
+    brief: bool
+
+    def __rich_console__(self, console: "Console", options: "ConsoleOptions") -> "RenderResult":
+        rows = [row for _, each in self.sections for row in each]
+        has_namespaces = len({row.entry.namespace for row in rows} - {""}) > 1
+
+        def cells(row: _Row) -> list[str]:
+            return [row.word, *([row.entry.namespace or "-"] if has_namespaces else []), printable(row.entry.label)]
+
+        header = [self.heading, *(["NAMESPACE"] if has_namespaces else []), "OBJECT"]
+        columns = zip(header, *map(cells, rows), strict=True)
+        widths = [max(width for width in map(cell_len, each) if width <= _MAX_NAME_COLUMN) + GAP for each in columns]
+        is_shortened = False
+        if rows:
+            yield _line(Text(_padded(header, widths) + "DETAILS", style="bold"))
+        for title, section in self.sections:
+            yield from [_line(Text(title, style="bold"))] if title and section else []
+            for row in section:
+                start, texts = _padded(cells(row), widths), [printable(each) for each in row.details]
+                details = _fitted(texts, options.max_width - cell_len(start)) if self.brief else texts[0]
+                is_shortened |= details != texts[0]
+                line = Text(f"{start}{details}".rstrip())
+                line.stylize(_STYLES.get(row.word, "dim"), 0, len(row.word))
+                yield _line(line)
+        for text in (*self.summary, *([_SHORTENED] if is_shortened else [])):
+            yield _line(Text(printable(text), style="dim"))
+
+
+def planned_objects(plan: "ObjectPlan", *, verbose: bool = False) -> "RenderableType":
+    """Return the plan with harmful changes first. Without `verbose`, routine objects are only counted."""
+    shown = sorted((each for each in plan.items if verbose or not _is_routine(each)), key=_harm)
+    rows = [_Row(each.action, each, _planned_details(each)) for each in shown]
+    own = [row for row, item in zip(rows, shown, strict=True) if not item.needed_by]
+    dependencies = [row for row, item in zip(rows, shown, strict=True) if item.needed_by]
+    routine = [] if verbose else [each for each in plan.items if _is_routine(each)]
+    summary = (
+        *_counted("unchanged", [each for each in routine if each.action == "keep"]),
+        *_counted("skipped", [each for each in routine if each.action == "skip"]),
     )
-    return table(("ACTION", "NAMESPACE", "OBJECT", "NOW", "DRY RUN", "DETAILS"), rows, drop=("NAMESPACE", "DRY RUN"))
+    sections = (("", own), ("Dependencies, which apply to the whole cluster:", dependencies))
+    return _ObjectTable("ACTION", sections, summary, brief=not verbose)
 
 
 def restored_objects(records: "Iterable[StepRecord]") -> "Iterator[RenderableType]":
     if results := results_of(records).values():
-        rows = ((_styled(each.result), each.namespace or "-", each.label, each.reason) for each in results)
+        notable = [each for each in results if each.result not in ("skipped", "unchanged") or each.not_ready]
+        rows = [_result_row(each) for each in sorted(notable, key=lambda each: not _is_problem(each))]
         yield ""
-        yield table(("RESULT", "NAMESPACE", "OBJECT", "DETAILS"), rows, drop=("NAMESPACE",))
-        yield tally(each.result for each in results)
+        yield _ObjectTable("RESULT", (("", rows),), [tally(each.result for each in results)], brief=False)
+        yield conclusion(results)
 
 
-def _styled(word: str) -> Text:
-    return Text(word, style=_STYLES.get(word, "dim"))
+def _result_row(result: "RestoredObject") -> _Row:
+    details = "; ".join(filter(None, (result.not_ready, result.reason)))
+    return _Row("not ready" if result.not_ready else result.result, result, [details])
+
+
+def _is_problem(result: "RestoredObject") -> bool:
+    return bool(result.code or result.not_ready)
+
+
+def _is_routine(item: "PlannedObject") -> bool:
+    if item.action == "skip":
+        return not item.code
+    return item.state == "unchanged" and not item.reason
+
+
+def _harm(item: "PlannedObject") -> int:
+    """Rank what destroys state first, then what will not come back as it was, and last what changes nothing."""
+    concerns = (
+        item.action == "overwrite" and item.removed_fields,
+        item.action == "overwrite",
+        item.action == "lost" or item.new_volume or item.code == "claim_recreated",
+        item.action == "blocked" or item.dry_run == "rejected",
+        item.action == "rebind",
+        item.writes,
+        not _is_routine(item),
+    )
+    return next((rank for rank, applies in enumerate(concerns) if applies), len(concerns))
+
+
+def _planned_details(item: "PlannedObject") -> list[str]:
+    """Return the details with all listed fields, and then with fewer and fewer of them."""
+    notes = ["dry run rejected" if item.dry_run == "rejected" else "", item.needed_by, item.reason]
+    if item.state == "present" and item.action != "lost" and not item.code:
+        notes.insert(0, "replaces all contents unseen" if item.writes else "exists; cannot be compared")
+    elif item.state == "newer" and not item.code:
+        notes.insert(0, "recreated")
+    counts = range(len(item.fields), -1, -1) if item.fields else [0]
+    return ["; ".join(filter(None, (_changes(item, count), *notes))) for count in counts]
+
+
+def _changes(item: "PlannedObject", count: int) -> str:
+    """Describe the differing fields, naming the first `count` of them."""
+    total, removed = len(item.fields) + item.more_fields, item.removed_fields if item.writes else 0
+    named = item.fields[:count]
+    groups = (
+        ("removes", named[:removed], removed),
+        ("changes" if item.writes else "differs in", named[removed:], total - removed),
+    )
+    parts = []
+    for verb, names, number in groups:
+        more = number - len(names)
+        if names:
+            parts.append(f"{verb} {', '.join(names)}" + (f" and {more} more" if more else ""))
+        elif number:
+            parts.append(f"{verb} {number} field{'s' * (number > 1)}")
+    return "; ".join(parts)
+
+
+def _counted(word: str, items: "Sequence[PlannedObject]") -> Iterator[str]:
+    if items:
+        kinds = [f"{count} {kind}" for kind, count in Counter(each.kind for each in items).most_common()]
+        yield f"{len(items)} {word}: {', '.join(kinds[:3])}" + (" and others" if len(kinds) > 3 else "")
+
+
+def _padded(cells: Sequence[str], widths: Sequence[int]) -> str:
+    return "".join(cell + " " * max(width - cell_len(cell), GAP) for cell, width in zip(cells, widths, strict=True))
+
+
+def _fitted(alternatives: Sequence[str], width: int) -> str:
+    """Return the first alternative that fits, or else the last one cut short."""
+    fitting = next((each for each in alternatives if cell_len(each) <= width), None)
+    return (
+        fitting
+        if fitting is not None
+        else set_cell_size(alternatives[-1], max(width - 1, 0)).rstrip() + "…" * bool(alternatives[-1])
+    )
+
+
+def _line(text: Text) -> Text:
+    text.no_wrap, text.overflow = True, "ignore"
+    return text

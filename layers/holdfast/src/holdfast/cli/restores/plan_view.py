@@ -36,7 +36,7 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
         yield ""
         yield table(("RESULT", "CODE", "WHAT"), map(finding_row, findings))
     if plan.objects:
-        yield from ("", planned_objects(plan.objects), "", f"digest {plan.digest}")
+        yield from ("", planned_objects(plan.objects, verbose=not brief), "", f"digest {plan.digest}")
         return
     if commands:
         yield from _shared_functions(plan)
@@ -77,6 +77,10 @@ def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
 
 
 def describe_plan(plan: "RestorePlan") -> str:
+    if plan.objects and plan.objects.request.undo:
+        return f"put back the objects of {plan.cluster_id} that {plan.objects.request.undo} overwrote"
+    if plan.objects and (source := plan.objects.request.from_cluster):
+        return f"restore objects of {source} from {plan.backup_id} into {plan.cluster_id}"
     if plan.objects:
         return f"restore objects of {plan.cluster_id} from {plan.backup_id}"
     if plan.job == "approve-csrs":

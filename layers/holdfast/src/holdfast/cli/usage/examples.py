@@ -53,6 +53,7 @@ EXAMPLES = {
     "object get": "holdfast object get prod-1 latest deploy/web -n shop",
     "object list": "holdfast object list prod-1 latest -n shop",
     "object restore": "holdfast object restore prod-1 latest -n shop --wait",
+    "object undo": "holdfast object undo latest --cluster prod-1 --wait",
     "outputs": "holdfast outputs -o json",
     "rancher restore": "holdfast rancher restore prod-1 latest",
     "rancher save": "holdfast rancher save prod-1",

@@ -1,13 +1,14 @@
 """The objects of a running cluster: discovery, reads and writes."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.errors import HoldfastError, PermanentError, TransientError, none_on
 from holdfast.models.text import sanitize
+from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
 from holdfast.transports.cluster_api import ApiResponse, Body, ClusterApi, Method
 
 type Object = dict[str, Any]
@@ -42,8 +43,8 @@ class LiveCluster:
     `kubernetes_forbidden` and `kubernetes_refused`.
     """
 
-    def __init__(self, api: ClusterApi, route: str) -> None:
-        self.route = route
+    def __init__(self, api: ClusterApi, route: str, server: str = "") -> None:
+        self.route, self.server = route, server  # `server` is "" if the route leads through a node
         self.unavailable: set[str] = set()  # aggregated APIs that failed discovery
         self._api = api
         self._served: dict[str, tuple[Resource, ...]] = {}
@@ -65,9 +66,16 @@ class LiveCluster:
     def get(self, resource: Resource, namespace: str, name: str) -> Object | None:
         return self._read(resource.path(namespace, name))
 
-    def list(self, resource: Resource, namespace: str = "") -> Iterator[Object]:
-        """Yield the objects of a namespace, or of all namespaces."""
-        query: dict[str, object] = {"limit": _PAGE_SIZE}
+    def uid(self) -> str:
+        """Return the uid that identifies the cluster, or "" if the user may not read it."""
+        namespace = none_on("kubernetes_forbidden", lambda: self._read(f"/api/v1/namespaces/{IDENTITY_NAMESPACE}"))
+        return str(namespace["metadata"].get("uid", "")) if namespace else ""
+
+    def list(
+        self, resource: Resource, namespace: str = "", selectors: Mapping[str, str] | None = None
+    ) -> Iterator[Object]:
+        """Yield the objects of a namespace, or of all namespaces. `selectors` are parameters of the query."""
+        query: dict[str, object] = {"limit": _PAGE_SIZE, **(selectors or {})}
         while page := self._read(f"{resource.path(namespace)}?{urlencode(query)}"):
             for item in page.get("items") or ():
                 yield {"apiVersion": resource.api_version, "kind": resource.kind} | item

@@ -34,7 +34,8 @@ def _routes(services: Services, spec: ClusterSpec, stack: ExitStack) -> Iterator
         if error.code != "secret_not_found":
             raise
         return
-    yield LiveCluster(stack.enter_context(closing(services.cluster_api(access))), f"{access.server} with {secret}")
+    api = stack.enter_context(closing(services.cluster_api(access)))
+    yield LiveCluster(api, f"{access.server} with {secret}", access.server)
 
 
 def _first_working(spec: ClusterSpec, routes: Iterator[LiveCluster]) -> LiveCluster:

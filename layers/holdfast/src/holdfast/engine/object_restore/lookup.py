@@ -49,6 +49,17 @@ class LiveLookup:
         owner = self._get(resource, namespace, reference["name"]) if resource and reference["name"] else None
         return owner if owner and not owner["metadata"].get("deletionTimestamp") else None
 
+    def neighbours(self, api_version: str, kind: str, namespace: str, name: str) -> list[Object]:
+        """Read these afresh, because a safeguard depends on them."""
+        resource = self._cluster.resource(api_version, kind)
+        if resource and name:
+            return [each for each in [self._cluster.get(resource, namespace, name)] if each]
+        return list(self._cluster.list(resource, namespace)) if resource else []
+
+    def remember(self, resource: Resource, live: Object) -> None:
+        """Replace what was read with the object that a write returned."""
+        self._cache[resource, live["metadata"].get("namespace", ""), live["metadata"]["name"]] = live
+
     def _get(self, resource: Resource, namespace: str, name: str) -> Object | None:
         names = self._expected.pop((resource.kind, namespace), set())
         if namespace and len(names) >= _LIST_THRESHOLD:

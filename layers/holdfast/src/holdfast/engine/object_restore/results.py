@@ -1,10 +1,13 @@
 """The results of an object restore, read from its journal."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from holdfast.models.object_restore import ObjectReport, RestoredObject
+from holdfast.errors import PermanentError
+from holdfast.models.object_restore import ObjectReport, PlannedObject, RestoredObject
 from holdfast.models.restore import StepRecord
+from holdfast.planning.object_restore.readiness import AWAITS_CONSUMER
 from holdfast.planning.object_restore.summary import format_reasons
+from holdfast.planning.text.figures import plural
 
 
 def results_of(records: Iterable[StepRecord]) -> dict[int, RestoredObject]:
@@ -24,5 +27,38 @@ def result_warnings(records: Iterable[StepRecord]) -> tuple[str, ...]:
             each for each in results if each.written and each.result != "rebound" and each.reason
         ],
         "not overwritten": [each for each in results if each.result == "kept" and each.reason],
+        "not ready": [_with_readiness_as_reason(each) for each in results if each.not_ready],
     }
     return tuple(f"{title}: {format_reasons(entries)}" for title, entries in groups.items() if entries)
+
+
+def raise_for_failures(items: Sequence[PlannedObject], results: Mapping[int, RestoredObject]) -> None:
+    """Raise PermanentError `objects_not_restored` or `objects_not_ready` unless the application is back."""
+    written = sum(each.written for each in results.values())
+    if failed := [each for each in results.values() if each.result == "failed"]:
+        text = f"restored {written} of {plural(written + len(failed), 'object')}; failed: {format_reasons(failed)}"
+        raise PermanentError("objects_not_restored", text)
+    expected = (each for position, each in results.items() if items[position].was_ready)
+    if stuck := [_with_readiness_as_reason(each) for each in expected if each.not_ready not in ("", AWAITS_CONSUMER)]:
+        text = f"restored {plural(written, 'object')}; not ready: {format_reasons(stuck)}"
+        raise PermanentError("objects_not_ready", text)
+
+
+def conclusion(results: Collection[RestoredObject]) -> str:
+    """Return one sentence on whether the application is back."""
+    counts = {
+        "failed": sum(each.result == "failed" for each in results),
+        "not ready": sum(each.ready is False for each in results),
+        "without its data": sum(each.code in ("claim_recreated", "volume_empty") for each in results),
+    }
+    restored = f"restored {plural(sum(each.written for each in results), 'object')}"
+    if problems := [
+        f"{count} {word.replace('its', 'their') if count > 1 else word}" for word, count in counts.items() if count
+    ]:
+        return f"{restored}, but the application is not complete: {', '.join(problems)}"
+    ready = sum(bool(each.ready) for each in results)
+    return f"{restored}; all claims and workloads are ready ({ready} checked)" if ready else restored
+
+
+def _with_readiness_as_reason(result: RestoredObject) -> RestoredObject:
+    return result.model_copy(update={"reason": result.not_ready})

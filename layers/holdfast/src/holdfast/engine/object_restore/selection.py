@@ -1,24 +1,42 @@
-"""Reading the requested objects from a snapshot, with the namespaces and volumes that they need."""
+"""Reading the requested objects from a snapshot, with everything that they need."""
 
 import hashlib
 import shlex
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 
-from holdfast.engine.objects.index import Entry
+from holdfast.engine.objects.index import Entry, read_entries, scan
 from holdfast.engine.objects.snapshot import Filter, Snapshot
+from holdfast.engine.objects.sorted_file import SortedFile, sort_lines, sorted_in_memory
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
-from holdfast.objects.kinds import KindName
+from holdfast.objects.kinds import KindName, split_list
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.candidates import Candidate, Obstacle, candidate_of, restore_order
-from holdfast.planning.object_restore.generated import TRANSIENT_RESOURCES
+from holdfast.planning.object_restore.copies import as_copies
+from holdfast.planning.object_restore.dependencies import (
+    BINDINGS,
+    DEFINITIONS,
+    NEEDED_KINDS,
+    accounts_of,
+    describe_grant,
+    is_status_data,
+    needs,
+    subjects_among,
+)
+from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES, TRANSIENT_RESOURCES
+from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
+from holdfast.planning.object_restore.workloads import PART_RESOURCES, is_rollout_state, part_keys
 from holdfast.planning.text.name_lists import summarize
 
 # The whole selection is decoded in the memory of one Lambda function.
 MAX_OBJECTS, MAX_BYTES = 5_000, 50_000_000
+
+_NAMESPACES, _VOLUMES = "namespaces", "persistentvolumes"
+_CLUSTER_FOLDERS = (_NAMESPACES, _VOLUMES, BINDINGS, *(each.partition(".")[0] for each in NEEDED_KINDS))
 
 
 @dataclass(frozen=True)
@@ -26,102 +44,217 @@ class Selection:
     candidates: tuple[Candidate, ...]  # in the order in which they are written
     sha256: str  # the hash of the candidates' keys and stored values
     hidden: int  # the number of objects that the label selector cannot match because they are encrypted
+    cluster_uid: str = ""  # identifies the cluster that the objects come from; "" if unknown
 
 
 def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_BYTES) -> Selection:
     """Select objects. The selection does not depend on whether the encryption keys are available.
 
-    Raises PermanentError `object_unknown`, InvalidInputError `object_ambiguous` and `selector_invalid`, and
-    RefusedError `too_many_objects`.
+    Raises PermanentError `object_unknown`, InvalidInputError `object_ambiguous`, `kind_unknown`, `selector_invalid`
+    and `input_invalid`, and RefusedError `too_many_objects`.
     """
-    return _SelectionBuilder(snapshot, request, max_bytes).result()
+    # A selection takes several lookups, each of which would scan a snapshot that has no index.
+    index = snapshot.index or sorted_in_memory(sort_lines(map(Entry.to_line, scan(snapshot.source))))
+    return _SelectionBuilder(snapshot, index, request, max_bytes).result()
+
+
+def cluster_uid(snapshot: Snapshot) -> str:
+    """Return the uid that identifies the snapshot's cluster, or "" if it cannot be read."""
+    wanted = Filter("", KindName(_NAMESPACES, frozenset([_NAMESPACES])), name=IDENTITY_NAMESPACE)
+    with suppress(DamagedError):
+        for stored in snapshot.objects(wanted):
+            return listed.uid if (listed := stored.listing_entry()) else ""
+    return ""
 
 
 class _SelectionBuilder:
-    def __init__(self, snapshot: Snapshot, request: ObjectRequest, max_bytes: int) -> None:
-        self._snapshot, self._request, self._max_bytes = snapshot, request, max_bytes
+    def __init__(self, snapshot: Snapshot, index: SortedFile, request: ObjectRequest, max_bytes: int) -> None:
+        self._with_keys, self._snapshot = snapshot, replace(snapshot, index=index, load_keys=None)
+        self._request, self._max_bytes = request, max_bytes
         self._values: dict[ParsedKey, tuple[Entry, bytes]] = {}
+        self._chosen: dict[ParsedKey, Candidate] = {}
+        self._definitions: dict[str, Candidate] = {}
         self._size = self._hidden = 0
+        keyed = ((parse_etcd_key(each.key), each) for each in read_entries(index, folder=_CLUSTER_FOLDERS))
+        self._cluster_wide = {key: entry for key, entry in keyed if key and not key.namespace}
+        self._exclusions = self._filter()
 
     def result(self) -> Selection:
-        chosen = list(self._by_name() if self._request.names else self._in_namespace())
-        chosen += list(self._dependencies(chosen))
-        if not chosen:
+        request = self._request
+        names = [(self._snapshot.kind_name(kind), name) for kind, name in (n.split("/", 1) for n in request.names)]
+        namespaces = ["*"] if request.all_namespaces else split_list([request.namespace])
+        if names:
+            if whole := [name for kind, name in names if kind.may_match(_NAMESPACES)]:
+                self._add_namespaces(whole)
+            self._add_named([each for each in names if not each[0].may_match(_NAMESPACES)], namespaces)
+        else:
+            self._add_namespaces(namespaces or list(request.into_namespace))
+        if not self._chosen:
             raise self._not_found_error("matching objects")
-        chosen.sort(key=restore_order)
+        self._add_parts()
+        self._add_namespaces_and_volumes()
+        self._require_mapped_namespaces()
+        self._add_cluster_dependencies()
         digest = hashlib.sha256()
-        for entry, value in (self._values[each.key] for each in chosen):
+        for _, (entry, value) in sorted(self._values.items()):
             digest.update(hashlib.sha256(entry.key).digest() + hashlib.sha256(value).digest())
-        return Selection(tuple(map(self._decrypted, chosen)), digest.hexdigest(), self._hidden)
+        candidates = as_copies([self._with_status(self._decrypted(each)) for each in self._chosen.values()], request)
+        candidates.sort(key=restore_order)
+        return Selection(tuple(candidates), digest.hexdigest(), self._hidden, cluster_uid(self._snapshot))
 
-    def _in_namespace(self) -> Iterator[Candidate]:
-        wanted = Filter.parse(self._request.namespace, self._request.kind, self._request.selector)
-        value_filter = replace(wanted, namespace=None)
+    def _filter(self, namespaces: Sequence[str] = (), kinds: Sequence[str] = (), selector: str = "") -> Filter:
+        excluded = [self._request.exclude_namespace]
+        if self._request.from_cluster and namespaces:
+            names = (key.name for key in self._cluster_wide if key.resource == _NAMESPACES)
+            system = (name for name in names if any(fnmatchcase(name, each) for each in SYSTEM_NAMESPACES))
+            excluded += [name for name in system if name not in namespaces]
+        return self._snapshot.filter(
+            namespaces, kinds, selector, exclude_namespaces=excluded, exclude_kinds=[self._request.exclude_kind]
+        )
+
+    def _add_namespaces(self, patterns: Sequence[str]) -> None:
+        request = self._request
+        # As in kubectl, cluster-scoped objects match only if their kind is given.
+        cluster_scope = [""] if "*" in patterns and request.kind else []
+        wanted = self._filter([*patterns, *cluster_scope], [request.kind], request.selector)
+        labels = Filter(labels=wanted.labels)
 
         def matches(stored: StoredObject) -> bool:
             with suppress(DamagedError):  # a damaged value is selected, so that the plan reports it
                 if listed := stored.listing_entry():
-                    if value_filter.is_hidden_by_encryption(listed):
-                        self._hidden += 1
-                    return value_filter.matches(listed)
+                    self._hidden += labels.is_hidden_by_encryption(listed)
+                    return labels.matches(listed)
             return True
 
-        return self._read(self._entries(wanted, lambda key: key.resource not in TRANSIENT_RESOURCES), matches)
-
-    def _by_name(self) -> Iterable[Candidate]:
-        pairs = [each.split("/", 1) for each in self._request.names]
-        names, namespace = {name for _, name in pairs}, self._request.namespace
-
-        def is_named(key: ParsedKey) -> bool:
-            in_scope = not namespace or key.namespace in ("", namespace)
-            return in_scope and any(name == key.name and KindName(kind).may_match(key.resource) for kind, name in pairs)
-
-        candidates = list(self._read(self._entries(Filter(name=min(names) if len(names) == 1 else None), is_named)))
-        chosen = (self._single_match(candidates, kind, name) for kind, name in pairs)
-        return {each.key: replace(each, requested_by_name=True) for each in chosen}.values()
-
-    def _single_match(self, candidates: Iterable[Candidate], kind: str, name: str) -> Candidate:
-        matches_kind = KindName(kind).matches
-        matches = [
-            each
-            for each in candidates
-            if each.key.name == name and matches_kind(each.kind, each.key.resource, each.api_version)
-        ]
-        if not matches:
-            raise self._not_found_error(f"{kind}/{name}")
-        if len(matches) > 1:
-            locations = summarize(" in ".join(filter(None, each.key[:2])) for each in matches)
-            hint = "Specify the namespace with -n, or the API group as in deployments.apps."
-            raise InvalidInputError(
-                "object_ambiguous", f"{len(matches)} objects match {kind}/{name}: {locations}", hint=hint
+        self._add(self._read(self._entries(wanted, lambda key: key.resource not in TRANSIENT_RESOURCES), matches))
+        known = {key.name for key in self._cluster_wide if key.resource == _NAMESPACES}
+        seen = known | {key.namespace for key in self._chosen}
+        for pattern in patterns:
+            if not any(fnmatchcase(name, pattern) for name in seen):
+                raise self._not_found_error(f"namespace {pattern}", in_namespace=False)
+        if wanted.may_match_resource(_NAMESPACES) and not request.selector:
+            self._add(
+                self._lookup(ParsedKey(_NAMESPACES, "", each) for each in known if wanted.matches_namespace(each))
             )
-        return matches[0]
 
-    def _dependencies(self, chosen: list[Candidate]) -> Iterator[Candidate]:
+    def _add_named(self, names: Sequence[tuple[KindName, str]], namespaces: Sequence[str]) -> None:
+        scope = self._filter([*namespaces, ""] if namespaces else ())
+        for kind, name in names:
+            matches = list(self._read(self._entries(replace(scope, kind=kind, name=name))))
+            if not matches:
+                raise self._not_found_error(f"{kind.text}/{name}")
+            if len({each.key.resource for each in matches}) > 1 or (len(matches) > 1 and not namespaces):
+                locations = summarize(" in ".join(filter(None, each.key[:2])) for each in matches)
+                hint = "Specify the namespace with -n, or the API group as in deployments.apps."
+                text = f"{len(matches)} objects match {kind.text}/{name}: {locations}"
+                raise InvalidInputError("object_ambiguous", text, hint=hint)
+            self._add(replace(each, requested_by_name=True) for each in matches)
+
+    def _add_parts(self) -> None:
+        """Add the claims and the rollout state of the chosen workloads."""
+        workloads: dict[ParsedKey, list[Candidate]] = {}
+        for workload in self._chosen.values():
+            for key in part_keys(workload):
+                workloads.setdefault(key, []).append(workload)
+        if not workloads or not (self._request.names or self._request.kind or self._request.selector):
+            return
+
+        def users(key: ParsedKey) -> list[Candidate]:
+            stem, _, suffix = key.name.rpartition("-")
+            has_suffix = suffix.isdecimal() or key.resource != "persistentvolumeclaims"
+            return workloads.get(key, []) + (workloads.get(key._replace(name=f"{stem}-*"), []) if has_suffix else [])
+
+        def belongs_to(part: Candidate, workload: Candidate) -> bool:
+            is_owned = any((each["kind"], each["name"]) == (workload.kind, workload.key.name) for each in part.owners)
+            return part.key.resource == "persistentvolumeclaims" or (is_owned and is_rollout_state(part, workload))
+
+        wanted = self._filter(sorted({key.namespace for key in workloads}), PART_RESOURCES)
+        parts = self._read(self._entries(wanted, lambda key: key not in self._chosen and bool(users(key))))
+        self._add_dependencies(part for part in parts if any(belongs_to(part, each) for each in users(part.key)))
+
+    def _add_namespaces_and_volumes(self) -> None:
+        claims = (each for each in self._chosen.values() if each.group_kind == "PersistentVolumeClaim")
+        volumes = {ParsedKey(_VOLUMES, "", str(each.spec.get("volumeName"))) for each in claims}
+        namespaces = {ParsedKey(_NAMESPACES, "", key.namespace) for key in self._chosen}
+        self._add_dependencies(self._lookup((*namespaces, *filter(self._exclusions.may_match, volumes))))
+
+    def _require_mapped_namespaces(self) -> None:
+        """Refuse a mistyped mapping, which would restore the namespace in place."""
+        selected = {key.name if key.resource == _NAMESPACES else key.namespace for key in self._chosen}
+        hint = "Write --into-namespace OLD=NEW, where OLD is selected and NEW is not."
+        for old, new in self._request.into_namespace.items():
+            if old not in selected or new in selected:
+                problem = f"{new} is selected itself" if new in selected else f"nothing in {old} is selected"
+                raise InvalidInputError("input_invalid", f"cannot restore {old} into {new}: {problem}", hint=hint)
+
+    def _add_cluster_dependencies(self) -> None:
+        if (accounts := accounts_of(self._chosen.values())) and self._exclusions.may_match_resource(BINDINGS):
+            namespaces = {namespace.encode() for namespace, _ in accounts}
+
+            def grants_to_accounts(stored: StoredObject) -> bool:
+                if stored.parsed_key is None or not any(each in stored.value for each in namespaces):
+                    return False
+                return bool(subjects_among(candidate_of(stored, stored.parsed_key).stored, accounts))
+
+            bindings = self._lookup((key for key in self._cluster_wide if key.resource == BINDINGS), grants_to_accounts)
+            self._add_dependencies(replace(each, needed_by=describe_grant(each.stored)) for each in bindings)
+        needed: dict[ParsedKey, str] = {}
+        for each in sorted(self._chosen.values(), key=restore_order, reverse=True):
+            for key in needs(each):
+                needed.setdefault(self._mapped_class(key, each), f"for {each.kind}/{each.key.name}")
+        found = {each.key: each for each in self._lookup(needed)}
+        self._definitions = {
+            key.name: each for key, each in (found | self._chosen).items() if key.resource == DEFINITIONS
+        }
+        for key, needed_by in needed.items():
+            if key not in self._chosen and self._exclusions.may_match(key):
+                self._add_dependencies(replace(each, needed_by=needed_by) for each in self._needed(key, found.get(key)))
+
+    def _mapped_class(self, key: ParsedKey, user: Candidate) -> ParsedKey:
         request = self._request
-        whole_namespace = not (request.names or request.kind or request.selector)
-        namespaces = {request.namespace} if whole_namespace else {each.key.namespace for each in chosen}
-        volumes = {str(each.spec.get("volumeName")) for each in chosen if each.group_kind == "PersistentVolumeClaim"}
-        needed = {ParsedKey("namespaces", "", name) for name in namespaces}
-        needed |= {ParsedKey("persistentvolumes", "", name) for name in volumes}
-        needed -= {each.key for each in chosen}
-        for each in self._read(self._entries(Filter(namespace=""), needed.__contains__)):
-            yield (each if whole_namespace and each.key.resource == "namespaces" else replace(each, is_dependency=True))
+        is_copy = request.from_cluster or user.key.namespace in request.into_namespace
+        is_mapped = is_copy and key.resource == "storageclasses" and key.name in request.storage_class
+        return key._replace(name=request.storage_class[key.name]) if is_mapped else key
 
-    def _entries(self, wanted: Filter, accept: Callable[[ParsedKey], bool]) -> list[tuple[ParsedKey, Entry]]:
-        """Return the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
+    def _needed(self, key: ParsedKey, found: Candidate | None) -> Iterator[Candidate]:
+        """Yield a dependency. A storage class that the user named is checked even if the backup lacks it."""
+        if found:
+            yield found
+        elif key.resource == "storageclasses" and key.name in self._request.storage_class.values():
+            obstacle = Obstacle("dependency_missing", "is in neither the backup nor the cluster")
+            yield Candidate(key, *NEEDED_KINDS[key.resource], obstacle=obstacle)
+
+    def _add(self, candidates: Iterable[Candidate]) -> None:
+        self._chosen |= {each.key: each for each in candidates}
+
+    def _add_dependencies(self, candidates: Iterable[Candidate]) -> None:
+        self._add(replace(each, is_dependency=True) for each in candidates)
+
+    def _lookup(
+        self, keys: Iterable[ParsedKey], matches: Callable[[StoredObject], bool] = lambda _: True
+    ) -> Iterator[Candidate]:
+        """Read those of these cluster-scoped objects that the backup has and that are not chosen yet."""
+        entries = [
+            (key, self._cluster_wide[key]) for key in keys if key in self._cluster_wide and key not in self._chosen
+        ]
+        return self._read(entries, matches)
+
+    def _entries(
+        self, wanted: Filter, accept: Callable[[ParsedKey], bool] = lambda _: True
+    ) -> list[tuple[ParsedKey, Entry]]:
         entries = []
         for entry in self._snapshot.entries(wanted):
             if (key := parse_etcd_key(entry.key)) and accept(key):
                 entries.append((key, entry))
-                if len(entries) > MAX_OBJECTS and not (wanted.kind or wanted.labels):
+                if len(entries) > MAX_OBJECTS and not wanted.labels:
                     raise _too_many_error(self._max_bytes)
-        return sorted(entries, key=lambda each: each[1].offset)
+        return entries
 
     def _read(
         self, entries: Iterable[tuple[ParsedKey, Entry]], matches: Callable[[StoredObject], bool] = lambda _: True
     ) -> Iterator[Candidate]:
-        for key, entry in entries:
+        """Read the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
+        for key, entry in sorted(entries, key=lambda each: each[1].offset):
             value = self._snapshot.value(entry)
             stored = StoredObject(entry.key, entry.revision, value)
             if matches(stored):
@@ -132,10 +265,10 @@ class _SelectionBuilder:
                 yield candidate_of(stored, key, allow_unknown_fields=self._request.allow_unknown_fields)
 
     def _decrypted(self, candidate: Candidate) -> Candidate:
-        if not (candidate.encryption and self._snapshot.load_keys):
+        if not (candidate.encryption and self._with_keys.load_keys):
             return candidate
         entry, value = self._values[candidate.key]
-        stored = self._snapshot.to_object(entry.key, entry.revision, value)
+        stored = self._with_keys.to_object(entry.key, entry.revision, value)
         if stored.encryption:
             try:
                 stored.decoded()
@@ -147,10 +280,23 @@ class _SelectionBuilder:
             encryption=candidate.encryption,
             requested_by_name=candidate.requested_by_name,
             is_dependency=candidate.is_dependency,
+            needed_by=candidate.needed_by,
         )
 
-    def _not_found_error(self, description: str) -> PermanentError:
-        namespace = self._request.namespace
+    def _with_status(self, candidate: Candidate) -> Candidate:
+        """Add the status to a custom resource's manifest, if that status is data."""
+        definition = self._definitions.get(candidate.key.resource)
+        if definition and "status" in candidate.stored:
+            definition = self._definitions[candidate.key.resource] = self._decrypted_once(definition)
+            if is_status_data(candidate, definition):
+                return replace(candidate, manifest=candidate.manifest | {"status": candidate.stored["status"]})
+        return candidate
+
+    def _decrypted_once(self, candidate: Candidate) -> Candidate:
+        return candidate if candidate.stored else self._decrypted(candidate)
+
+    def _not_found_error(self, description: str, *, in_namespace: bool = True) -> PermanentError:
+        namespace = self._request.namespace if in_namespace else ""
         where, option = (f" in namespace {namespace}", f" -n {shlex.quote(namespace)}") if namespace else ("", "")
         hint = f"Choose a backup from before the deletion, or list the objects: {self._snapshot.list_command}{option}"
         return PermanentError("object_unknown", f"the backup has no {description}{where}", hint=hint)
@@ -158,4 +304,4 @@ class _SelectionBuilder:
 
 def _too_many_error(max_bytes: int) -> RefusedError:
     text = f"the selection has more than {MAX_OBJECTS} objects or {max_bytes // 1_000_000} MB"
-    return RefusedError("too_many_objects", text, hint="Split it with --kind or --selector.")
+    return RefusedError("too_many_objects", text, hint="Split it with -n, --kind or --selector.")

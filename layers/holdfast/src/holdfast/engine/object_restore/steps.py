@@ -2,145 +2,316 @@
 
 The run's journal records each batch as one attempt, with the batch's results and the position at which the next batch
 continues. Attempts are numbered across all steps. The last step compares the written objects with the backup. If it
-finds objects that were not restored, the run fails. Resuming the run then repeats all steps to retry those objects.
+finds objects that were not restored or are not ready, the run fails. Resuming the run then repeats the steps to retry
+those objects.
 """
 
-from collections.abc import Sequence
+import json
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
 from datetime import timedelta
-from functools import partial
+from functools import cached_property, partial
+from pathlib import Path
+from tempfile import gettempdir
 
+from holdfast.engine.catalogue.damage import reporting_damage
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.live.cluster import LiveCluster, Object
 from holdfast.engine.live.connection import connect
-from holdfast.engine.object_restore.results import results_of
-from holdfast.engine.object_restore.selection import select
+from holdfast.engine.object_restore.readiness import ReadinessCheck
+from holdfast.engine.object_restore.results import raise_for_failures, results_of
+from holdfast.engine.object_restore.saved import file_name, save_copies, select_copies
+from holdfast.engine.object_restore.selection import Selection, select
 from holdfast.engine.object_restore.writer import LiveWriter, result_of
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
-from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.engine.objects.snapshot import Snapshot
+from holdfast.engine.objects.stored_backup import download_snapshot, open_backup
 from holdfast.engine.restore.journal import Journal, Status
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.object_restore import ObjectPlan, ObjectReport, ObjectResult, PlannedObject, RestoredObject
 from holdfast.models.restore import ChangePending, PhaseState, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate
-from holdfast.planning.object_restore.summary import API_SERVER, COMPARE, LINK, WRITE, format_reasons, tally
-from holdfast.planning.text.figures import plural
+from holdfast.planning.object_restore.comparison import version_of
+from holdfast.planning.object_restore.identity import require_planned_cluster
+from holdfast.planning.object_restore.summary import API_SERVER, AWAIT, CHECK, COMPARE, LINK, SAVE, WRITE, tally
+from holdfast.planning.object_restore.workloads import STATEFUL_SET, claim_names, claim_spellings
 
 MAX_BATCH_TIME = timedelta(seconds=60)
-# How long to wait for the API server to serve the kind of a restored CustomResourceDefinition.
+# How long to wait for what the cluster sets up on its own: a restored CRD's kind, or a default ServiceAccount.
 _ESTABLISH_TIMEOUT = timedelta(seconds=60)
+_MAX_SAVED_BYTES = 8_000_000
 _UNWRITTEN_RESULTS: dict[str, ObjectResult] = {"keep": "kept", "skip": "skipped", "blocked": "failed", "lost": "lost"}
+_DEFAULT_ACCOUNT = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default"}
+_VERDICTS = ("objects_not_restored", "objects_not_ready")
+
+
+@dataclass
+class _Batch:
+    attempt: int
+    cursor: int
+    results: dict[int, RestoredObject] = field(default_factory=dict)
+    saved: tuple[int, ...] = ()
 
 
 class ObjectSteps:
     """The steps of an object restore during one invocation of the phase function."""
 
-    def __init__(self, services: Services, state: PhaseState, plan: ObjectPlan, journal: Journal) -> None:
-        self._services, self._plan, self._journal = services, plan, journal
-        self._backup_id = state.run.backup_id or ""
+    def __init__(
+        self, services: Services, state: PhaseState, plan: ObjectPlan, journal: Journal, manifest_sha256: str = ""
+    ) -> None:
+        self._services, self._run, self._plan, self._journal = services, state.run, plan, journal
+        self._backup = plan.request.from_cluster or state.run.cluster_id, state.run.backup_id or ""
+        self._manifest_sha256 = manifest_sha256
         self._since = state.pending.since if state.pending else services.clock()
+        self._deadline = services.clock() + MAX_BATCH_TIME
         records = journal.records()
         self._results = results_of(records)
-        failed_comparisons = (
-            each.attempt for each in records if each.error and each.error.code == "objects_not_restored"
-        )
-        last_failed = max(failed_comparisons, default=0)
-        self._records = [each for each in records if each.attempt > last_failed]
-        self._candidates: Sequence[Candidate] = ()
+        # A saved copy can be put back only while the run's record has its hash.
+        saves = [each for each in records if each.report.get("saved")]
+        bound = services.runs.get(state.run.cluster_id, state.run.run_id).bound if saves else {}
+        self._saved = {
+            position for each in saves if file_name(each.attempt) in bound for position in each.report["saved"]
+        }
+        last_failed = max((each.attempt for each in records if each.error and each.error.code in _VERDICTS), default=0)
+        self._records = [each for each in records if each.attempt > last_failed or each.step == CHECK.name]
+        self._waiting_for = ""
 
     def advance(self, spec: ClusterSpec, steps: Sequence[RestoreStep]) -> ChangePending | None:
         """Continue with the first unfinished step. Return None when all are done.
 
-        Raises PermanentError `objects_not_restored` after the comparison, RefusedError `plan_changed` if the backup
-        differs from the approved one, and any error from `connect`.
+        Raises PermanentError `objects_not_restored` or `objects_not_ready` after the comparison, RefusedError
+        `plan_changed` if the backup differs from the approved one, `cluster_mismatch` if the cluster does, and any
+        error from `connect`.
         """
         done = {each.step for each in self._records if each.status == "done"}
         if not (remaining := [step for step in steps if step.name not in done]):
             return None
-        self._candidates = self._load(spec.id)
-        strict = not self._plan.request.allow_unknown_fields
+        if self._plan.cluster_uid is None:
+            text = "an earlier release made this plan, without the checks that protect volumes"
+            raise RefusedError("plan_changed", text, hint="Start a new run.")
         with connect(self._services, spec) as cluster:
+            require_planned_cluster(spec.id, self._plan, cluster.uid(), cluster.route, cluster.server)
             for step in remaining:
-                if not self._run_batch(step, LiveWriter(cluster, self._candidates, self._backup_id, strict=strict)):
-                    progress_lines = {API_SERVER: tally(each.result for each in self._results.values())}
-                    return ChangePending(step=step.name, wait_s=2, since=self._since, steps=(), said=progress_lines)
+                if not self._run_batch(step, cluster):
+                    is_slow = self._waiting_for and self._services.clock() - self._since > timedelta(seconds=30)
+                    line = self._waiting_for or tally(each.result for each in self._results.values())
+                    return ChangePending(
+                        step=step.name,
+                        wait_s=10 if is_slow else 2,
+                        since=self._since,
+                        steps=(),
+                        said={API_SERVER: line},
+                    )
         return None
 
-    def _load(self, cluster_id: str) -> Sequence[Candidate]:
-        request = self._plan.request
-        keys = partial(keyring_from_bundles, self._services.secrets_reader) if request.decrypt else None
-        with open_backup(self._services, cluster_id, self._backup_id, load_keys=keys) as snapshot:
-            selected = select(snapshot, request)
-        if selected.sha256 != self._plan.contents_sha256:
-            raise RefusedError(
-                "plan_changed",
-                f"the objects in backup {self._backup_id} are not the ones that were approved",
-                hint=f"Check the backup: holdfast backup verify {cluster_id} {self._backup_id}",
-            )
+    @cached_property
+    def _candidates(self) -> Sequence[Candidate]:
+        services, request, started_at = self._services, self._plan.request, self._services.clock()
+        if request.undo:
+            selected = select_copies(services, services.runs.get(self._run.cluster_id, request.undo), with_secrets=True)
+        else:
+            keys = partial(keyring_from_bundles, services.secrets_reader) if request.decrypt else None
+            with open_backup(services, *self._backup, load_keys=keys) as snapshot:
+                selected = select(snapshot, request)
+        self._require_approved(selected)
+        self._deadline += services.clock() - started_at  # so that a slow download cannot starve every batch
         return selected.candidates
 
-    def _run_batch(self, step: RestoreStep, writer: LiveWriter) -> bool:
+    def _check_backup(self) -> None:
+        """Select the objects again from the whole snapshot, because the signature does not cover the index."""
+        signed = load_signed(self._services, *self._backup)
+        if self._manifest_sha256 not in ("", signed.sha256):
+            raise self._changed_error()
+        with (
+            reporting_damage(self._services, *self._backup, "restore"),
+            download_snapshot(self._services.reader, signed.manifest.snapshot, Path(gettempdir())) as source,
+        ):
+            self._require_approved(select(Snapshot(source), self._plan.request))
+
+    def _require_approved(self, selected: Selection) -> None:
+        if (selected.sha256, len(selected.candidates)) != (self._plan.contents_sha256, len(self._plan.items)):
+            raise self._changed_error()
+
+    def _changed_error(self) -> RefusedError:
+        cluster_id, backup_id = self._backup
+        return RefusedError(
+            "plan_changed",
+            f"the objects in backup {backup_id} are not the ones that were approved",
+            hint=f"Check the backup: holdfast backup verify {cluster_id} {backup_id}",
+        )
+
+    def _run_batch(self, step: RestoreStep, cluster: LiveCluster) -> bool:
         """Run one batch of a step, and return whether the step is done."""
-        clock, items = self._services.clock, self._plan.items
-        cursor: int = max((each.report.get("cursor", 0) for each in self._records if each.step == step.name), default=0)
+        records = [each for each in self._records if each.step == step.name]
+        cursor: int = max((each.report.get("cursor", 0) for each in records), default=0)
+        must_wait, process = self._handlers(step, cluster)
+        # A poll that only waits leaves no record.
+        if self._services.clock() > self._deadline or (
+            records and cursor < len(self._plan.items) and must_wait(cursor)
+        ):
+            return False
+        with self._recorded(step, cursor) as batch:
+            if step.name == CHECK.name:
+                self._check_backup()
+                batch.cursor = len(self._plan.items)
+            elif step.name == SAVE.name:
+                self._save(batch, self._writer(cluster))
+            else:
+                while batch.cursor < len(self._plan.items) and not (self._is_late() or must_wait(batch.cursor)):
+                    if result := process(batch.cursor):
+                        batch.results[batch.cursor] = self._results[batch.cursor] = result
+                    batch.cursor += 1
+            if step.name == COMPARE.name and batch.cursor == len(self._plan.items):
+                raise_for_failures(self._plan.items, self._results)
+        return batch.cursor == len(self._plan.items)
+
+    def _is_late(self) -> bool:
+        return self._services.clock() > self._deadline
+
+    @contextmanager
+    def _recorded(self, step: RestoreStep, cursor: int) -> Iterator[_Batch]:
+        clock = self._services.clock
         attempt, now = max((mark.attempt for mark in self._journal), default=0) + 1, clock()
         started = StepRecord(step=step.name, node=API_SERVER, attempt=attempt, status="started", at=now, started_at=now)
         self._journal.append(started)
-        batch: dict[int, RestoredObject] = {}
+        self._records.append(started)
+        batch = _Batch(attempt, cursor)
 
         def record(status: Status, error: ErrorInfo | None = None) -> None:
-            report = ObjectReport(objects=batch, cursor=cursor).model_dump(mode="json", exclude_defaults=True)
-            changes = {"status": status, "at": clock(), "report": report, "error": error}
-            self._journal.append(started.model_copy(update=changes))
+            report = ObjectReport(objects=batch.results, cursor=batch.cursor, saved=batch.saved)
+            changes = {"status": status, "at": clock(), "report": report.model_dump(mode="json", exclude_defaults=True)}
+            self._records.append(started.model_copy(update=changes | {"error": error}))
+            self._journal.append(self._records[-1])
 
         try:
-            while cursor < len(items):
-                if clock() - now > MAX_BATCH_TIME or (
-                    step.name == WRITE.name and self._awaits_definition(cursor, writer)
-                ):
-                    record("again")
-                    return False
-                if result := self._process(step, cursor, writer):
-                    batch[cursor] = self._results[cursor] = result
-                cursor += 1
-            if step.name == COMPARE.name:
-                self._raise_for_failures()
+            yield batch
         except HoldfastError as error:
             record("failed", ErrorInfo.of(error))
             raise
-        record("done")
-        return True
+        record("done" if batch.cursor == len(self._plan.items) else "again")
 
-    def _process(self, step: RestoreStep, position: int, writer: LiveWriter) -> RestoredObject | None:
-        candidate, item, earlier = self._candidates[position], self._plan.items[position], self._results.get(position)
+    def _handlers(
+        self, step: RestoreStep, cluster: LiveCluster
+    ) -> tuple[Callable[[int], bool], Callable[[int], RestoredObject | None]]:
+        """Return how a step tells that it has to wait at a position, and what it does there."""
         if step.name == WRITE.name:
-            return writer.write(candidate, item) if item.writes and not (earlier and earlier.written) else None
+            writer = self._writer(cluster)
+            return partial(self._awaits_cluster, writer), partial(self._write, writer)
         if step.name == LINK.name:
-            created = earlier and earlier.result == "created"
-            return writer.link_owners(candidate, earlier) if earlier and created and candidate.owners else None
-        if earlier and earlier.written:
-            return writer.compare(candidate, item, earlier)
-        return earlier or _unwritten_result(item)
+            return lambda _: False, partial(self._link, self._writer(cluster))
+        if step.name == AWAIT.name:
+            return partial(self._awaits_readiness, ReadinessCheck(cluster, self._plan.items)), lambda _: None
+        if step.name == COMPARE.name:
+            readiness = ReadinessCheck(cluster, self._plan.items)
+            return lambda _: False, partial(self._compare, self._writer(cluster), readiness)
+        return lambda _: False, lambda _: None
 
-    def _awaits_definition(self, position: int, writer: LiveWriter) -> bool:
-        candidate = self._candidates[position]
-        if not self._plan.items[position].writes or writer.lookup.resource(candidate):
+    def _writer(self, cluster: LiveCluster) -> LiveWriter:
+        request = self._plan.request
+        origin = "" if request.undo else self._backup[1]
+        return LiveWriter(cluster, self._candidates, origin, strict=not request.allow_unknown_fields)
+
+    def _save(self, batch: _Batch, writer: LiveWriter) -> None:
+        """Save the objects to overwrite. One that has changed since the plan is neither saved nor overwritten."""
+        copies: dict[int, tuple[Candidate, Object]] = {}
+        position, size = batch.cursor, 0
+        while position < len(self._plan.items) and size < _MAX_SAVED_BYTES and not self._is_late():
+            candidate, item = self._candidates[position], self._plan.items[position]
+            live = (
+                writer.lookup.current(candidate) if item.action == "overwrite" and position not in self._saved else None
+            )
+            if live and version_of(live) == item.live_version:
+                copies[position] = candidate, live
+                size += len(json.dumps(live))
+            position += 1
+        if copies:
+            save_copies(self._services, self._run, batch.attempt, list(copies.values()))
+        batch.cursor, batch.saved = position, tuple(copies)
+        self._saved.update(copies)
+
+    def _write(self, writer: LiveWriter, position: int) -> RestoredObject | None:
+        candidate, item, earlier = self._candidates[position], self._plan.items[position], self._results.get(position)
+        if not item.writes or (earlier and earlier.written):
+            return None
+        if item.action == "create" and (claim := self._unrestored_claim(candidate)):
+            return result_of(item, "failed", f"would start on a new, empty {claim}", "object_unsafe")
+        return writer.write(candidate, item, is_saved=position in self._saved)
+
+    def _unrestored_claim(self, workload: Candidate) -> str:
+        """Return a claim of a StatefulSet that could not be restored, and that its controller would create empty."""
+        if workload.group_kind != STATEFUL_SET:
+            return ""
+        names = claim_names(workload.stored)
+        for position, item in self._claims.get(workload.key.namespace, ()):
+            result = self._results.get(position) if item.writes else _unwritten_result(item)
+            if result and result.result == "failed" and claim_spellings(item.name) & names:
+                return item.label
+        return ""
+
+    @cached_property
+    def _claims(self) -> dict[str, list[tuple[int, PlannedObject]]]:
+        claims: dict[str, list[tuple[int, PlannedObject]]] = {}
+        for position, item in enumerate(self._plan.items):
+            if item.kind == "PersistentVolumeClaim":
+                claims.setdefault(item.namespace, []).append((position, item))
+        return claims
+
+    def _link(self, writer: LiveWriter, position: int) -> RestoredObject | None:
+        candidate, result = self._candidates[position], self._results.get(position)
+        if result is None or result.result not in ("created", "overwritten"):
+            return None
+        if result.result == "created":
+            result = writer.restore_revision(candidate, writer.link_owners(candidate, result))
+        return writer.restore_managers(candidate, result)
+
+    def _compare(self, writer: LiveWriter, readiness: ReadinessCheck, position: int) -> RestoredObject:
+        candidate, item, result = self._candidates[position], self._plan.items[position], self._results.get(position)
+        if result and result.result == "created":
+            result = writer.restore_revision(candidate, result)
+        result = writer.compare(candidate, item, result) if result and result.written else result
+        result = result or _unwritten_result(item)
+        return readiness.judge(item, result) if self._is_checked(position) and result.result != "failed" else result
+
+    def _is_checked(self, position: int) -> bool:
+        """Return whether the object's readiness is checked."""
+        item, result = self._plan.items[position], self._results.get(position)
+        is_absent = item.writes and result is not None and result.result in ("failed", "skipped")
+        return bool(self._plan.request.ready_timeout_s) and item.was_ready is not None and not is_absent
+
+    def _awaits_readiness(self, readiness: ReadinessCheck, position: int) -> bool:
+        item, began = self._plan.items[position], min(each.at for each in self._records if each.step == AWAIT.name)
+        left = self._plan.request.ready_timeout_s - (self._services.clock() - began).total_seconds()
+        is_pending = left > 0 and self._is_checked(position) and readiness.is_pending(item)
+        self._waiting_for = f"waiting for {item.label}" if is_pending else ""
+        return is_pending
+
+    def _awaits_cluster(self, writer: LiveWriter, position: int) -> bool:
+        """Return whether the object needs something that the cluster is still setting up for an earlier one."""
+        candidate, item = self._candidates[position], self._plan.items[position]
+        if not item.writes:
+            return False
+        if writer.lookup.resource(candidate) is None:
+            needed = CRD_GROUP_KIND, candidate.key.resource
+        elif candidate.group_kind == "Pod" and not writer.lookup.owner(item.namespace, _DEFAULT_ACCOUNT):
+            needed = "Namespace", item.namespace
+        else:
             return False
         written = (self._candidates[index] for index, each in self._results.items() if each.written)
-        defined = any((each.group_kind, each.key.name) == (CRD_GROUP_KIND, candidate.key.resource) for each in written)
-        return defined and self._services.clock() - self._since < _ESTABLISH_TIMEOUT
-
-    def _raise_for_failures(self) -> None:
-        results = self._results.values()
-        if failed := [each for each in results if each.result == "failed"]:
-            written = sum(each.written for each in results)
-            text = f"restored {written} of {plural(written + len(failed), 'object')}; failed: {format_reasons(failed)}"
-            raise PermanentError("objects_not_restored", text)
+        stops = (each for each in self._records if (each.step, each.status) == (WRITE.name, "again"))
+        waits = [each.at for each in stops if self._plan.items[each.report.get("cursor", 0)].kind == item.kind]
+        has_time = not waits or self._services.clock() - min(waits) < _ESTABLISH_TIMEOUT
+        return has_time and any((each.group_kind, each.key.name) == needed for each in written)
 
 
 def _unwritten_result(item: PlannedObject) -> RestoredObject:
     if item.state == "unchanged":
         return result_of(item, "unchanged")
     return result_of(
-        item, _UNWRITTEN_RESULTS[item.action], "differs from the backup" if item.fields and not item.code else ""
+        item,
+        _UNWRITTEN_RESULTS[item.action],
+        "differs from the backup" if item.fields and not (item.code or item.needed_by) else "",
     )

@@ -1,26 +1,39 @@
 """The API requests that restore one object. Each is safe to repeat: nothing is created or overwritten twice."""
 
-from collections.abc import Sequence
+import re
+from collections.abc import Callable, Sequence
 from http import HTTPStatus
 
 from holdfast.engine.live.cluster import LiveCluster, Object, Resource
 from holdfast.engine.object_restore.lookup import LiveLookup
 from holdfast.models.object_restore import ObjectResult, PlannedObject, RestoredObject
 from holdfast.models.text import sanitize
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate, undecodable_obstacle
 from holdfast.planning.object_restore.comparison import deviations, differences, overwrite_patch, version_of
 from holdfast.planning.object_restore.decisions import desired_manifest, with_origin
-from holdfast.planning.object_restore.generated import GeneratedObjects
-from holdfast.planning.object_restore.manifest import RESTORED_FROM
+from holdfast.planning.object_restore.field_managers import restored_managers
+from holdfast.planning.object_restore.generated import GeneratedObjects, is_empty_default_account
+from holdfast.planning.object_restore.manifest import RESTORED_FROM, dig, manifest_of
 from holdfast.planning.object_restore.opaque import with_metadata
 from holdfast.planning.object_restore.rejections import rejection_reason
+from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard
+from holdfast.planning.object_restore.versions import convert
+from holdfast.planning.object_restore.workloads import STATEFUL_SET, entries, held_back_ordinals
 from holdfast.planning.text.name_lists import join_first
 from holdfast.transports.cluster_api import ApiResponse
 
 # A patch conflicts when a controller updates the object between the read and the write.
-_PATCH_ATTEMPTS = 3
+_PATCH_ATTEMPTS = 6
 # The namespace in which objects are validated if their own namespace does not exist yet.
 _SUBSTITUTE_NAMESPACE = "default"
+# Rejections that name a missing object, by its resource.
+_MISSING = {
+    "serviceaccounts": r'serviceaccount "(\S+)" not found',
+    "priorityclasses": r"no PriorityClass with name (\S+) was found",
+    "runtimeclasses": r'RuntimeClass "(\S+)" not found',
+}
+_CHANGED = "has changed since the plan was made"
 
 
 def result_of(item: PlannedObject, result: ObjectResult, reason: str = "", code: str = "") -> RestoredObject:
@@ -29,7 +42,7 @@ def result_of(item: PlannedObject, result: ObjectResult, reason: str = "", code:
 
 
 class LiveWriter:
-    """Writes objects to the cluster.
+    """Writes objects to the cluster. With an empty `backup_id`, objects keep the origin label that they have.
 
     A rejected write is returned as a result. Methods raise only if the API is unreachable or refuses a read.
     """
@@ -38,32 +51,35 @@ class LiveWriter:
         self._cluster, self._backup_id, self._strict = cluster, backup_id, strict
         self.lookup = LiveLookup(cluster, selected)
         self._generated = GeneratedObjects(selected, self.lookup.owner)
+        self._selected = {each.key for each in selected if each.manifest}
+        self._owner_rejections: dict[ParsedKey, str] = {}
 
     def dry_run(self, candidate: Candidate, item: PlannedObject, *, namespace_exists: bool) -> PlannedObject:
         """Return the item with the result of a server-side dry run."""
         resource = self.lookup.resource(candidate)
         if resource is None or not candidate.manifest:
             return item.model_copy(update={"dry_run": "deferred"})
-        manifest = desired_manifest(candidate, item, resource.api_version)
+        live = self.lookup.current(candidate)
+        manifest = self._safe(candidate, item, resource, live).manifest
         if not namespace_exists:
             manifest["metadata"]["namespace"] = _SUBSTITUTE_NAMESPACE
-        live = self.lookup.current(candidate)
         if live:
-            response = self._patch(resource, live, self._build_patch(item, manifest, live), dry_run=True)
+            response = self._patch(resource, live, self._build_patch(candidate, item, manifest, live), dry_run=True)
         else:
             response = self._post(resource, manifest, candidate.opaque, dry_run=True)
         if response.ok:
-            return item.model_copy(update={"dry_run": "passed"})
+            is_complete = namespace_exists and not (resource.kind == "Service" and _chooses_addresses(manifest))
+            return item.model_copy(update={"dry_run": "passed" if is_complete else "partial"})
         # In the substitute namespace, only a validation error counts, because that namespace's quotas, policies and
         # existing objects say nothing about the real one.
         invalid = response.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY)
-        if response.status == HTTPStatus.CONFLICT or not (namespace_exists or invalid):
-            return item.model_copy(update={"dry_run": "deferred"})
         reason = sanitize(rejection_reason(response.status, response.body))
+        if response.status == HTTPStatus.CONFLICT or not (namespace_exists or invalid) or self._is_coming(item, reason):
+            return item.model_copy(update={"dry_run": "deferred"})
         return item.model_copy(update={"dry_run": "rejected", "reason": reason})
 
-    def write(self, candidate: Candidate, item: PlannedObject) -> RestoredObject:
-        """Create, overwrite or rebind an object, as planned."""
+    def write(self, candidate: Candidate, item: PlannedObject, *, is_saved: bool = True) -> RestoredObject:
+        """Create, overwrite or rebind an object, as planned. Nothing is overwritten unless it `is_saved`."""
         if item.dry_run == "rejected":
             item = item.model_copy(update={"reason": ""})
         # Planning does not decrypt objects, so for an encrypted object the next two checks have to wait until now.
@@ -75,108 +91,211 @@ class LiveWriter:
         if resource is None:
             reason = f"the cluster does not serve {candidate.api_version} {candidate.kind}"
             return result_of(item, "failed", reason, "object_version_unserved")
-        manifest = desired_manifest(candidate, item, resource.api_version)
         if item.action == "create":
-            return self._create(resource, manifest, candidate.opaque, item)
+            return self._create(candidate, item, resource)
         if candidate.opaque:
             code, reason = undecodable_obstacle(candidate)
             return result_of(item, "failed", reason, code)
-        return self._update(resource, manifest, item)
+        return self._update(candidate, item, resource, is_saved=is_saved or item.action == "rebind")
 
     def link_owners(self, candidate: Candidate, created: RestoredObject) -> RestoredObject:
         """Give a created object its owner references, with the uids that the owners have now."""
-        resource, (_, namespace, name) = self.lookup.resource(candidate), candidate.key
         references, missing_owners = [], []
         for reference in candidate.owners:
-            if owner := self.lookup.owner(namespace, reference):
+            owner = self.lookup.owner(candidate.key.namespace, reference)
+            if owner and self._may_own(candidate, reference, owner):
                 references.append(reference | {"apiVersion": owner["apiVersion"], "uid": owner["metadata"]["uid"]})
             else:
-                missing_owners.append(f"{reference['kind']}/{reference['name']}")
+                why = "which could delete it" if owner else "which is gone"
+                missing_owners.append(f"{reference['kind']}/{reference['name']}, {why}")
         if missing_owners:
-            created = _with_note(created, f"without its owner {join_first(missing_owners, 3)}, which is gone")
-        for _ in range(_PATCH_ATTEMPTS):
-            if not (resource and references and (live := self._cluster.get(resource, namespace, name))):
-                return created
-            merged = {each["uid"]: each for each in (*references, *live["metadata"].get("ownerReferences", ()))}
-            metadata = {"ownerReferences": [*merged.values()], "resourceVersion": live["metadata"]["resourceVersion"]}
-            response = self._patch(resource, live, {"metadata": metadata})
-            if response.ok:
-                return created
-        return _with_note(created, f"without its owners: {rejection_reason(response.status, response.body)}")
+            created = _with_note(created, f"without its owner {join_first(missing_owners, 3)}")
+
+        def add_references(live: Object) -> Object | None:
+            current = {each["uid"]: each for each in entries(live, "metadata", "ownerReferences")}
+            merged = {each["uid"]: each for each in references} | current
+            return {"metadata": {"ownerReferences": [*merged.values()]}} if merged.keys() != current.keys() else None
+
+        rejection = self._amend(candidate, add_references) if references else ""
+        return _with_note(created, f"without its owners: {rejection}") if rejection else created
+
+    def restore_managers(self, candidate: Candidate, written: RestoredObject) -> RestoredObject:
+        """Give a written object's fields back to their managers. Call this after `link_owners`."""
+
+        def set_managers(live: Object) -> Object | None:
+            uids = {(each["kind"], each["name"]): each["uid"] for each in entries(live, "metadata", "ownerReferences")}
+            owners = (each for each in candidate.owners if each.get("uid") and (each["kind"], each["name"]) in uids)
+            new_uids = {each["uid"]: uids[each["kind"], each["name"]] for each in owners}
+            managers = restored_managers(candidate.stored, live, new_uids)
+            return {"metadata": {"managedFields": managers}} if managers else None
+
+        rejection = self._amend(candidate, set_managers) if candidate.metadata.get("managedFields") else ""
+        return _with_note(written, f"without its field managers: {rejection}") if rejection else written
+
+    def restore_revision(self, candidate: Candidate, created: RestoredObject) -> RestoredObject:
+        """Tell a StatefulSet in the middle of a rollout which revision its held-back pods use.
+
+        Its controller may overwrite the field while it still works from the first version of the object.
+        """
+        if candidate.group_kind != STATEFUL_SET or not held_back_ordinals(candidate.stored):
+            return created
+        status = {"currentRevision": candidate.stored["status"]["currentRevision"]}
+
+        def set_revision(live: Object) -> Object | None:
+            return None if dig(live, "status", "currentRevision") == status["currentRevision"] else {"status": status}
+
+        rejection = self._amend(candidate, set_revision, "/status")
+        return _with_note(created, f"without its current revision: {rejection}") if rejection else created
 
     def compare(self, candidate: Candidate, item: PlannedObject, written: RestoredObject) -> RestoredObject:
         """Read a written object back, and report whether it has since been deleted or changed by the cluster."""
+        if self._generated.rollout_part_of(candidate):
+            return written  # its workload scales or replaces it
         resource, live = self.lookup.resource(candidate), self.lookup.current(candidate)
         if resource is None or live is None or live["metadata"].get("deletionTimestamp"):
+            if candidate.spec.get("ttlSecondsAfterFinished") is not None:
+                return _with_note(written, "has finished and was removed")
             return result_of(item, "failed", "was deleted again after it was restored", "object_changed")
         if item.action != "rebind" and (
-            paths := deviations(desired_manifest(candidate, item, resource.api_version), live)
+            paths := deviations(self._safe(candidate, item, resource, live).manifest, live)
         ):
             return _with_note(written, f"the cluster changed {join_first(paths, 3)}")
         return written
 
-    def _create(self, resource: Resource, manifest: Object, opaque: bytes, item: PlannedObject) -> RestoredObject:
-        response = self._post(resource, manifest, opaque)
+    def _create(self, candidate: Candidate, item: PlannedObject, resource: Resource) -> RestoredObject:
+        manifest, notes, obstacle = self._safe(candidate, item, resource, None)
+        if obstacle:
+            return result_of(item, "failed", obstacle.reason, obstacle.code)
+        if reason := self._owner_rejection(candidate):
+            return result_of(item, "failed", reason, "object_rejected")
+        created = _with_note(result_of(item, "created"), *notes, *candidate.notes)
+        response = self._post(resource, self._labelled(candidate, manifest), candidate.opaque or candidate.verbatim)
         if response.ok:
-            return result_of(item, "created")
+            return created
         # Admission control runs before the check for duplicates, so creating an object that already exists may fail
         # with any status.
-        live = self._read(resource, manifest)
+        live = self._read(resource, candidate)
         if live is None:
             return _rejected(item, response)
         if self._is_restored(live):
-            return result_of(item, "created")  # created by an earlier attempt whose response was lost
+            return created  # by an earlier attempt whose response was lost
         if not differences(manifest, live):
             return result_of(item, "unchanged")
-        if (resource.plural, item.name) == ("serviceaccounts", "default"):
+        if is_empty_default_account(manifest_of(live)):
             # Kubernetes creates an empty default service account in every new namespace.
-            response = self._patch(resource, live, with_origin(manifest, self._backup_id))
-            return result_of(item, "created") if response.ok else _rejected(item, response)
+            response = self._patch(resource, live, self._labelled(candidate, overwrite_patch(manifest, live)))
+            return created if response.ok else _rejected(item, response)
         return result_of(item, "failed", "was created by another client after the plan was made", "object_changed")
 
-    def _update(self, resource: Resource, manifest: Object, item: PlannedObject) -> RestoredObject:
+    def _owner_rejection(self, candidate: Candidate) -> str:
+        """Return why the workload of this rollout state would be rejected, in which case its pods must not start."""
+        owner = self._generated.rollout_owner(candidate)
+        if owner is None or (resource := self.lookup.resource(owner)) is None:
+            return ""
+        if owner.key not in self._owner_rejections:
+            response = self._post(resource, convert(owner.manifest, resource.api_version), b"", dry_run=True)
+            reason = "" if response.ok else rejection_reason(response.status, response.body)
+            is_final = reason and response.status != HTTPStatus.CONFLICT and "does not support dry run" not in reason
+            self._owner_rejections[owner.key] = f"{owner.kind}/{owner.key.name}: {reason}" if is_final else ""
+        return self._owner_rejections[owner.key]
+
+    def _update(
+        self, candidate: Candidate, item: PlannedObject, resource: Resource, *, is_saved: bool
+    ) -> RestoredObject:
         success: ObjectResult = "rebound" if item.action == "rebind" else "overwritten"
         for _ in range(_PATCH_ATTEMPTS):
-            live = self._read(resource, manifest)
-            if live and item.action == "overwrite" and not differences(manifest, live):
+            if (live := self._read(resource, candidate)) is None:
+                return result_of(item, "failed", _CHANGED, "object_changed")
+            manifest, notes, obstacle = self._safe(candidate, item, resource, live)
+            if obstacle:
+                return result_of(item, "failed", obstacle.reason, obstacle.code)
+            if item.action == "overwrite" and not differences(manifest, live):
                 return result_of(item, success if self._is_restored(live) else "unchanged")
-            if live is None or version_of(live) != item.live_version:
-                if live and item.action == "rebind" and self._is_restored(live):
+            if version_of(live) != item.live_version or not is_saved:
+                if item.action == "rebind" and self._is_restored(live):
                     return result_of(item, success)
-                return result_of(item, "failed", "has changed since the plan was made", "object_changed")
-            response = self._patch(resource, live, self._build_patch(item, manifest, live))
+                return result_of(item, "failed", _CHANGED, "object_changed")
+            response = self._patch(resource, live, self._build_patch(candidate, item, manifest, live))
             if response.status != HTTPStatus.CONFLICT:
                 break
-        return result_of(item, success) if response.ok else _rejected(item, response)
+        return _with_note(result_of(item, success), *notes) if response.ok else _rejected(item, response)
 
-    def _build_patch(self, item: PlannedObject, manifest: Object, live: Object) -> Object:
+    def _amend(self, candidate: Candidate, change: Callable[[Object], Object | None], subresource: str = "") -> str:
+        """Patch a written object with `change(live)`, unless that is None. Return the reason if it is rejected."""
+        resource, live = self.lookup.resource(candidate), self.lookup.current(candidate)
+        for _ in range(_PATCH_ATTEMPTS):
+            if not (resource and live and (patch := change(live))):
+                return ""
+            patch.setdefault("metadata", {})["resourceVersion"] = live["metadata"]["resourceVersion"]
+            response = self._patch(resource, live, patch, subresource=subresource)
+            if response.status != HTTPStatus.CONFLICT:
+                break
+            live = self._read(resource, candidate)
+        if response.ok and resource:
+            self.lookup.remember(resource, response.body)
+        return "" if response.ok else rejection_reason(response.status, response.body)
+
+    def _safe(self, candidate: Candidate, item: PlannedObject, resource: Resource, live: Object | None) -> SafeWrite:
+        if item.action == "rebind":
+            return SafeWrite({})
+        return safeguard(desired_manifest(candidate, item, resource.api_version), live, self.lookup.neighbours)
+
+    def _may_own(self, candidate: Candidate, reference: Object, owner: Object) -> bool:
+        """Return whether to link the owner. Storage is not handed to a Job or to a successor with the owner's name."""
+        if candidate.group_kind not in ("PersistentVolumeClaim", "PersistentVolume"):
+            return True
+        is_same = owner["metadata"]["uid"] == reference.get("uid") or self._is_restored(owner)
+        return is_same and reference["kind"] != "Job"
+
+    def _is_coming(self, item: PlannedObject, reason: str) -> bool:
+        """Return whether a dry run was rejected only for the lack of an object that the run creates first."""
+        missing = ((resource, found[1]) for resource, phrase in _MISSING.items() if (found := re.match(phrase, reason)))
+        return any(
+            ParsedKey(resource, scope, name) in self._selected
+            for resource, name in missing
+            for scope in (item.namespace, "")
+        )
+
+    def _build_patch(self, candidate: Candidate, item: PlannedObject, manifest: Object, live: Object) -> Object:
         if item.action != "rebind":
-            return with_origin(overwrite_patch(manifest, live), self._backup_id)
+            return self._labelled(candidate, overwrite_patch(manifest, live))
         metadata = {"resourceVersion": live["metadata"]["resourceVersion"]}
         patch = {"metadata": metadata, "spec": {"claimRef": {"uid": None, "resourceVersion": None}}}
-        return with_origin(patch, self._backup_id)
+        return self._labelled(candidate, patch)
+
+    def _labelled(self, candidate: Candidate, body: Object) -> Object:
+        origin = self._backup_id or dig(candidate.metadata, "labels", RESTORED_FROM)
+        # In a patch, None removes the label.
+        return with_origin(body, origin) if origin or "resourceVersion" in body["metadata"] else body
 
     def _is_restored(self, live: Object) -> bool:
-        return bool(live["metadata"].get("labels", {}).get(RESTORED_FROM) == self._backup_id)
+        return bool(dig(live, "metadata", "labels", RESTORED_FROM) == self._backup_id)
 
-    def _read(self, resource: Resource, manifest: Object) -> Object | None:
-        return self._cluster.get(resource, manifest["metadata"].get("namespace", ""), manifest["metadata"]["name"])
+    def _read(self, resource: Resource, candidate: Candidate) -> Object | None:
+        return self._cluster.get(resource, candidate.key.namespace, candidate.key.name)
 
     def _post(self, resource: Resource, manifest: Object, opaque: bytes, *, dry_run: bool = False) -> ApiResponse:
-        path, body = resource.path(manifest["metadata"].get("namespace", "")), with_origin(manifest, self._backup_id)
-        encoded = with_metadata(opaque, body) if opaque else body
+        path = resource.path(manifest["metadata"].get("namespace", ""))
+        encoded = with_metadata(opaque, manifest) if opaque else manifest
         return self._cluster.write("POST", path, encoded, dry_run=dry_run, strict=self._strict)
 
-    def _patch(self, resource: Resource, live: Object, patch: Object, *, dry_run: bool = False) -> ApiResponse:
-        path = resource.path(live["metadata"].get("namespace", ""), live["metadata"]["name"])
+    def _patch(
+        self, resource: Resource, live: Object, patch: Object, *, dry_run: bool = False, subresource: str = ""
+    ) -> ApiResponse:
+        path = resource.path(live["metadata"].get("namespace", ""), live["metadata"]["name"]) + subresource
         return self._cluster.write("PATCH", path, patch, dry_run=dry_run, strict=self._strict)
+
+
+def _chooses_addresses(service: Object) -> bool:
+    """Return whether a Service asks for a cluster IP or node port. A dry run does not check that they are free."""
+    ports = entries(service, "spec", "ports")
+    return dig(service, "spec", "clusterIP") not in (None, "None") or any(each.get("nodePort") for each in ports)
 
 
 def _rejected(item: PlannedObject, response: ApiResponse) -> RestoredObject:
     return result_of(item, "failed", rejection_reason(response.status, response.body), "object_rejected")
 
 
-def _with_note(result: RestoredObject, note: str) -> RestoredObject:
-    if note in result.reason:
-        return result
-    return result.model_copy(update={"reason": sanitize("; ".join(filter(None, (result.reason, note))))})
+def _with_note(result: RestoredObject, *notes: str) -> RestoredObject:
+    new = (each for each in notes if each not in result.reason)
+    return result.model_copy(update={"reason": sanitize("; ".join(filter(None, (result.reason, *new))))})

@@ -16,7 +16,8 @@ from io import BytesIO
 from itertools import accumulate, batched, chain
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, cast
 
 import zstandard
 
@@ -177,6 +178,13 @@ def _lines_containing(block: bytes, needles: Sequence[bytes]) -> list[bytes]:
             end = block.find(b"\n", found) + 1 or len(block)
             spans.add((block.rfind(b"\n", 0, found) + 1, end))
     return [block[start:end] for start, end in sorted(spans)]
+
+
+def sorted_in_memory(lines: Iterable[bytes]) -> SortedFile:
+    """Return a file of these sorted lines that is not stored, but kept compressed in memory."""
+    data = b"".join(_encode(lines, lambda: None))
+    reader = SimpleNamespace(read=lambda _, start, end: data[start:end])
+    return SortedFile(cast("ObjectReader", reader), "the temporary index", len(data))
 
 
 def open_sorted(reader: ObjectReader, key: str) -> SortedFile | None:

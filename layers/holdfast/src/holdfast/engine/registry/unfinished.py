@@ -112,10 +112,19 @@ def _running_status(services: Services, record: RunRecord) -> tuple[str, str] | 
             "is waiting for approval",
             f"To start it: holdfast restore approve {run}. To cancel it: holdfast restore abort {run}",
         )
-    return (
-        f"is in progress ({record.progress.phase})",
-        f"To follow it: holdfast run watch {run}. To roll it back: holdfast restore abort {run}",
-    )
+    abort_hint = f". To roll it back: holdfast restore abort {run}" if _can_roll_back(services, record) else ""
+    return f"is in progress ({record.progress.phase})", f"To follow it: holdfast run watch {run}{abort_hint}"
+
+
+def _can_roll_back(services: Services, record: RunRecord) -> bool:
+    from holdfast.engine.restore.run_state import refuse_past_no_return
+
+    try:
+        refuse_past_no_return(services, record)
+    except HoldfastError as error:
+        # If the journal cannot be read, `restore abort` decides.
+        return error.code != "past_no_return"
+    return True
 
 
 def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | None:

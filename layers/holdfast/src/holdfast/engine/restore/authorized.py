@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Literal
 
 from holdfast.engine.idempotency import scoped_key
+from holdfast.engine.objects.reveal import permit_reveal
 from holdfast.engine.permission import authorize
 from holdfast.engine.restore.approval import approve, decline
 from holdfast.engine.restore.commands import abort_change, resume_change, start_change
@@ -24,6 +25,8 @@ from holdfast.planning.access import format_caller, interface_of
 def start_for(services: Services, caller: Caller, request: ChangeRequest, seed: str, *, key: str = "") -> StartedRun:
     """Start a run. Raises RefusedError `access_denied`, and the same errors as `start_change`."""
     person = authorize(services, caller, "restore").person
+    if request.objects and request.objects.from_cluster:
+        permit_reveal(services, caller)
     started = start_change(services, request, seed, requested_by=format_caller(caller), key=scoped_key(caller, key))
     if started.new:
         _record_decision(services, caller, person, request.cluster, started.run_id, "start", None)

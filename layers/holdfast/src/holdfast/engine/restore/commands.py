@@ -7,6 +7,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from holdfast.engine.idempotency import start_once
+from holdfast.engine.object_restore.source_access import record_source_access
 from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.acceptance import require_spec_allows
 from holdfast.engine.restore.approval import approval_hint, decline, recovery_notes
@@ -60,14 +61,16 @@ def start_change(
     """Start a run on behalf of `requested_by` (default: the owner of the credentials).
 
     `seed` distinguishes runs that start in the same second. With an idempotency `key`, the run's name depends only on
-    the key. Raises PermanentError `cluster_unknown`, and any error from `require_spec_allows` and `Identity.caller`.
+    the key. Raises PermanentError `cluster_unknown`, and any error from `require_spec_allows`, `Identity.caller`
+    and `record_source_access`.
     """
     spec = services.clusters.get(request.cluster)
     require_spec_allows(spec, request)
     request = request.model_copy(update={"requested_by": sanitize(requested_by or services.identity.caller())})
+    name = idempotent_run_id(spec.id, key) if key else run_id(spec.id, backup_id(services.clock(), "manual", seed))
+    record_source_access(services, request, name)
     if key:
-        return start_once(restore_executions(services), idempotent_run_id(spec.id, key), _input(request))
-    name = run_id(spec.id, backup_id(services.clock(), "manual", seed))
+        return start_once(restore_executions(services), name, _input(request))
     return StartedRun(run_id=name, new=restore_executions(services).start(name, _input(request)))
 
 

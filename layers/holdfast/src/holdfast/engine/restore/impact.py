@@ -18,7 +18,11 @@ def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
         yield from impact(plan.objects)
     elif plan.job == "restore" and plan.backup_id:
         yield "lost", next((each.text for each in plan.findings if each.code == WRITTEN_SINCE), UNKNOWN_LOSS)
-    if plan.job in ("restore", "restore-objects") and plan.backup_id:
+    if (
+        plan.job in ("restore", "restore-objects")
+        and plan.backup_id
+        and not (plan.objects and plan.objects.request.undo)
+    ):
         taken_at, _ = parse_backup_id(plan.backup_id)
         yield "backup", f"taken {minute(taken_at)}, {age((plan.made_at - taken_at).total_seconds())} before this plan"
     if plan.job in ("restore", "restore-quorum"):

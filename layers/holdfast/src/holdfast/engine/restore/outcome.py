@@ -75,10 +75,15 @@ def decide(services: Services, event: ChangeFailedEvent) -> Failure:
         if run.job != "restore-objects":
             stop_node_steps(services, run.cluster_id, run.run_id)
         plan, journal = plan_if_intact(services, run), Journal(services, run)
-        roll_back = plan is not None and bool(journal.marks) and not past_no_return(plan, journal)
+        roll_back = plan is not None and _has_begun(plan, journal) and not past_no_return(plan, journal)
         roll_back = roll_back and not needs_new_approval(find_record(services, run.cluster_id, run.run_id))
     error = caught_error(event.error, phase)
     return Failure(error=error, phase=phase, goes_back=roll_back, redrives=event.execution.redrives)
+
+
+def _has_begun(plan: RestorePlan | None, journal: Journal) -> bool:
+    """Return whether the run may have changed anything. The first steps of an object restore only read the cluster."""
+    return past_no_return(plan, journal) if plan and plan.objects else bool(journal.marks)
 
 
 def end(services: Services, event: ChangeEndedEvent) -> Outcome | ChangeState:
@@ -264,7 +269,7 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
     rollback_error = caught_error(state.rollback) if state.rollback else None
     plan = plan_if_intact(services, run) if run else None
     journal = Journal(services, run) if run else None
-    begun = bool(journal and journal.marks)
+    begun = journal is not None and _has_begun(plan, journal)
     current_step = current_step_name(plan, journal) if plan and journal and failure.phase in CHANGE_PHASES else ""
     error = with_advice(
         failure.error if plan and plan.objects else with_step(failure.error, current_step),

@@ -22,7 +22,15 @@ from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.cluster import ClusterSpec, NodeTransport
-from holdfast.models.restore import ChangePending, FailedRollback, PhaseState, RestorePlan, RestoreStep, StepRecord
+from holdfast.models.restore import (
+    CONTROL_PLANE_PHASES,
+    ChangePending,
+    FailedRollback,
+    PhaseState,
+    RestorePlan,
+    RestoreStep,
+    StepRecord,
+)
 from holdfast.models.run import ErrorInfo, Progress
 from holdfast.planning.restores.agreement import check_agreement
 from holdfast.planning.restores.lost_nodes import unreachable_nodes
@@ -57,7 +65,8 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
         _refuse_past_no_return(plan, journal)
     else:
         accept_approval(services, run, plan, state.approval, record)
-    progress = Progress(phase=state.phase, done=done, total=len(steps), unit="steps")
+    phase_name = "Restore" if plan.objects and state.phase in CONTROL_PLANE_PHASES else state.phase
+    progress = Progress(phase=phase_name, done=done, total=len(steps), unit="steps")
     before = _with_node_progress(progress, state.pending)
     try:
         enter_phase(services, run, before)
@@ -67,7 +76,7 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
         return _wait_for_backup(services, state)
     failed_rollbacks = state.given_up
     if plan.objects:
-        pending = ObjectSteps(services, state, plan.objects, journal).advance(spec, steps)
+        pending = ObjectSteps(services, state, plan.objects, journal, plan.manifest_sha256).advance(spec, steps)
     else:
         with closing(services.nodes(_planned_transport(spec, plan))) as transport:
             phase = _Phase(services, transport, state, plan, journal)

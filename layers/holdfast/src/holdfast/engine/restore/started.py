@@ -62,7 +62,7 @@ def start(
     if poll is not None and poll.emergency is not None:
         return _poll_emergency_backup(services, spec, run, poll, poll.emergency)
     backup = _choose_backup(services, request)
-    if request.objects and backup:
+    if request.objects:
         plan = plan_objects(services, spec, request, request.objects, backup, run_id=run.run_id)
         raise_if_refused(plan.findings)
         return _ready_for_approval(services, run, plan)
@@ -136,7 +136,7 @@ def preview(
     require_spec_allows(spec, request)
     now = services.clock()
     backup, omit_backup_layout = _choose_backup(services, request), request.backup is None
-    if request.objects and backup:
+    if request.objects:
         return plan_objects(services, spec, request, request.objects, backup, run_id=run_id, preview=True)
     observed: StartedPoll | ObservedCluster = observe_for_restore(
         services, spec, run_id, None, backup, omit_backup_layout=omit_backup_layout
@@ -152,8 +152,11 @@ def preview(
 
 def _choose_backup(services: Services, request: ChangeRequest) -> ChosenBackup | None:
     """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
+    if request.objects and request.objects.undo:
+        return None
     if request.backup:
-        return load_chosen_backup(services, request.cluster, request.backup)
+        source = request.objects and request.objects.from_cluster
+        return load_chosen_backup(services, source or request.cluster, request.backup)
     return newest_backup_for_node(services, request.cluster, request.replace) if request.replace else None
 
 

@@ -10,21 +10,23 @@ from holdfast.objects.kinds import kind_of
 from holdfast.objects.messages import messages_of
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.manifest import Object, group_kind, manifest_of
+from holdfast.planning.object_restore.opaque import is_protobuf
 from holdfast.planning.text.name_lists import join_first
 
 CRD_GROUP_KIND = "CustomResourceDefinition.apiextensions.k8s.io"
 _OTHER = "*"
 # The restore order. It uses the resource names in etcd keys, because those are readable even for encrypted objects.
 # Network policies and Services precede workloads, so that pods start with their network policies in force and their
-# Service environment variables set. Quotas and webhooks come last: a new quota rejects everything until its controller
-# has counted the usage, and a webhook rejects everything until its pods run.
+# Service environment variables set. A workload's revisions and held-back pods precede it, so that it adopts them
+# instead of starting over. Quotas and webhooks come last: a new quota rejects everything until its controller has
+# counted the usage, and a webhook rejects everything until its pods run.
 _ORDER = (
-    *("customresourcedefinitions.apiextensions.k8s.io", "namespaces", "priorityclasses"),
+    *("customresourcedefinitions.apiextensions.k8s.io", "namespaces", "priorityclasses", "runtimeclasses"),
     *("storageclasses", "persistentvolumes", "persistentvolumeclaims"),
     *("clusterroles", "roles", "serviceaccounts", "clusterrolebindings", "rolebindings"),
-    *("secrets", "configmaps", "limitranges", "networkpolicies", "services", "endpoints"),
-    *("statefulsets", "deployments", "daemonsets", "replicasets", "cronjobs", "jobs", "pods"),
-    *("ingresses", "poddisruptionbudgets", "horizontalpodautoscalers"),
+    *("secrets", "configmaps", "limitranges", "networkpolicies", "services", "endpoints", "imagestreams"),
+    *("controllerrevisions", "replicasets", "pods", "statefulsets", "deployments", "daemonsets", "cronjobs", "jobs"),
+    *("ingressclasses", "ingresses", "poddisruptionbudgets", "horizontalpodautoscalers"),
     _OTHER,
     *("resourcequotas", "mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
 )
@@ -34,6 +36,9 @@ _OWNER_FIELDS = ("apiVersion", "kind", "name")
 class Obstacle(NamedTuple):
     code: str
     reason: str
+
+
+DAMAGED = Obstacle("object_damaged", "the stored value is not a valid object")
 
 
 @dataclass(frozen=True)
@@ -51,6 +56,12 @@ class Candidate:
     obstacle: Obstacle | None = None
     requested_by_name: bool = False  # requested as KIND/NAME
     is_dependency: bool = False  # included only because a requested object needs it
+    needed_by: str = ""  # for a cluster-wide dependency: what needs it, or what it grants
+    is_copy: bool = False  # written into another namespace or cluster; for a volume: only its claim is
+    original_volume: str = ""  # for the copy of a claim: the volume that stays with the original
+    # The raw value of a ControllerRevision. Kubernetes compares revisions byte by byte, so JSON cannot carry them.
+    verbatim: bytes = field(default=b"", repr=False)
+    notes: tuple[str, ...] = ()  # how `manifest` differs from the backup
 
     @property
     def group_kind(self) -> str:
@@ -75,7 +86,7 @@ def candidate_of(value: StoredObject, key: ParsedKey, *, allow_unknown_fields: b
         return _decode(value, key, allow_unknown_fields)
     except (DamagedError, AttributeError, LookupError, TypeError, RecursionError):
         # The built-in exceptions occur when a value decodes, but lacks the structure that its kind requires.
-        return replace(undecoded, obstacle=Obstacle("object_damaged", "the stored value is not a valid object"))
+        return replace(undecoded, obstacle=DAMAGED)
 
 
 def undecodable_obstacle(candidate: Candidate) -> Obstacle:
@@ -104,9 +115,9 @@ def _decode(value: StoredObject, key: ParsedKey, allow_unknown_fields: bool) -> 
         obstacle = Obstacle("object_fields_unknown", reason)
     references = stored["metadata"].get("ownerReferences") or ()
     owners = tuple(each | {name: str(each[name]) for name in _OWNER_FIELDS} for each in references)
-    return Candidate(
-        key, stored["kind"], stored["apiVersion"], stored, manifest_of(stored), owners, opaque, obstacle=obstacle
-    )
+    verbatim = value.value if key.resource == "controllerrevisions" and is_protobuf(value.value) else b""
+    head = key, stored["kind"], stored["apiVersion"]
+    return Candidate(*head, stored, manifest_of(stored), owners, opaque, obstacle=obstacle, verbatim=verbatim)
 
 
 def _drop(value: Any, path: str) -> None:

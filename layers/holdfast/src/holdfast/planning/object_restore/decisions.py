@@ -1,19 +1,25 @@
 """Decide what happens to each selected object, given the state of the live cluster."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from copy import deepcopy
 from typing import Any, Protocol
 
+from holdfast.errors import PermanentError
 from holdfast.models.object_restore import ObjectAction, ObjectRequest, ObjectState, PlannedObject
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.key_names import is_plain_name, missing_keys
-from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate, Obstacle, undecodable_obstacle
-from holdfast.planning.object_restore.comparison import differences, version_of
-from holdfast.planning.object_restore.generated import GeneratedObjects
-from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object
+from holdfast.planning.object_restore.candidates import Candidate, Obstacle, undecodable_obstacle
+from holdfast.planning.object_restore.comparison import differences, removals, version_of
+from holdfast.planning.object_restore.dependencies import DEFINITIONS, drop_default_marker
+from holdfast.planning.object_restore.generated import GeneratedObjects, is_empty_default_account
+from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object, dig, manifest_of
 from holdfast.planning.object_restore.opaque import is_wire_compatible
+from holdfast.planning.object_restore.readiness import was_ready
+from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard
 from holdfast.planning.object_restore.versions import convert
 
-_MAX_FIELDS = 10
+_MAX_FIELDS = 25
+_CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 
 
 class ClusterView(Protocol):
@@ -28,6 +34,9 @@ class ClusterView(Protocol):
     def owner(self, namespace: str, reference: Object) -> Object | None:
         """Return the live owner with this kind and name, unless it is being deleted."""
 
+    def neighbours(self, api_version: str, kind: str, namespace: str, name: str) -> Iterable[Object]:
+        """Return the live objects of a kind in a namespace: all of them, or the one with this name."""
+
 
 def decide(
     candidates: Sequence[Candidate], cluster: ClusterView, request: ObjectRequest, keys: Collection[str] | None
@@ -37,14 +46,16 @@ def decide(
 
 
 def desired_manifest(candidate: Candidate, item: PlannedObject, api_version: str) -> Object:
-    """Return the manifest with the adjustments that the plan decided on."""
+    """Return the manifest with the adjustments that the plan decided on. `safeguard` may change it further."""
     manifest = convert(candidate.manifest, api_version)
     if item.new_volume:
         manifest["spec"].pop("volumeName", None)
+    if item.needed_by:
+        drop_default_marker(manifest)
     return manifest
 
 
-def with_origin(body: Object, backup_id: str) -> Object:
+def with_origin(body: Object, backup_id: str | None) -> Object:
     """Return a manifest or patch with a label that names the backup."""
     labels = body["metadata"].get("labels", {}) | {RESTORED_FROM: backup_id}
     return body | {"metadata": body["metadata"] | {"labels": labels}}
@@ -60,99 +71,210 @@ class _Decider:
     ) -> None:
         self._cluster, self._request, self._keys = cluster, request, keys
         self._selected = {each.key: each for each in candidates}
-        self._definitions = {each.key.name for each in candidates if each.group_kind == CRD_GROUP_KIND}
+        self._claims = {each.spec.get("volumeName"): each for each in candidates if each.key.resource == _CLAIMS}
         self._generated = GeneratedObjects(candidates, cluster.owner)
+        self._decided: dict[ParsedKey, PlannedObject] = {}
 
     def decide(self, candidate: Candidate) -> PlannedObject:
+        if candidate.key not in self._decided:
+            item = self._decide_dependency(candidate) if candidate.needed_by else self._decide(candidate)
+            self._decided[candidate.key] = item
+            if (ready := was_ready(candidate)) is not None and (version := self._version_to_check(candidate, item)):
+                self._decided[candidate.key] = item.model_copy(update={"was_ready": ready, "api_version": version})
+        return self._decided[candidate.key]
+
+    def _version_to_check(self, candidate: Candidate, item: PlannedObject) -> str:
+        """Return the API version in which to check the object's readiness, or "" if something else stands for it."""
+        if item.action == "blocked" or self._generated.rollout_owner(candidate):
+            return ""
+        if item.action == "skip":
+            # An operator recreates the workloads of its custom resource, usually under the same names.
+            owners = filter(None, (self._generated.selected_owner(candidate, each) for each in candidate.owners))
+            is_operated = any("." in each.key.resource and self.decide(each).writes for each in owners)
+            if not (is_operated and candidate.key.resource in ("daemonsets", "deployments", "statefulsets")):
+                return ""
+        return item.api_version or self._cluster.served_version(candidate)
+
+    def _decide(self, candidate: Candidate) -> PlannedObject:
         if reason := self._generated.skip_reason(candidate):
             return self._item(candidate, "unchecked", "skip", reason=reason)
+        if (owner := self._generated.rollout_owner(candidate)) and not self.decide(owner).writes:
+            return self._item(candidate, "unchecked", "skip", reason=f"managed by {owner.kind}/{owner.key.name}")
+        if candidate.key.resource == _VOLUMES and candidate.is_copy:
+            return self._item(candidate, "unchecked", "skip", reason="stays with the original")
         live = self._cluster.current(candidate)
-        if candidate.group_kind == "PersistentVolume" and (volume := self._decide_volume(candidate, live)):
-            return volume
-        if live is None:
-            return self._decide_write(candidate, "missing", "create", **self._claim_details(candidate))
-        if live["metadata"].get("deletionTimestamp"):
+        if live and live["metadata"].get("deletionTimestamp") and not self._is_implied_volume(candidate):
             reason = "is being deleted; restore it when it is gone"
             return self._item(candidate, "present", "blocked", code="object_terminating", reason=reason)
+        if candidate.key.resource == _VOLUMES and (volume := self._decide_volume(candidate, live)):
+            return volume
+        if live is None or _is_placeholder(candidate, live):
+            return self._decide_missing(candidate)
         return self._decide_existing(candidate, live)
+
+    def _decide_dependency(self, candidate: Candidate) -> PlannedObject:
+        """Create a cluster-wide dependency if it is missing, and never change one that exists."""
+        try:
+            item = self._decide(candidate)
+        except PermanentError as error:
+            if error.code != "kubernetes_forbidden":
+                raise
+            reason = "the kubeconfig's user cannot check whether it exists"
+            return self._item(candidate, "unchecked", "skip", code="dependency_missing", reason=reason)
+        if item.state != "missing" or not (self._request.no_dependencies or item.code == "dependency_missing"):
+            return item
+        reason = item.reason if item.code == "dependency_missing" else "left out by --no-dependencies"
+        return self._item(candidate, "missing", "skip", code="dependency_missing", reason=reason)
+
+    def _decide_missing(self, candidate: Candidate) -> PlannedObject:
+        volume = self._selected.get(ParsedKey(_VOLUMES, "", candidate.original_volume))
+        if volume and (live := self._cluster.current(volume)) and not dig(live, "spec", "claimRef"):
+            reason = f"could take the original's volume {volume.key.name}, which is not reserved"
+            return self._item(candidate, "missing", "blocked", code="object_unsafe", reason=reason)
+        safe = self._safeguard(candidate, None)
+        if candidate.needed_by and drop_default_marker(deepcopy(candidate.manifest)):
+            safe = safe._replace(notes=("not as the cluster's default",))
+        return self._decide_write(candidate, "missing", "create", safe, **self._claim_details(candidate))
 
     def _decide_existing(self, candidate: Candidate, live: Object) -> PlannedObject:
         state: ObjectState = "present"
-        fields: tuple[str, ...] = ()
-        if candidate.manifest and not (candidate.obstacle or candidate.opaque):
-            fields = differences(convert(candidate.manifest, live["apiVersion"]), live)[:_MAX_FIELDS]
-            if not fields:
-                return self._item(candidate, "unchanged", "keep")
+        details: dict[str, Any] = {}
+        safe = self._safeguard(candidate, live)
+        if candidate.key.resource == _CLAIMS and (reason := self._why_recreated(candidate, live)):
+            return self._item(candidate, "newer", "keep", code="claim_recreated", reason=reason)
+        if safe.manifest and not (candidate.obstacle or candidate.opaque):
+            fields = differences(safe.manifest, live)
+            if not (fields or safe.notes):
+                return self._item(candidate, "unchanged", "keep", reason=_why_released(live))
             state = "different" if live["metadata"].get("uid") == candidate.metadata.get("uid") else "newer"
-        if candidate.is_dependency or not self._request.overwrite:
-            return self._item(candidate, state, "keep", fields=fields)
-        return self._decide_write(candidate, state, "overwrite", fields=fields, live_version=version_of(live))
+            if not fields:
+                return self._item(candidate, state, "keep", reason="; ".join(safe.notes))
+            details = {
+                "fields": fields[:_MAX_FIELDS],
+                "more_fields": len(fields[_MAX_FIELDS:]),
+                "removed_fields": len(removals(safe.manifest, live)),
+            }
+        if candidate.is_dependency or not (self._request.overwrite or self._request.undo):
+            return self._item(candidate, state, "keep", **details)
+        return self._decide_write(candidate, state, "overwrite", safe, live_version=version_of(live), **details)
+
+    def _safeguard(self, candidate: Candidate, live: Object | None) -> SafeWrite:
+        if not candidate.manifest or candidate.obstacle:
+            return SafeWrite({})
+        manifest = convert(candidate.manifest, live["apiVersion"]) if live else candidate.manifest
+        return safeguard(manifest, live, self._cluster.neighbours)
 
     def _decide_write(
-        self, candidate: Candidate, state: ObjectState, action: ObjectAction, **details: Any
+        self, candidate: Candidate, state: ObjectState, action: ObjectAction, safe: SafeWrite, **details: Any
     ) -> PlannedObject:
         version = self._cluster.served_version(candidate)
-        if not version and candidate.key.resource in self._definitions:
+        if not version and self._is_being_defined(candidate):
             version = candidate.api_version
-        obstacle = candidate.obstacle or self._undecryptable(candidate) or (None if version else _unserved(candidate))
+        obstacle = candidate.obstacle or self._undecryptable(candidate) or safe.obstacle
+        obstacle = obstacle or (None if version or self._is_being_defined(candidate) else _unserved(candidate))
         if candidate.opaque and not (action == "create" and is_wire_compatible(candidate.api_version, version)):
             obstacle = obstacle or undecodable_obstacle(candidate)
         if obstacle:
             return self._item(candidate, state, "blocked", code=obstacle.code, reason=obstacle.reason)
-        if candidate.api_version not in ("", version):
-            details.setdefault("reason", f"converted from {candidate.api_version}")
-        return self._item(candidate, state, action, api_version=version, **details)
+        is_converted = candidate.api_version and not is_wire_compatible(candidate.api_version, version)
+        converted = f"converted from {candidate.api_version}" if is_converted else ""
+        reason = "; ".join(filter(None, (details.pop("reason", ""), *safe.notes, *candidate.notes, converted)))
+        return self._item(candidate, state, action, api_version=version, reason=reason, **details)
+
+    def _is_being_defined(self, candidate: Candidate) -> bool:
+        definition = self._selected.get(ParsedKey(DEFINITIONS, "", candidate.key.resource))
+        return definition is not None and self.decide(definition).writes
 
     def _undecryptable(self, candidate: Candidate) -> Obstacle | None:
         key = candidate.encryption
-        if not key:
+        if not key or self._request.undo:
             return None
-        if key.startswith("kms:") or (
-            self._keys is not None and is_plain_name(key) and missing_keys([key], self._keys)
-        ):
+        is_missing = self._keys is not None and is_plain_name(key) and missing_keys([key], self._keys)
+        if key.startswith("kms:") or is_missing:
             return Obstacle("object_key_missing", f"encrypted with {key}, which is not in the backup's secrets bundle")
         return None if self._request.decrypt else Obstacle("object_encrypted", f"encrypted with {key}; add --decrypt")
 
+    def _is_implied_volume(self, candidate: Candidate) -> bool:
+        return candidate.key.resource == _VOLUMES and candidate.is_dependency
+
     def _decide_volume(self, volume: Candidate, live: Object | None) -> PlannedObject | None:
         """Decide what to do with a PersistentVolume whose claim is restored. Return None if the general rules apply."""
-        reference = volume.spec.get("claimRef", {})
-        claim = self._selected.get(
-            ParsedKey("persistentvolumeclaims", reference.get("namespace"), reference.get("name"))
-        )
-        if claim is None or not volume.is_dependency:
+        claim = self._claims.get(volume.key.name)
+        if claim is None:
             return None
-        if self._generated.skip_reason(claim) or self._cluster.current(claim):
-            return self._item(volume, "unchecked", "skip", reason="its claim is not recreated")
-        if reason := _why_lost(volume, live):
+        if self._generated.skip_reason(claim) or not _needs_volume(self._cluster.current(claim), volume, live):
+            reason = "its claim is not recreated"
+            return self._item(volume, "unchecked", "skip", reason=reason) if volume.is_dependency else None
+        if reason := _why_lost(volume, live, claim):
             return self._item(volume, "present" if live else "missing", "lost", code="volume_lost", reason=reason)
-        if live and live["spec"].get("claimRef", {}).get("uid"):
-            reason = f"released; reserved again for {claim.key.name}"
-            return self._decide_write(volume, "different", "rebind", reason=reason, live_version=version_of(live))
+        if live and dig(live, "spec", "claimRef", "uid"):
+            details = {"reason": f"released; reserved again for {claim.key.name}", "live_version": version_of(live)}
+            return self._decide_write(volume, "different", "rebind", SafeWrite({}), **details)
         return None
 
     def _claim_details(self, claim: Candidate) -> dict[str, Any]:
+        if claim.original_volume:
+            return {"new_volume": True, "code": "volume_empty", "reason": "a copy, with a new, empty volume"}
         if claim.group_kind != "PersistentVolumeClaim" or not (name := claim.spec.get("volumeName")):
             return {}
-        volume = self._selected.get(ParsedKey("persistentvolumes", "", name))
-        if volume and not (volume.is_dependency and _why_lost(volume, self._cluster.current(volume))):
+        volume = self._selected.get(ParsedKey(_VOLUMES, "", name))
+        if volume and not _why_lost(volume, self._cluster.current(volume), claim):
             return {}
-        return {"new_volume": True, "reason": f"without its data: volume {name} is gone"}
+        reason = f"without its data: volume {name} is {'gone' if volume else 'left out'}"
+        return {"new_volume": True, "code": "volume_empty", "reason": reason}
+
+    def _why_recreated(self, claim: Candidate, live: Object) -> str:
+        """Return what became of a claim's data if the live claim is not the one that held it, or ""."""
+        name = claim.spec.get("volumeName")
+        if not name or name == dig(live, "spec", "volumeName"):
+            return ""
+        volume = self._selected.get(ParsedKey(_VOLUMES, "", name))
+        is_lost = volume and _why_lost(volume, self._cluster.current(volume), claim)
+        return (
+            f"was recreated; its former volume {name} is gone" if is_lost else f"was recreated; its data is on {name}"
+        )
 
     @staticmethod
     def _item(candidate: Candidate, state: ObjectState, action: ObjectAction, **details: Any) -> PlannedObject:
         _, namespace, name = candidate.key
-        return PlannedObject(kind=candidate.kind, namespace=namespace, name=name, state=state, action=action, **details)
+        identity = {"kind": candidate.kind, "namespace": namespace, "name": name, "needed_by": candidate.needed_by}
+        return PlannedObject(**identity, state=state, action=action, **details)
 
 
-def _why_lost(volume: Candidate, live: Object | None) -> str:
+def _is_placeholder(candidate: Candidate, live: Object) -> bool:
+    """Return whether the live object is only the empty default ServiceAccount of a recreated namespace."""
+    if candidate.key.resource != "serviceaccounts" or not candidate.manifest:
+        return False
+    is_new = live["metadata"].get("uid") != candidate.metadata.get("uid")
+    return is_new and is_empty_default_account(manifest_of(live)) and not is_empty_default_account(candidate.manifest)
+
+
+def _needs_volume(live_claim: Object | None, volume: Candidate, live_volume: Object | None) -> bool:
+    """Return whether the claim is missing, or exists and waits for this very volume."""
+    if live_claim is None:
+        return True
+    is_bound = dig(live_volume, "spec", "claimRef", "uid") == live_claim["metadata"].get("uid")
+    names_volume = dig(live_claim, "spec", "volumeName") == volume.key.name
+    return names_volume and not (is_bound or live_claim["metadata"].get("deletionTimestamp"))
+
+
+def _why_lost(volume: Candidate, live: Object | None, claim: Candidate) -> str:
     """Return why a deleted claim cannot be bound to its old volume again, or ""."""
+    if live is None and not volume.is_dependency:
+        return ""  # by naming a deleted volume, the user vouches that its disk exists
     spec = live["spec"] if live else volume.spec
-    claim, former = spec.get("claimRef", {}), volume.spec.get("claimRef", {})
-    if claim and any(claim.get(name) != former.get(name) for name in ("namespace", "name")):
-        return f"now belongs to claim {claim.get('namespace')}/{claim.get('name')}"
-    if claim.get("uid") and spec.get("persistentVolumeReclaimPolicy") == "Delete":
-        return f"reclaim policy Delete: its disk {'is being' if live else 'was'} deleted with the claim"
-    return ""
+    reference, policy = spec.get("claimRef") or {}, spec.get("persistentVolumeReclaimPolicy", "Retain")
+    if reference and (reference.get("namespace"), reference.get("name")) != claim.key[1:]:
+        return f"now belongs to claim {reference.get('namespace')}/{reference.get('name')}"
+    if reference.get("uid") and policy != "Retain":
+        return f"reclaim policy {policy}: its disk {'is being' if live else 'was'} deleted with the claim"
+    return "is being deleted" if live and live["metadata"].get("deletionTimestamp") else ""
+
+
+def _why_released(live: Object) -> str:
+    if (live["kind"], dig(live, "status", "phase")) != ("PersistentVolume", "Released"):
+        return ""
+    return f"released; to bind it, restore it together with pvc/{dig(live, 'spec', 'claimRef', 'name')}"
 
 
 def _unserved(candidate: Candidate) -> Obstacle:

@@ -6,11 +6,19 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from holdfast.models.object_restore import ExtractedObject, ObjectRequest, PlannedObject
+from holdfast.models.plan import Finding
+from holdfast.objects.masking import holds_secrets
 from holdfast.planning.object_restore.candidates import Candidate, restore_order, undecodable_obstacle
 from holdfast.planning.object_restore.decisions import decide, desired_manifest
+from holdfast.planning.object_restore.generated import GeneratedObjects
 from holdfast.planning.object_restore.manifest import Object
+from holdfast.planning.object_restore.safeguards import safeguard
+from holdfast.planning.object_restore.side_effects import export_limits
+from holdfast.planning.object_restore.summary import request_notes, selection_warnings
 from holdfast.planning.object_restore.versions import writable_versions
 
+# Applying these could downgrade or widen what the cluster already has, so they are kept apart.
+DEPENDENCIES_FOLDER = "dependencies"
 _MAX_STEM = 200
 
 
@@ -23,6 +31,10 @@ class ExportedObject:
     manifest: Object = field(default_factory=dict, repr=False)
 
     @property
+    def is_dependency(self) -> bool:
+        return self.file.startswith(f"{DEPENDENCIES_FOLDER}/")
+
+    @property
     def entry(self) -> ExtractedObject:
         return ExtractedObject.model_validate(self.item.model_dump() | {"file": self.file})
 
@@ -32,21 +44,42 @@ def export(
 ) -> Iterator[ExportedObject]:
     """Yield the objects that a restore into an empty, up-to-date cluster would create.
 
-    Secrets are skipped unless `include_secrets` is true.
+    Objects that hold secrets are skipped unless `include_secrets` is true.
     """
-    for candidate, item in zip(candidates, decide(candidates, _EmptyCluster(), request, None), strict=True):
-        if not include_secrets and item.action != "skip" and candidate.key.resource == "secrets":
+    cluster, generated = _EmptyCluster(), GeneratedObjects(candidates)
+    for candidate, item in zip(candidates, decide(candidates, cluster, request, None), strict=True):
+        if (owner := generated.rollout_owner(candidate)) and not candidate.requested_by_name:
+            reason = f"managed by {owner.kind}/{owner.key.name}"
+            yield ExportedObject(item.model_copy(update={"action": "skip", "reason": reason}))
+            continue
+        is_secret = candidate.key.resource == "secrets" or holds_secrets(candidate.manifest)
+        if not include_secrets and item.action != "skip" and is_secret:
             yield ExportedObject(
-                item.model_copy(update={"action": "skip", "code": "", "reason": "add --reveal to include Secrets"})
+                item.model_copy(
+                    update={"action": "skip", "code": "", "reason": "holds secrets; add --reveal to include it"}
+                )
             )
         elif item.writes and candidate.opaque:
             yield ExportedObject(
                 item.model_copy(update={"action": "blocked", **undecodable_obstacle(candidate)._asdict()})
             )
         elif item.writes:
-            yield ExportedObject(item, _file_name(candidate), desired_manifest(candidate, item, item.api_version))
+            manifest = desired_manifest(candidate, item, item.api_version)
+            yield ExportedObject(item, _file_name(candidate), safeguard(manifest, None, cluster.neighbours).manifest)
         else:
             yield ExportedObject(item)
+
+
+def export_warnings(
+    cluster_id: str,
+    request: ObjectRequest,
+    candidates: Sequence[Candidate],
+    exported: Sequence[ExportedObject],
+    encrypted_count: int,
+) -> Iterator[Finding]:
+    yield from request_notes(request, candidates)
+    yield from selection_warnings(cluster_id, candidates, encrypted_count)
+    yield from export_limits([(candidate, each.item) for candidate, each in zip(candidates, exported, strict=True)])
 
 
 def _file_name(candidate: Candidate) -> str:
@@ -56,7 +89,7 @@ def _file_name(candidate: Candidate) -> str:
     stem = "_".join(re.sub(r"[^a-z0-9.-]", "-", each) for each in parts)[:_MAX_STEM]
     if stem != "_".join(parts):
         stem += f"_{hashlib.sha256('/'.join(key).encode()).hexdigest()[:8]}"
-    return f"{rank:02}_{stem}.yaml"
+    return f"{DEPENDENCIES_FOLDER + '/' if candidate.needed_by else ''}{rank:02}_{stem}.yaml"
 
 
 class _EmptyCluster:
@@ -68,3 +101,7 @@ class _EmptyCluster:
 
     def owner(self, namespace: str, reference: Object) -> None:
         del namespace, reference
+
+    def neighbours(self, api_version: str, kind: str, namespace: str, name: str) -> tuple[Object, ...]:
+        del api_version, kind, namespace, name
+        return ()

@@ -1,6 +1,7 @@
 """Turn a stored object into a manifest by removing everything that the cluster assigns."""
 
 import json
+import re
 from collections.abc import Callable, Iterator
 from copy import deepcopy
 from typing import Any
@@ -9,18 +10,19 @@ type Object = dict[str, Any]
 
 RESTORED_FROM = "holdfast/restored-from"
 SERVICE_ACCOUNT_TOKEN = "kubernetes.io/service-account-token"  # noqa: S105 - the type of a Secret
-_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = ("name", "namespace", "labels", "annotations", "finalizers")
 _GENERATED_ANNOTATIONS = (
     "batch.kubernetes.io/job-tracking",
-    "deployment.kubernetes.io/revision",
-    "deprecated.daemonset.template.generation",
+    "openshift.io/internal-registry-pull-secret-ref",
     "pv.kubernetes.io/bind-completed",
     "pv.kubernetes.io/bound-by-controller",
     "volume.beta.kubernetes.io/storage-provisioner",
     "volume.kubernetes.io/selected-node",
     "volume.kubernetes.io/storage-provisioner",
 )
+# A workload's controller derives these. On its ReplicaSets and ControllerRevisions, they are the rollout's history.
+_REVISION_ANNOTATIONS = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")
 # Kubernetes adds these when it needs them.
 _GENERATED_FINALIZERS = (
     "foregroundDeletion",
@@ -32,6 +34,17 @@ _GENERATED_FINALIZERS = (
     "service.kubernetes.io/load-balancer-cleanup",
 )
 _JOB_UID_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid")
+_TOKEN_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105 - a path
+# The suffix of a ServiceAccount's generated Secrets. Kubernetes draws it from an alphabet without vowels.
+_GENERATED_SUFFIX = r"-(token|dockercfg)-[bcdfghjklmnpqrstvwxz2456789]{5}"
+_CONTROLLERS = re.compile(r"(kube|openshift)-controller-manager|openshift\.io/.*|hyperkube|k3s")
+
+
+def dig(value: Any, *path: str) -> Any:
+    """Return the value at `path` in nested objects, or None."""
+    for name in path:
+        value = value.get(name) if isinstance(value, dict) else None
+    return value
 
 
 def group_kind(api_version: str, kind: str) -> str:
@@ -64,13 +77,18 @@ def _clean_kind(manifest: Object, stored: Object) -> None:
         case "Service":
             _clean_service(spec, set(_user_set_fields(stored["metadata"])))
         case "Pod":
-            _clean_pod(spec)
+            _clean_pod(spec, stored["metadata"])
+        case "DaemonSet.apps" | "Deployment.apps":
+            _remove(metadata.get("annotations"), *_REVISION_ANNOTATIONS)
         case "Job.batch" if not spec.get("manualSelector"):
             _remove(spec, "selector")
             _remove(metadata.get("labels"), *_JOB_UID_LABELS)
             _remove(spec.get("template", {}).get("metadata", {}).get("labels"), *_JOB_UID_LABELS)
         case "ServiceAccount":
-            _filter(manifest, "secrets", lambda each: not each.get("name", "").startswith(f"{metadata['name']}-token-"))
+            for field in ("secrets", "imagePullSecrets"):
+                _filter(
+                    manifest, field, lambda each: not _is_generated_secret(each.get("name", ""), stored["metadata"])
+                )
         case "Secret" if manifest.get("type") == SERVICE_ACCOUNT_TOKEN:
             _remove(metadata.get("annotations"), "kubernetes.io/service-account.uid")
             _remove(manifest.get("data"), "token", "ca.crt")
@@ -100,8 +118,8 @@ def _user_set_fields(metadata: Object) -> Iterator[str]:
         yield from (name.removeprefix("f:") for name in spec)
         for key, fields in spec.get("f:ports", {}).items():
             if "f:nodePort" in fields:
-                yield _node_port(_json_object(key.removeprefix("k:")))
-    applied = _json_object(metadata.get("annotations", {}).get(_LAST_APPLIED, "")).get("spec", {})
+                yield _node_port(json_object(key.removeprefix("k:")))
+    applied = json_object(metadata.get("annotations", {}).get(LAST_APPLIED, "")).get("spec", {})
     yield from (name for name, value in applied.items() if value)
     yield from (_node_port(port) for port in applied.get("ports") or () if port.get("nodePort"))
 
@@ -110,12 +128,37 @@ def _node_port(port: Object) -> str:
     return f"nodePort of {port.get('port')}/{port.get('protocol', 'TCP')}"
 
 
-def _clean_pod(spec: Object) -> None:
-    injected = ("kube-api-access-", f"{spec.get('serviceAccountName', 'default')}-token-")
+def _is_generated_secret(name: str, account: Object) -> bool:
+    """Return whether a controller added this Secret to a ServiceAccount, as opposed to a user."""
+    if not re.fullmatch(re.escape(account["name"]) + _GENERATED_SUFFIX, name):
+        return False
+    return all(map(_CONTROLLERS.fullmatch, _managers_of(account, "f:secrets", _list_key(name))))
+
+
+def _clean_pod(spec: Object, metadata: Object) -> None:
+    """Remove the pod's placement, and the token volume that the API server adds to it."""
+    containers = (*spec.get("containers", ()), *spec.get("initContainers", ()))
+    mounts = [mount for each in containers for mount in each.get("volumeMounts", ())]
+    injected = {
+        each["name"]
+        for each in spec.get("volumes", ())
+        if (each.keys() & {"projected", "secret"} and spec.get("automountServiceAccountToken") is not False)
+        and {mount["mountPath"] for mount in mounts if mount["name"] == each["name"]} == {_TOKEN_PATH}
+        and not _managers_of(metadata, "f:spec", "f:volumes", _list_key(each["name"]))
+    }
     _remove(spec, "nodeName", "priority", "ephemeralContainers")
-    _filter(spec, "volumes", lambda each: not each["name"].startswith(injected))
-    for container in (*spec.get("containers", ()), *spec.get("initContainers", ())):
-        _filter(container, "volumeMounts", lambda each: not each["name"].startswith(injected))
+    _filter(spec, "volumes", lambda each: each["name"] not in injected)
+    for container in containers:
+        _filter(container, "volumeMounts", lambda each: each["name"] not in injected)
+
+
+def _managers_of(metadata: Object, *path: str) -> list[str]:
+    entries = metadata.get("managedFields") or ()
+    return [each.get("manager", "") for each in entries if dig(each, "fieldsV1", *path) is not None]
+
+
+def _list_key(name: str) -> str:
+    return "k:" + json.dumps({"name": name}, separators=(",", ":"))
 
 
 def _clean_definition(spec: Object) -> None:
@@ -126,7 +169,7 @@ def _clean_definition(spec: Object) -> None:
             schema |= {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 
 
-def _json_object(text: str) -> Object:
+def json_object(text: str) -> Object:
     try:
         value = json.loads(text)
     except (ValueError, RecursionError):

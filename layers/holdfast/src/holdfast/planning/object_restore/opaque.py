@@ -8,6 +8,10 @@ _MAGIC = b"k8s\0"
 _SAME_ENCODING = {("resource.k8s.io/v1beta2", "resource.k8s.io/v1")}
 
 
+def is_protobuf(value: bytes) -> bool:
+    return value.startswith(_MAGIC)
+
+
 def is_wire_compatible(stored_version: str, served_version: str) -> bool:
     return stored_version == served_version or (stored_version, served_version) in _SAME_ENCODING
 

@@ -24,16 +24,31 @@ _KNOWN_PHRASE = re.compile(
             rf'(?:namespaces|serviceaccount) "{_NAME}" not found',
             rf"no PriorityClass with name {_NAME} was found",
             r'unknown field "[\w.\[\]-]{1,200}"',
+            # From the status and the events of claims and pods.
+            rf'(?:RuntimeClass|configmap|persistentvolumeclaim|secret|storageclass[\w.]{{0,20}}) "{_NAME}" not found',
+            rf"couldn't find key {_NAME} in (?:ConfigMap|Secret) {_NAME}",
+            rf'(?:Back-off pulling|Failed to pull) image "{_NAME}"',
+            r"\d+/\d+ nodes are available: [\w {}(),./:'=-]{1,200}?(?=\. |\.?$)|no nodes available to schedule pods",
+            r"no persistent volumes available for this claim|waiting for first consumer",
+            rf"Waiting for a volume to be created either by the external provisioner '{_NAME}'",
+            rf'volume "{_NAME}" already bound to a different claim',
+            r"(?:Liveness|Readiness|Startup) probe failed|unable to validate against any security context constraint",
         )
     )
 )
 _KNOWN_CAUSE = re.compile("immutable|already allocated")
 
 
+def known_phrase(message: str) -> str:
+    """Return the part of a message that is known to quote no value, or ""."""
+    phrase = _KNOWN_PHRASE.search(message)
+    return phrase[0] if phrase else ""
+
+
 def rejection_reason(status: int, body: Object) -> str:
     """Return one line from the Status object of a failed write."""
-    if phrase := _KNOWN_PHRASE.search(str(body.get("message", ""))):
-        return phrase[0]
+    if phrase := known_phrase(str(body.get("message", ""))):
+        return phrase
     match body:
         case {"details": {"causes": list(causes)}}:
             if fields := [_cause(each) for each in causes if isinstance(each, dict) and each.get("field")]:

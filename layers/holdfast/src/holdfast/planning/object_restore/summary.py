@@ -4,16 +4,32 @@ import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
-from holdfast.models.object_restore import ObjectEntry, ObjectPlan, ObjectRequest, PlannedObject
-from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.object_restore import READY_TIMEOUT_S, ObjectEntry, ObjectPlan, ObjectRequest, PlannedObject
+from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.models.text import sanitize
 from holdfast.planning.object_restore.candidates import Candidate
+from holdfast.planning.object_restore.side_effects import labels, side_effects
+from holdfast.planning.object_restore.workloads import claim_specs
 from holdfast.planning.text.name_lists import join_first, summarize
 
 # Used in place of a node name in the steps and in the journal.
 API_SERVER = "api-server"
 _ON_API_SERVER = (NodeCommand(node=API_SERVER),)
+CHECK = RestoreStep(
+    name="check-backup",
+    phase="Restore",
+    title="Check the selected objects against the signed backup",
+    commands=_ON_API_SERVER,
+    done_when="the snapshot matches its manifest and has the planned objects",
+)
+SAVE = RestoreStep(
+    name="save-objects",
+    phase="Restore",
+    title="Save the objects that will be overwritten",
+    commands=_ON_API_SERVER,
+    done_when="each of them is stored with the run",
+)
 WRITE = RestoreStep(
     name="write-objects",
     phase="Restore",
@@ -25,9 +41,16 @@ WRITE = RestoreStep(
 LINK = RestoreStep(
     name="link-owners",
     phase="Restore",
-    title="Point owner references at the owners that exist now",
+    title="Restore owner references, field managers and rollout state",
     commands=_ON_API_SERVER,
-    done_when="each created object names its owners",
+    done_when="each written object names its owners and managers",
+)
+AWAIT = RestoreStep(
+    name="await-ready",
+    phase="Finished",
+    title="Wait for claims to bind and workloads to become ready",
+    commands=_ON_API_SERVER,
+    done_when="all are ready, or the time is up",
 )
 COMPARE = RestoreStep(
     name="compare-objects",
@@ -36,10 +59,46 @@ COMPARE = RestoreStep(
     commands=_ON_API_SERVER,
     done_when="each object was read back",
 )
-STEPS = (WRITE, LINK, COMPARE)
+STEPS = (CHECK, SAVE, WRITE, LINK, AWAIT, COMPARE)
 # Warnings that only predict an outcome. Once the run has finished, its results replace them.
-PREDICTIONS = frozenset(("objects_rejected", "objects_overwritten", "volume_lost"))
+PREDICTIONS = frozenset(
+    (
+        "dependencies_created",
+        "jobs_run_again",
+        "objects_rejected",
+        "objects_overwritten",
+        "volume_lost",
+        "volume_not_copied",
+    )
+)
+_RECREATED_HINT = (
+    "To go back to a volume that still exists, save what you need from the new one, delete the claim and the workload "
+    "that uses it, and restore both."
+)
 _VOLUMES = ("persistentvolumeclaims", "persistentvolumes")
+
+
+def steps_for(request: ObjectRequest, items: Sequence[PlannedObject]) -> tuple[RestoreStep, ...]:
+    """Return the steps that have something to do."""
+    is_needed = {
+        CHECK.name: not request.undo,
+        SAVE.name: any(each.action == "overwrite" for each in items),
+        AWAIT.name: bool(request.ready_timeout_s) and any(each.was_ready for each in items),
+    }
+    return tuple(each for each in STEPS if is_needed.get(each.name, True))
+
+
+def request_notes(request: ObjectRequest, candidates: Sequence[Candidate]) -> Iterator[Finding]:
+    """Point out options that do less than the user may expect."""
+    if not request.ready_timeout_s:
+        yield warn("readiness_unchecked", "claims and workloads are not checked for readiness")
+    if request.from_cluster and (request.all_namespaces or set(request.namespace) & set("*?[")):
+        text = "system namespaces (kube-*, openshift*) go into another cluster only if they are selected by name"
+        yield info("system_namespaces_skipped", text)
+    used = {spec.get("storageClassName") for each in candidates if each.stored for spec in claim_specs(each.stored)}
+    if unused := [old for old, new in request.storage_class.items() if new not in used]:
+        text = sanitize(f"no readable claim that is copied has storage class {summarize(unused)}")
+        yield warn("storage_class_unused", text, "Check the left side of --storage-class.")
 
 
 def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], encrypted_count: int) -> Iterator[Finding]:
@@ -58,21 +117,26 @@ def selection_warnings(cluster_id: str, candidates: Iterable[Candidate], encrypt
         yield warn("labels_encrypted", text, "Select them as KIND/NAME, or with --kind.")
 
 
-def findings(cluster_id: str, candidates: Sequence[Candidate], items: Sequence[PlannedObject]) -> Iterator[Finding]:
+def findings(
+    cluster_id: str, candidates: Sequence[Candidate], items: Sequence[PlannedObject], *, preview: bool = False
+) -> Iterator[Finding]:
     """Yield the findings: refusals, and warnings for the approver."""
-    yield from _refusals(items)
-    written = [(candidate, item) for candidate, item in zip(candidates, items, strict=True) if item.writes]
+    yield from _refusals(items, preview=preview)
+    decisions = list(zip(candidates, items, strict=True))
+    written = [(candidate, item) for candidate, item in decisions if item.writes]
+    if recreated := [each for each in items if each.code == "claim_recreated"]:
+        yield warn("claim_recreated", f"keeps {format_reasons(recreated)}", _RECREATED_HINT)
     if blocked := [each for each in items if each.action == "blocked"]:
         yield warn("objects_blocked", f"cannot restore {format_reasons(blocked)}")
     if rejected := [each for each in items if each.dry_run == "rejected"]:
         yield warn(
             "objects_rejected", f"the dry run rejected {format_reasons(rejected)}", "Fix the cause before you approve."
         )
-    if claims := [each for each in items if each.new_volume]:
+    if claims := [item for candidate, item in written if item.new_volume and not candidate.is_copy]:
         yield warn(
             "volume_lost",
             f"the data of {format_names(claims)} is gone",
-            "Restore the data from a backup of the volume.",
+            "Restore the data from a backup of the volume. If the disk still exists, restore pv/NAME pvc/NAME.",
         )
     if unchecked := [
         item for candidate, item in written if candidate.encryption and candidate.key.resource in _VOLUMES
@@ -83,24 +147,30 @@ def findings(cluster_id: str, candidates: Sequence[Candidate], items: Sequence[P
         text = f"overwrites {format_names(overwritten)}"
         if newer := [each for each in overwritten if each.state == "newer"]:
             text += f"; recreated since the backup: {format_names(newer)}"
-        yield warn("objects_overwritten", text, f"To save their current state first: holdfast backup run {cluster_id}")
+        undo = f"holdfast object undo RUN --cluster {cluster_id}"
+        yield warn("objects_overwritten", text, f"They are saved first. To put them back: {undo}")
     created = [candidate.manifest for candidate, item in written if item.action == "create" and candidate.manifest]
     if finalizers := {sanitize(str(name)) for each in created for name in each["metadata"].get("finalizers", ())}:
         hint = "Make sure that their controllers run, or the objects cannot be deleted later."
         yield warn("finalizers_kept", f"objects keep their finalizers: {summarize(finalizers)}", hint)
+    yield from side_effects(decisions)
 
 
-def _refusals(items: Sequence[PlannedObject]) -> Iterator[Finding]:
+def _refusals(items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
     if terminating := next(
         (each for each in items if (each.kind, each.code) == ("Namespace", "object_terminating")), None
     ):
         hint = f"Wait until it is gone: kubectl wait --for=delete namespace/{terminating.name}"
         yield refuse("namespace_terminating", f"namespace {terminating.name} is still being deleted", hint)
     elif not any(each.writes for each in items):
-        text, hint = "no object is missing from the cluster", "Add --dry-run to see each object."
+        text, hint = "no object is missing from the cluster", "" if preview else "Add --dry-run to see each object."
         if blocked := [each for each in items if each.action == "blocked"]:
             text = f"cannot restore {format_reasons(blocked)}"
-        elif changed := [each for each in items if each.action == "keep" and each.fields]:
+        elif recreated := [each for each in items if each.code == "claim_recreated"]:
+            text, hint = f"{text}, but {format_names(recreated)} no longer has its data", _RECREATED_HINT
+        elif left_out := [each for each in items if each.code == "dependency_missing"]:
+            text = f"cannot restore {format_reasons(left_out)}"
+        elif changed := [each for each in items if each.action == "keep" and each.fields and not each.needed_by]:
             text, hint = (
                 f"{text}; changed since the backup: {format_names(changed)}",
                 "Add --overwrite to revert changes.",
@@ -109,11 +179,11 @@ def _refusals(items: Sequence[PlannedObject]) -> Iterator[Finding]:
 
 
 def format_names(entries: Sequence[ObjectEntry]) -> str:
-    return join_first([each.label for each in entries], 5)
+    return join_first(labels(entries), 5)
 
 
 def format_reasons(entries: Sequence[ObjectEntry]) -> str:
-    return join_first([f"{each.label} ({each.reason})" for each in entries], 3)
+    return join_first([f"{label} ({each.reason})" for label, each in zip(labels(entries), entries, strict=True)], 3)
 
 
 def tally(words: Iterable[str]) -> str:
@@ -123,17 +193,41 @@ def tally(words: Iterable[str]) -> str:
 
 def impact(plan: ObjectPlan) -> Iterator[tuple[str, str]]:
     """Yield the summary shown to the approver, as (label, value) pairs."""
-    yield "selection", sanitize(cli_arguments(plan.request))
-    actions = (each.action for each in plan.items)
+    request = plan.request
+    yield "selection", sanitize(f"what {request.undo} overwrote" if request.undo else cli_arguments(request))
+    if request.from_cluster:
+        yield "source", f"cluster {request.from_cluster}, including its Secrets"
+    actions = (each.action for each in plan.items if not (each.needed_by and each.state == "unchanged"))
     yield "objects", tally(each if each in ("blocked", "lost") else f"to {each}" for each in actions)
     if dry_runs := [each.dry_run for each in plan.items if each.dry_run]:
         yield "dry run", tally(dry_runs)
+    if gaps := list(_dry_run_gaps(plan.items)):
+        yield "not checked", "; ".join(gaps)
+
+
+def _dry_run_gaps(items: Sequence[PlannedObject]) -> Iterator[str]:
+    missing = {each.name for each in items if (each.kind, each.action) == ("Namespace", "create")}
+    if missing and any(each.writes and each.namespace in missing for each in items):
+        yield f"policies, quotas and webhooks in {summarize(missing)} (not created yet)"
+    if any(each.kind == "Service" and each.dry_run == "partial" for each in items):
+        yield "whether chosen IPs and node ports are free"
+    if any(each.writes and each.was_ready is not None and each.kind != "PersistentVolumeClaim" for each in items):
+        yield "whether pods are admitted and start"
 
 
 def cli_arguments(request: ObjectRequest) -> str:
-    """Return the request as arguments of `holdfast object restore`."""
-    words = list(request.names)
-    for option, value in (("-n", request.namespace), ("--kind", request.kind), ("-l", request.selector)):
-        words += [option, value] if value else []
-    flags = ("overwrite", "decrypt", "allow_unknown_fields")
+    """Return the request as arguments of `holdfast object restore`, without --into, or of `holdfast object undo`."""
+    words = [request.undo] if request.undo else [*request.names, *(["-A"] if request.all_namespaces else [])]
+    options = {
+        "-n": request.namespace,
+        "--kind": request.kind,
+        "-l": request.selector,
+        "--exclude-namespace": request.exclude_namespace,
+        "--exclude-kind": request.exclude_kind,
+        "--into-namespace": ",".join(map("=".join, request.into_namespace.items())),
+        "--storage-class": ",".join(map("=".join, request.storage_class.items())),
+        "--ready-timeout": "" if request.ready_timeout_s == READY_TIMEOUT_S else f"{request.ready_timeout_s}s",
+    }
+    words += [word for option, value in options.items() if value for word in (option, value)]
+    flags = ("overwrite", "decrypt", "allow_unknown_fields", "no_dependencies")
     return shlex.join([*words, *(f"--{flag.replace('_', '-')}" for flag in flags if getattr(request, flag))])

@@ -75,6 +75,8 @@ def with_advice(
         next_step = "Nothing was changed."
     elif rolled_back:
         next_step = f"The run was rolled back: the cluster is as it was before. Fix the cause, then {start_again}"
+    elif error.code == "objects_not_ready":
+        next_step = f"The application is not ready. Fix the cause, then check again: holdfast restore resume {run_id}"
     elif job == "restore-objects":
         next_step = f"Restored objects stay in place. Fix the cause, then run it again: {retry_command}"
     elif past_no_return:
@@ -90,7 +92,12 @@ def rerun_command(plan: RestorePlan) -> str:
     """Return the command that starts a new run with this plan's options."""
     command = start_command(plan.job, plan.cluster_id, plan.backup_id, mode=plan.mode, node=plan.replaced)
     if plan.objects:
-        command = f"holdfast object restore {plan.cluster_id} {plan.backup_id} {cli_arguments(plan.objects.request)}"
+        request = plan.objects.request
+        source, into = (
+            (request.from_cluster, f" --into {plan.cluster_id}") if request.from_cluster else (plan.cluster_id, "")
+        )
+        verb = "undo" if request.undo else f"restore {source} {plan.backup_id}"
+        command = f"holdfast object {verb} {cli_arguments(request)}{into}"
     return command + "".join(f" --allow {code}" for code in plan.allowed)
 
 

@@ -1,0 +1,38 @@
+"""The right to restore into another cluster, which discloses the source's Secrets to that cluster's users.
+
+The requester proves it as for --reveal, by writing an audit record. The run then looks for that record, so that an
+execution started in the AWS console needs the same right.
+"""
+
+import hashlib
+
+from holdfast.engine.objects.reveal import record_reveal
+from holdfast.engine.services import Services
+from holdfast.errors import RefusedError
+from holdfast.models.restore import ChangeRequest
+from holdfast.planning.naming import reveal_key
+from holdfast.planning.object_restore.summary import cli_arguments
+
+
+def record_source_access(services: Services, request: ChangeRequest, run_id: str) -> None:
+    """Write the audit record for a run that is about to start. Raises RefusedError `reveal_denied`."""
+    if request.objects and request.backup and (source := request.objects.from_cluster):
+        subject = f"the Secrets of {cli_arguments(request.objects)} --into {request.cluster}"
+        record_reveal(services, source, request.backup, subject, caller=request.requested_by, tag=_tag(request, run_id))
+
+
+def require_source_access(services: Services, request: ChangeRequest, run_id: str) -> None:
+    """Raise RefusedError `reveal_denied` unless there is a record for exactly this run and request."""
+    if not (request.objects and (source := request.objects.from_cluster)):
+        return
+    folder, _, name = reveal_key(source, services.clock(), _tag(request, run_id)).rpartition("/")
+    if not any(each.key.endswith(name[name.index("-") :]) for each in services.reader.list(f"{folder}/")):
+        raise RefusedError(
+            "reveal_denied",
+            f"restoring into {request.cluster} discloses Secrets of {source}, and no audit record permits that",
+            hint="Start the run with holdfast object restore --into, or through the HTTP API.",
+        )
+
+
+def _tag(request: ChangeRequest, run_id: str) -> str:
+    return hashlib.sha256(f"{run_id} {request.model_dump_json()}".encode()).hexdigest()

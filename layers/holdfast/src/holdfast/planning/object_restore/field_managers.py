@@ -1,0 +1,38 @@
+"""Give an object's fields back to the managers that owned them, so that Helm and server-side apply keep working."""
+
+import json
+from collections.abc import Mapping
+
+from holdfast.planning.object_restore.manifest import Object
+from holdfast.planning.object_restore.workloads import entries
+
+_OURS = ("holdfast", "Update", None)
+
+
+def restored_managers(stored: Object, live: Object, new_uids: Mapping[str, str]) -> list[Object] | None:
+    """Return `metadata.managedFields` for a written object, or None if there is nothing to change.
+
+    The API server assigns every field that a request changes to the request's manager, so these entries take a request
+    of their own. `new_uids` maps the owners' former uids to their current ones.
+    """
+    text = json.dumps([each for each in entries(stored, "metadata", "managedFields") if not _is_status(each)])
+    for old, new in new_uids.items():
+        text = text.replace(old, new)
+    former = [
+        each | {"apiVersion": live["apiVersion"]} if each.get("apiVersion") == stored["apiVersion"] else each
+        for each in json.loads(text)
+    ]
+    current = entries(live, "metadata", "managedFields")
+    # The API server does not track the patches of an object without managers, such as an empty ServiceAccount.
+    if not former or (current and _OURS not in map(_identity, current)):
+        return None
+    replaced = {*map(_identity, former), _OURS}
+    return [*former, *(each for each in current if _identity(each) not in replaced)]
+
+
+def _is_status(entry: Object) -> bool:
+    return entry.get("subresource") == "status"
+
+
+def _identity(entry: Object) -> tuple[object, ...]:
+    return entry.get("manager"), entry.get("operation"), entry.get("subresource") or None

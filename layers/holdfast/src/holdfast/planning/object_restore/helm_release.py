@@ -1,0 +1,65 @@
+"""Move the record of a Helm release to another namespace.
+
+Helm upgrades and uninstalls whatever the record's manifests name. An unchanged copy would act on the original.
+(Source: Helm's pkg/storage/driver.)
+"""
+
+import base64
+import json
+import re
+import zlib
+
+import yaml
+
+from holdfast.planning.object_restore.manifest import Object, dig
+
+_GZIP = 31
+_MAX_RELEASE_BYTES = 64_000_000
+_CLUSTER_WIDE = re.compile(
+    r"Cluster\w*|\w*(Class|WebhookConfiguration|AdmissionPolicy(Binding)?)|APIService|CSIDriver|FlowSchema|Namespace"
+    r"|CustomResourceDefinition|PersistentVolume|PriorityLevelConfiguration|SecurityContextConstraints"
+)
+
+
+def is_release(obj: Object) -> bool:
+    is_record = obj["apiVersion"] == "v1" and obj["kind"] in ("Secret", "ConfigMap")
+    return is_record and dig(obj, "metadata", "labels", "owner") == "helm" and bool(dig(obj, "data", "release"))
+
+
+def move_release(record: Object, old: str, new: str, *, same_cluster: bool) -> None:
+    """Rewrite the record in place. Raises ValueError if it is malformed.
+
+    In the same cluster, objects outside the namespace belong to the original, so the copy's manifests omit them.
+    """
+    encoded = record["data"]["release"]
+    try:
+        packed = base64.b64decode(base64.b64decode(encoded) if record["kind"] == "Secret" else encoded)
+        is_packed = packed.startswith(b"\x1f\x8b")
+        release = json.loads(zlib.decompressobj(_GZIP).decompress(packed, _MAX_RELEASE_BYTES) if is_packed else packed)
+        release["namespace"] = new
+        for part in (release, *(release.get("hooks") or ())):
+            documents = re.split(r"(?m)^(?=---(?:\s|$))", part.get("manifest", ""))
+            kept = (each for each in documents if not same_cluster or _is_in_namespace(each, old))
+            part["manifest"] = _rename("".join(kept), old, new)
+    except (AttributeError, RecursionError, TypeError, yaml.YAMLError, zlib.error) as error:
+        raise ValueError("not a Helm release") from error
+    if release.get("hooks"):
+        release["hooks"] = [each for each in release["hooks"] if each["manifest"]]
+    text = base64.b64encode(zlib.compress(json.dumps(release).encode(), 9, _GZIP))
+    record["data"]["release"] = (base64.b64encode(text) if record["kind"] == "Secret" else text).decode()
+
+
+def _is_in_namespace(document: str, namespace: str) -> bool:
+    parsed = yaml.load(document, getattr(yaml, "CBaseLoader", yaml.BaseLoader))  # noqa: S506 - builds only strings
+    objects = dig(parsed, "items") if str(dig(parsed, "kind")).endswith("List") else None
+    return all(
+        dig(each, "metadata", "namespace") in (None, "", namespace)
+        and not _CLUSTER_WIDE.fullmatch(str(dig(each, "kind")))
+        for each in objects or [parsed]
+    )
+
+
+def _rename(manifests: str, old: str, new: str) -> str:
+    """Replace the namespace as text, because YAML libraries disagree about the types of other values."""
+    field = rf"""(?<![\w.-])(["']?namespace["']?\s*:\s*)(["']?){re.escape(old)}\2(?![\w.-])"""
+    return re.sub(field, rf'\1"{new}"', manifests)

@@ -1,0 +1,115 @@
+"""Warnings about what a restore does beyond putting objects back, and about what it cannot put back."""
+
+from collections.abc import Callable, Iterator, Sequence
+
+from holdfast.models.object_restore import ObjectEntry, PlannedObject
+from holdfast.models.plan import Finding, warn
+from holdfast.planning.object_restore.candidates import Candidate
+from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.object_restore.workloads import entries, held_back_ordinals, pod_spec
+from holdfast.planning.text.name_lists import join_first
+
+type Decision = tuple[Candidate, PlannedObject]
+
+# The resources that can refer to claims, classes or cluster roles.
+_HAVE_NEEDS = ("cronjobs", "daemonsets", "deployments", "jobs", "pods", "rolebindings", "statefulsets")
+
+
+def side_effects(decisions: Sequence[Decision]) -> Iterator[Finding]:
+    for code, text, hint, applies in _WARNINGS:
+        if items := [item for candidate, item in decisions if applies(candidate, item)]:
+            yield warn(code, text.format(join_first(labels(items), 5)), hint)
+    yield from _quotas(decisions)
+
+
+def export_limits(decisions: Sequence[Decision]) -> Iterator[Finding]:
+    """Warn about workloads that their manifests alone do not bring back."""
+    if items := [item for candidate, item in decisions if item.writes and _is_mid_rollout(candidate)]:
+        text = f"the rollout of {join_first(labels(items), 5)} was paused or partial, which a manifest cannot express"
+        yield warn("rollout_not_exported", text, "To bring back the earlier revision too, use holdfast object restore.")
+
+
+def labels(items: Sequence[ObjectEntry]) -> list[str]:
+    """Return KIND/NAME for each object, with its namespace if there are several."""
+    has_several = len({each.namespace for each in items} - {""}) > 1
+    return [f"{each.label} in {each.namespace}" if has_several and each.namespace else each.label for each in items]
+
+
+def _is_mid_rollout(workload: Candidate) -> bool:
+    if workload.key.resource == "statefulsets":
+        return bool(held_back_ordinals(workload.stored))
+    return workload.key.resource == "deployments" and bool(workload.spec.get("paused"))
+
+
+def _runs_again(candidate: Candidate, item: PlannedObject) -> bool:
+    is_job = candidate.key.resource == "jobs" and not candidate.spec.get("suspend")
+    is_task = candidate.key.resource == "pods" and candidate.spec.get("restartPolicy") in ("Never", "OnFailure")
+    return item.action == "create" and (is_job or is_task)
+
+
+def _reaches_outside(candidate: Candidate, item: PlannedObject) -> bool:
+    """Return whether a copy may act on something that it shares with its original."""
+    spec, resource = pod_spec(candidate.stored), candidate.key.resource
+    uses_node = spec.get("hostNetwork") or any("hostPath" in each for each in entries(spec, "volumes"))
+    is_active = resource in ("cronjobs", "ingresses", "routes") or "." in resource or bool(uses_node)
+    return candidate.is_copy and item.writes and is_active
+
+
+def _quotas(decisions: Sequence[Decision]) -> Iterator[Finding]:
+    """Warn if a quota may have been what kept a workload from having all its pods."""
+    created = [(candidate, item) for candidate, item in decisions if item.action == "create"]
+    quotas = {item.namespace: item for candidate, item in created if dig(candidate.stored, "spec", "hard")}
+    limited = [
+        item for each, item in created if item.was_ready is False and item.namespace in quotas and pod_spec(each.stored)
+    ]
+    if limited:
+        quota = quotas[limited[0].namespace]
+        text = f"{join_first(labels(limited), 5)} lacked pods in the backup, and may exceed {quota.label} now"
+        hint = f"Quotas are restored last. To enforce one from the start, restore it first: quota/{quota.name}"
+        yield warn("quota_restored_last", text, hint)
+
+
+_WARNINGS: tuple[tuple[str, str, str, Callable[[Candidate, PlannedObject], object]], ...] = (
+    (
+        "jobs_run_again",
+        "{} will run from the start, even if it has finished since the backup",
+        "If it must not run twice, leave it out with --exclude-kind.",
+        _runs_again,
+    ),
+    (
+        "dependencies_created",
+        "also creates {}, which apply to the whole cluster",
+        "To leave them out, add --no-dependencies.",
+        lambda _, item: item.needed_by and item.writes,
+    ),
+    (
+        "dependencies_missing",
+        "does not restore {}, which the objects need",
+        "Create them, or the application may not start.",
+        lambda _, item: item.code == "dependency_missing",
+    ),
+    (
+        "dependencies_differ",
+        "the cluster's {} may grant other rights than in the backup",
+        "To revert one, restore it as KIND/NAME with --overwrite.",
+        lambda each, item: item.needed_by and item.fields and each.key.resource.startswith("clusterrole"),
+    ),
+    (
+        "dependencies_unchecked",
+        "cannot find the claims, classes and roles that {} may need: the objects are encrypted",
+        "Add what is missing as KIND/NAME.",
+        lambda each, item: each.encryption and item.writes and each.key.resource in _HAVE_NEEDS,
+    ),
+    (
+        "volume_not_copied",
+        "{} will get a new, empty volume: the data stays with the original",
+        "Copy the data with a backup or snapshot of the volume.",
+        lambda each, item: each.is_copy and item.new_volume,
+    ),
+    (
+        "copy_is_active",
+        "the copies of {} may use the same hosts, node paths or external systems as the originals",
+        "To leave them out, add --exclude-kind.",
+        _reaches_outside,
+    ),
+)

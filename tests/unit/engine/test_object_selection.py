@@ -1,0 +1,244 @@
+"""What an object restore selects, what it brings along, and what it warns about."""
+
+import base64
+import gzip
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from builders.command_line import CliResult, holdfast
+from builders.http_api import HttpApi
+from builders.live_cluster import Object
+from builders.object_restores import ObjectScene, sample_scene, scene_with, stored_object
+from builders.single_backup import CLUSTER
+
+RBAC = "rbac.authorization.k8s.io/v1"
+
+
+def config_map(name: str, namespace: str) -> Object:
+    return stored_object("v1", "ConfigMap", name, namespace=namespace)
+
+
+def cluster_wide(api_version: str, kind: str, name: str, **fields: Any) -> Object:
+    return stored_object(api_version, kind, name, namespace="", **fields)
+
+
+def workload(kind: str, name: str, pod: Object | None = None, **fields: Any) -> Object:
+    spec = {"template": {"spec": pod or {}}} | fields.pop("spec", {})
+    return stored_object("batch/v1" if kind == "Job" else "apps/v1", kind, name, spec=spec, **fields)
+
+
+def claim(name: str, **spec: Any) -> Object:
+    return stored_object("v1", "PersistentVolumeClaim", name, spec=spec)
+
+
+def dry_run(scene: ObjectScene, *arguments: str) -> CliResult:
+    return holdfast(
+        "object", "restore", CLUSTER, "latest", *arguments, "--dry-run", "-o", "json", services=scene.services
+    )
+
+
+def created(scene: ObjectScene, *arguments: str) -> set[str]:
+    items = dry_run(scene, *arguments).value["plan"]["objects"]["items"]
+    return {f"{each['namespace']}/{each['name']}".lstrip("/") for each in items if each["action"] == "create"}
+
+
+def warnings(scene: ObjectScene, *arguments: str) -> dict[str, str]:
+    return {each["code"]: each["text"] for each in dry_run(scene, *arguments).value["plan"]["findings"]}
+
+
+@pytest.fixture(scope="module")
+def teams() -> ObjectScene:
+    names = {"shortNames": ["cpn"], "kind": "Coupon", "plural": "coupons"}
+    scene = scene_with(
+        *(cluster_wide("v1", "Namespace", name) for name in ("team-a", "team-b")),
+        *(config_map("web", namespace) for namespace in ("shop", "team-a", "team-b")),
+        stored_object("v1", "Secret", "login"),
+        stored_object("shop.example/v1", "Coupon", "spring"),
+        cluster_wide(
+            "apiextensions.k8s.io/v1", "CustomResourceDefinition", "coupons.shop.example", spec={"names": names}
+        ),
+        cluster_wide("v1", "PersistentVolume", "disk"),
+    )
+    scene.api.delete_namespace("team-b")
+    return scene
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ("-n team-a -n team-b", "team-a/web team-b team-b/web"),
+        ("-n team-a,team-b", "team-a/web team-b team-b/web"),
+        ("-n team-* --exclude-namespace team-b", "team-a/web"),
+        ("ns/team-b", "team-b team-b/web"),
+        ("namespace team-a team-b", "team-a/web team-b team-b/web"),
+        ("-n shop --kind cm --kind secret", "shop/web shop/login"),
+        ("cm,secret -n shop", "shop/web shop/login"),
+        ("-n shop --exclude-kind secret,cpn", "shop/web"),
+        ("-n shop --kind cpn", "shop/spring coupons.shop.example"),
+        ("cm web -n shop", "shop/web"),
+        ("cm/web -n shop,team-a", "shop/web team-a/web"),
+        ("-A --kind cm,pv", "shop/web team-a/web team-b team-b/web disk"),
+        ("-A --exclude-namespace shop", "team-a/web team-b team-b/web"),
+        ("--into-namespace team-a=copy", "copy copy/web"),
+        ("cm/web -n shop --into-namespace shop:copy", "copy copy/web"),
+    ],
+)
+def test_objects_are_selected_as_with_kubectl(teams: ObjectScene, arguments: str, expected: str) -> None:
+    assert created(teams, *arguments.split()) == set(expected.split())
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "word"),
+    [
+        ("-n shop --kind confgmap", "kind_unknown", "configmap"),
+        ("-n shop --exclude-kind secrt", "kind_unknown", "secret"),
+        ("-n shop,shpo", "object_unknown", "shpo"),
+        ("-n shop --into-namespace shpo=copy", "input_invalid", "shpo"),
+        ("-n team-* --into-namespace team-a=team-b", "input_invalid", "team-b"),
+    ],
+)
+def test_a_typo_is_refused_rather_than_ignored(teams: ObjectScene, arguments: str, code: str, word: str) -> None:
+    error = dry_run(teams, *arguments.split()).error
+    assert (error["code"], word in error["message"] + error["hint"]) == (code, True)
+
+
+def test_extract_and_the_api_select_and_copy_alike_and_keep_dependencies_apart(
+    teams: ObjectScene, tmp_path: Path
+) -> None:
+    options = ("-n", "shop", "--exclude-kind", "cm", "--into-namespace", "shop=copy")
+    assert (
+        holdfast("object", "extract", CLUSTER, "latest", *options, f"-o{tmp_path}", services=teams.services).code == 0
+    )
+    written = {
+        str(path.relative_to(tmp_path)): yaml.safe_load(path.read_text()) for path in sorted(tmp_path.rglob("*.yaml"))
+    }
+    path = f"/clusters/{CLUSTER}/backups/{teams.backup}/manifests"
+    answer = HttpApi(teams.services).get(path, namespace="shop", exclude_kind="cm", into_namespace="shop=copy").value
+    assert written == answer["files"] | answer["dependencies"]
+    assert [each["metadata"].get("namespace", each["metadata"]["name"]) for each in answer["files"].values()] == [
+        "copy"
+    ] * 2
+    assert [name.partition("/")[0] for name in answer["dependencies"]] == ["dependencies"]
+
+
+def test_extract_withholds_other_kinds_with_secrets_and_never_exports_a_volume_that_deletes(tmp_path: Path) -> None:
+    route = stored_object("route.openshift.io/v1", "Route", "web", spec={"tls": {"key": "private"}})
+    volume = cluster_wide("v1", "PersistentVolume", "disk", spec={"persistentVolumeReclaimPolicy": "Delete"})
+    scene = scene_with(route, volume)
+    holdfast("object", "extract", CLUSTER, "latest", "route/web", "pv/disk", f"-o{tmp_path}", services=scene.services)
+    text = "".join(path.read_text() for path in tmp_path.iterdir())
+    assert ("private" in text, "Retain" in text, "Delete" in text) == (False, True, False)
+
+
+def test_a_workload_brings_its_claims_and_no_others() -> None:
+    templates = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    pod = {"volumes": [{"name": "a", "persistentVolumeClaim": {"claimName": "shared"}}]}
+    names = ("data-db-0", "data-db-12", "data-db-old", "data-db-old-0", "shared", "other")
+    scene = scene_with(workload("StatefulSet", "db", pod, spec=templates), *map(claim, names))
+    assert created(scene, "sts/db") == {"shop/db", "shop/data-db-0", "shop/data-db-12", "shop/shared"}
+
+
+def test_dependencies_are_created_only_if_missing_and_wanted_and_never_as_the_default() -> None:
+    def binding(name: str, role: str, subject: Object) -> Object:
+        return cluster_wide(
+            RBAC, "ClusterRoleBinding", name, roleRef={"kind": "ClusterRole", "name": role}, subjects=[subject]
+        )
+
+    default = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+    scene = scene_with(
+        stored_object("v1", "ServiceAccount", "default"),
+        claim("data", storageClassName="fast"),
+        cluster_wide("storage.k8s.io/v1", "StorageClass", "fast", metadata=default),
+        cluster_wide(RBAC, "ClusterRole", "reader"),
+        cluster_wide(
+            RBAC, "ClusterRole", "view", metadata={"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}
+        ),
+        binding("by-account", "reader", {"kind": "ServiceAccount", "namespace": "shop", "name": "default"}),
+        binding("by-group", "view", {"kind": "Group", "name": "system:serviceaccounts:shop"}),
+        binding("unrelated", "reader", {"kind": "ServiceAccount", "namespace": "shop-2", "name": "default"}),
+    )
+    assert created(scene, "-n", "shop") == {"shop/data", "fast", "reader", "by-account", "by-group"}
+    assert created(scene, "-n", "shop", "--no-dependencies") == {"shop/data"}
+    assert "StorageClass/fast" in warnings(scene, "-n", "shop", "--no-dependencies")["dependencies_missing"]
+    assert (
+        "StorageClass/slow"
+        in warnings(scene, "--into-namespace", "shop=b", "--storage-class", "fast=slow")["dependencies_missing"]
+    )
+    scene.restore(namespace="shop")
+    assert not scene.api.objects["StorageClass", "", "fast"]["metadata"].get("annotations")
+    scene.api.objects["ClusterRoleBinding", "", "by-account"]["subjects"] = []
+    assert created(scene, "-n", "shop", "--overwrite") == set()
+    assert "ClusterRoleBinding/by-account" in warnings(scene, "-n", "shop", "--overwrite")["dependencies_differ"]
+
+
+def test_a_recreated_claim_is_reported_with_the_volume_that_has_its_data() -> None:
+    spec = {"persistentVolumeReclaimPolicy": "Retain", "claimRef": {"namespace": "shop", "name": "data", "uid": "old"}}
+    volume = cluster_wide("v1", "PersistentVolume", "full-disk", spec=spec)
+    scene = scene_with(volume, claim("data", volumeName="full-disk"))
+    scene.api.objects["PersistentVolume", "", "full-disk"] = volume
+    scene.api.objects["PersistentVolumeClaim", "shop", "data"] = claim("data", volumeName="empty-disk")
+    item = scene.plan(namespace="shop", overwrite=True)["PersistentVolumeClaim/data"]
+    assert (item.state, item.action) == ("newer", "keep")
+    found = warnings(scene, "-n", "shop", "--overwrite")
+    assert ("full-disk" in found["claim_recreated"], "no longer has its data" in found["nothing_to_restore"]) == (
+        True,
+        True,
+    )
+
+
+def test_the_plan_warns_of_a_job_that_runs_again_and_a_quota_that_comes_late() -> None:
+    limited = workload("Deployment", "web", {"containers": []}, spec={"replicas": 3}, status={"availableReplicas": 1})
+    quota = stored_object("v1", "ResourceQuota", "small", spec={"hard": {"pods": "1"}})
+    found = warnings(scene_with(workload("Job", "migrate", status={"active": 1}), limited, quota), "-n", "shop")
+    assert ("Job/migrate" in found["jobs_run_again"], "Deployment/web" in found["quota_restored_last"]) == (True, True)
+
+
+def test_a_dry_run_says_what_it_could_not_check_and_never_advises_itself() -> None:
+    scene = sample_scene()
+    arguments = ("object", "restore", CLUSTER, "latest", "-n", "ferry", "--dry-run")
+    assert "--dry-run" not in holdfast(*arguments, services=scene.services).stdout
+    scene.api.delete_namespace("ferry")
+    assert scene.plan(namespace="ferry")["Deployment/ticket-office"].dry_run == "partial"
+    assert "webhooks in ferry" in holdfast(*arguments, services=scene.services).stdout
+    outcome = scene.restore(namespace="ferry")
+    shown = holdfast("run", "watch", outcome.run_id, "--cluster", CLUSTER, services=scene.services, columns=80)
+    assert ("Restore" in shown.stderr, "Shutdown" in shown.stderr, "RestartCluster" in shown.stderr) == (
+        True,
+        False,
+        False,
+    )
+    assert shown.stdout.splitlines()[-1] == "restored 7 objects; all claims and workloads are ready (1 checked)"
+
+
+def test_a_copy_does_not_write_to_a_disk_that_its_pods_name_directly() -> None:
+    def mounting(name: str, **nfs: bool) -> Object:
+        return workload("Deployment", name, {"volumes": [{"name": "share", "nfs": {"server": "nas.example", **nfs}}]})
+
+    plan = scene_with(mounting("writer"), mounting("reader", readOnly=True)).plan(into_namespace={"shop": "copy"})
+    assert (plan["Deployment/writer"].code, plan["Deployment/reader"].action) == ("object_unsafe", "create")
+
+
+def test_the_copy_of_a_helm_release_names_nothing_outside_its_namespace() -> None:
+    documents = (
+        "kind: ConfigMap\nmetadata: {name: a, namespace: shop}\ndata: {url: shop.example, namespace: shop-2}\n",
+        "kind: ClusterRole\nmetadata: {name: b}\n",
+        "kind: Role\nmetadata:\n  name: c\n  namespace: kube-system\n",
+    )
+    release = {"namespace": "shop", "manifest": "".join(f"---\n{each}" for each in documents)}
+    encoded = base64.b64encode(gzip.compress(json.dumps(release).encode())).decode()
+    records = (
+        stored_object("v1", "ConfigMap", name, metadata={"labels": {"owner": "helm"}}, data={"release": text})
+        for name, text in (("good", encoded), ("cut", encoded[:40]))
+    )
+    scene = scene_with(*records)
+    assert scene.results(scene.restore(into_namespace={"shop": "1234"}))["ConfigMap/cut"].code == "object_damaged"
+    copy = json.loads(
+        gzip.decompress(base64.b64decode(scene.api.objects["ConfigMap", "1234", "good"]["data"]["release"]))
+    )
+    (document,) = yaml.safe_load_all(copy["manifest"])
+    assert (copy["namespace"], document["metadata"]["namespace"]) == ("1234", "1234")
+    assert document["data"] == {"url": "shop.example", "namespace": "shop-2"}
