@@ -38,6 +38,7 @@ GROUPS = (
     ("interop/",),
     ("e2e/test_node_uploads", "e2e/test_embedded_"),
     ("scenario/test_real_kubernetes",),
+    ("scenario/test_object_",),
     ("e2e/test_demo",),
     ("e2e/test_upgrade",),
     ("scenario/test_restore_faults",),
