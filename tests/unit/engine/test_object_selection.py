@@ -15,6 +15,7 @@ from builders.live_cluster import Object
 from builders.object_restores import ObjectScene, sample_scene, scene_with, stored_object
 from builders.single_backup import CLUSTER
 
+ONCE = {"restartPolicy": "Never"}
 RBAC = "rbac.authorization.k8s.io/v1"
 
 
@@ -193,8 +194,18 @@ def test_a_recreated_claim_is_reported_with_the_volume_that_has_its_data() -> No
 def test_the_plan_warns_of_a_job_that_runs_again_and_a_quota_that_comes_late() -> None:
     limited = workload("Deployment", "web", {"containers": []}, spec={"replicas": 3}, status={"availableReplicas": 1})
     quota = stored_object("v1", "ResourceQuota", "small", spec={"hard": {"pods": "1"}})
-    found = warnings(scene_with(workload("Job", "migrate", status={"active": 1}), limited, quota), "-n", "shop")
+    found = warnings(scene_with(workload("Job", "migrate", ONCE, status={"active": 1}), limited, quota), "-n", "shop")
     assert ("Job/migrate" in found["jobs_run_again"], "Deployment/web" in found["quota_restored_last"]) == (True, True)
+
+
+def test_a_job_that_has_ended_is_not_waited_for() -> None:
+    kept = workload("Job", "kept", ONCE, status={"active": 1})
+    scene = scene_with(kept, workload("Job", "brief", ONCE, spec={"ttlSecondsAfterFinished": 0}, status={"active": 1}))
+    scene.api.objects["Job", "shop", "kept"] = kept | {"status": {"conditions": [{"type": "Failed", "status": "True"}]}}
+    scene.api.after_write = lambda: scene.api.objects.__delitem__(("Job", "shop", "brief"))
+    scene.on_wait = lambda: pytest.fail("the run waits")
+    outcome = scene.restore(namespace="shop")
+    assert (outcome.status, "its result is unknown" in str(outcome.warnings)) == ("succeeded", True)
 
 
 def test_a_dry_run_says_what_it_could_not_check_and_never_advises_itself() -> None:

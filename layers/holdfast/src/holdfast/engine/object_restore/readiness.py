@@ -11,7 +11,7 @@ from holdfast.models.text import sanitize
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.manifest import dig
-from holdfast.planning.object_restore.readiness import AWAITS_CONSUMER, awaits_consumer, cause, shortfall
+from holdfast.planning.object_restore.readiness import AWAITS_CONSUMER, FAILED, awaits_consumer, cause, shortfall
 
 _MAX_PODS = _MAX_EVENTS = 50
 _PLAIN_SELECTORS = ("DeploymentConfig", "ReplicationController")
@@ -26,7 +26,9 @@ class ReadinessCheck:
 
     def is_pending(self, item: PlannedObject) -> bool:
         """Return whether the run has to wait for this object."""
-        return bool(item.was_ready) and self._problem(item) not in ("", AWAITS_CONSUMER)
+        if item.kind == "Job" and self._lookup.current(_stand_in(item)) is None:
+            return False  # removed after its time to live
+        return bool(item.was_ready) and self._problem(item) not in ("", AWAITS_CONSUMER, FAILED)
 
     def judge(self, item: PlannedObject, result: RestoredObject) -> RestoredObject:
         """Return the result with the object's readiness."""

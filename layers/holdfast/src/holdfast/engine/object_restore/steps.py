@@ -23,7 +23,7 @@ from holdfast.engine.object_restore.readiness import ReadinessCheck
 from holdfast.engine.object_restore.results import raise_for_failures, results_of
 from holdfast.engine.object_restore.saved import file_name, save_copies, select_copies
 from holdfast.engine.object_restore.selection import Selection, select
-from holdfast.engine.object_restore.writer import LiveWriter, result_of
+from holdfast.engine.object_restore.writer import ENDED_AND_REMOVED, LiveWriter, result_of
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot, open_backup
@@ -274,7 +274,8 @@ class ObjectSteps:
             result = writer.restore_revision(candidate, result)
         result = writer.compare(candidate, item, result) if result and result.written else result
         result = result or _unwritten_result(item)
-        return readiness.judge(item, result) if self._is_checked(position) and result.result != "failed" else result
+        is_gone = result.result == "failed" or ENDED_AND_REMOVED in result.reason
+        return readiness.judge(item, result) if self._is_checked(position) and not is_gone else result
 
     def _is_checked(self, position: int) -> bool:
         """Return whether the object's readiness is checked."""

@@ -33,6 +33,7 @@ _MISSING = {
     "priorityclasses": r"no PriorityClass with name (\S+) was found",
     "runtimeclasses": r'RuntimeClass "(\S+)" not found',
 }
+ENDED_AND_REMOVED = "has ended and was removed; its result is unknown"
 _CHANGED = "has changed since the plan was made"
 
 
@@ -154,7 +155,7 @@ class LiveWriter:
         resource, live = self.lookup.resource(candidate), self.lookup.current(candidate)
         if resource is None or live is None or live["metadata"].get("deletionTimestamp"):
             if candidate.spec.get("ttlSecondsAfterFinished") is not None:
-                return _with_note(written, "has finished and was removed")
+                return _with_note(written, ENDED_AND_REMOVED)
             return result_of(item, "failed", "was deleted again after it was restored", "object_changed")
         if item.action != "rebind" and (
             paths := deviations(self._safe(candidate, item, resource, live).manifest, live)

@@ -17,6 +17,7 @@ from holdfast.planning.object_restore.opaque import is_wire_compatible
 from holdfast.planning.object_restore.readiness import was_ready
 from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard
 from holdfast.planning.object_restore.versions import convert
+from holdfast.planning.object_restore.workloads import runs_to_completion
 
 _MAX_FIELDS = 25
 _CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
@@ -87,6 +88,8 @@ class _Decider:
         """Return the API version in which to check the object's readiness, or "" if something else stands for it."""
         if item.action == "blocked" or self._generated.rollout_owner(candidate):
             return ""
+        if runs_to_completion(candidate.stored) and not item.writes:
+            return ""  # it may have ended long ago
         if item.action == "skip":
             # An operator recreates the workloads of its custom resource, usually under the same names.
             owners = filter(None, (self._generated.selected_owner(candidate, each) for each in candidate.owners))

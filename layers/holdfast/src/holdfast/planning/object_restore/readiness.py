@@ -7,7 +7,8 @@ from holdfast.planning.object_restore.manifest import Object, dig, group_kind
 from holdfast.planning.object_restore.rejections import known_phrase
 from holdfast.planning.object_restore.workloads import STATEFUL_SET, entries, replicas
 
-AWAITS_CONSUMER = "binds when a pod uses it"
+# Waiting changes neither of these.
+AWAITS_CONSUMER, FAILED = "binds when a pod uses it", "failed"
 _COUNTED = {
     "Deployment.apps": "availableReplicas",
     "DeploymentConfig.apps.openshift.io": "availableReplicas",
@@ -44,11 +45,11 @@ def shortfall(obj: Object) -> str:
         return "" if dig(status, "phase") == "Bound" else str(dig(status, "phase") or "Pending")
     if kind == "Job.batch":
         if _is_true(obj, "Failed"):
-            return "failed"
+            return FAILED
         runs = dig(status, "ready" if dig(status, "ready") is not None else "active") or dig(status, "succeeded")
         return "" if runs or dig(obj, "spec", "suspend") else "no pod is running"
-    if kind == "Pod" and dig(status, "phase") == "Succeeded":
-        return ""
+    if kind == "Pod" and dig(status, "phase") in ("Succeeded", "Failed"):
+        return FAILED if dig(status, "phase") == "Failed" else ""
     return "" if _is_true(obj, "Ready") else "not ready"
 
 

@@ -6,7 +6,7 @@ from holdfast.models.object_restore import ObjectEntry, PlannedObject
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.manifest import dig
-from holdfast.planning.object_restore.workloads import entries, held_back_ordinals, pod_spec
+from holdfast.planning.object_restore.workloads import entries, held_back_ordinals, pod_spec, runs_to_completion
 from holdfast.planning.text.name_lists import join_first
 
 type Decision = tuple[Candidate, PlannedObject]
@@ -42,9 +42,7 @@ def _is_mid_rollout(workload: Candidate) -> bool:
 
 
 def _runs_again(candidate: Candidate, item: PlannedObject) -> bool:
-    is_job = candidate.key.resource == "jobs" and not candidate.spec.get("suspend")
-    is_task = candidate.key.resource == "pods" and candidate.spec.get("restartPolicy") in ("Never", "OnFailure")
-    return item.action == "create" and (is_job or is_task)
+    return item.action == "create" and runs_to_completion(candidate.stored) and not candidate.spec.get("suspend")
 
 
 def _reaches_outside(candidate: Candidate, item: PlannedObject) -> bool:

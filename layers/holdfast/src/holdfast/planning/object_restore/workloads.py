@@ -34,6 +34,11 @@ def pod_spec(obj: Object) -> Object:
     return spec if isinstance(spec, dict) else {}
 
 
+def runs_to_completion(obj: Object) -> bool:
+    """Return whether this is a Job, or a Pod that is not restarted once it has succeeded."""
+    return obj.get("kind") in ("Job", "Pod") and pod_spec(obj).get("restartPolicy") in ("Never", "OnFailure")
+
+
 def entries(obj: Any, *path: str) -> list[Object]:
     """Return the objects in the list at `path`."""
     found = dig(obj, *path)
