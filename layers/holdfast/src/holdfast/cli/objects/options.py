@@ -24,10 +24,6 @@ BackupArgument = Annotated[
 ObjectsArgument = Annotated[
     list[str], typer.Argument(metavar="KIND/NAME", help="Objects as in kubectl: deploy/web cm/a, or deploy web api.")
 ]
-KindOption = Annotated[
-    str | None,
-    typer.Option("--kind", metavar="KIND", help="Kind or resource, such as Deployment or deploy (default: all)."),
-]
 NamespacesOption = Annotated[
     list[str] | None,
     typer.Option("--namespace", "-n", metavar="NAME", help="Namespaces or patterns, such as shop,team-*; repeatable."),
