@@ -309,7 +309,7 @@ def test_queries_without_a_shell_give_the_same_facts() -> None:
 def test_unknown_driver_is_refused() -> None:
     assert distribution_of("kubeadm").name == "kubeadm"
     with pytest.raises(RefusedError) as caught:
-        distribution_of("rancher")
+        distribution_of("talos")
     assert caught.value.code == "driver_unsupported"
 
 

@@ -98,6 +98,11 @@ _BY_NAME: dict[str, Callable[[], "Distribution"]] = {
     "gke-onprem-advanced": _gke_advanced,
     "gke-onprem-kubeception": _gke_kubeception,
 }
+# The drivers that back up only the database, each with a hint on how to restore it.
+_DATABASE_ONLY = {
+    "rancher": "Restore it through Rancher (holdfast rancher restore ID), or set the driver to rke1, rke2 or k3s.",
+    "other": "Download the snapshot (holdfast backup download), and restore it with etcdutl or the cluster's own tool.",
+}
 
 
 # For each distribution, a path (a shell pattern) that only its control-plane hosts have. The first match wins.
@@ -108,17 +113,24 @@ MARKER_PATHS = (
     ("k3s", "/etc/rancher/k3s/k3s.yaml"),
     ("rke1", "/etc/kubernetes/ssl/kube-etcd-*.pem"),
     ("kubeadm", "/etc/kubernetes/manifests/etcd.yaml"),
+    ("kubeadm", "/etc/kubernetes/manifests/kube-apiserver.yaml"),
+    ("kubeadm", "/etc/etcd.env"),  # Kubespray
+    ("kubeadm", "/etc/etcd/etcd.env"),  # etcdadm
 )
 
 
 def distribution_of(driver: str) -> "Distribution":
     """Return the distribution for a cluster file's `driver`. Raises RefusedError `driver_unsupported`."""
+    if driver in _DATABASE_ONLY:
+        from holdfast.distributions.database_only import DatabaseOnly
+
+        return DatabaseOnly(driver, _DATABASE_ONLY[driver])
     factory = _BY_NAME.get(driver)
     if factory is None:
         raise RefusedError(
             "driver_unsupported",
-            f"driver {driver} does not support node access; supported drivers: {', '.join(sorted(_BY_NAME))}",
-            hint="Use transport etcd, which backs up the database of any distribution.",
+            f"unknown driver {driver}; supported drivers: {', '.join(sorted(_BY_NAME | _DATABASE_ONLY))}",
+            hint="Use driver other with transport etcd, which backs up the database of any distribution.",
         )
     return factory()
 

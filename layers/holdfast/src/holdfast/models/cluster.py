@@ -28,6 +28,7 @@ Driver = Literal[
     "rke2",
     "k3s",
     "rancher",
+    "other",
 ]
 
 
