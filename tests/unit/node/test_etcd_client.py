@@ -185,3 +185,30 @@ esac
         "NotFound"
         in run(_remove_tools(tmp_path, shell), shell, kubectl=secrets % tmp_path, namespace="user-2")["message"]
     )
+
+
+@pytest.mark.parametrize(
+    ("settings", "folder", "extensions"),
+    [
+        ("etc/etcd.env", "/etc/ssl/etcd/ssl", (".pem", "-key.pem")),
+        ("etc/etcd/etcd.env", "/etc/etcd/pki", (".crt", ".key")),
+    ],
+    ids=["kubespray", "etcdadm"],
+)
+def test_ca_of_an_etcd_under_systemd_is_found_in_its_environment_file(
+    tmp_path: Path, settings: str, folder: str, extensions: tuple[str, str]
+) -> None:
+    member = AUTHORITY.issue_member("member")
+    ca, ca_key, cert, key = (f"{folder}/{name}{extension}" for name in ("ca", "member") for extension in extensions)
+    files = {ca: AUTHORITY.certificate, ca_key: private_key_pem(AUTHORITY), cert: member.certificate, key: member.key}
+    files[settings] = (
+        f'ETCD_TRUSTED_CA_FILE={ca}\nETCD_CERT_FILE="{cert}"\nETCD_KEY_FILE={key}\nETCD_PEER_KEY_FILE=/x\n'
+    )
+    for name, text in files.items():
+        path = tmp_path / "node" / name.lstrip("/")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    assert run(tmp_path)["source"] == "issued"
+    (tmp_path / "node" / ca_key[1:]).unlink()
+    report = run(tmp_path, "busybox")
+    assert (report["source"], report["ca"], report["key"]) == ("member", AUTHORITY.certificate, member.key)

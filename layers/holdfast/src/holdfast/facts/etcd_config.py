@@ -2,7 +2,7 @@
 
 from holdfast.facts.yaml_text import mapping, read_yaml, text_of
 
-_NAMES = ("name", "data-dir", "listen-client-urls", "advertise-client-urls")
+_NAMES = ("name", "data-dir", "listen-client-urls", "advertise-client-urls", "initial-advertise-peer-urls")
 _SECURITY = {
     "cert-file": "cert-file",
     "key-file": "key-file",

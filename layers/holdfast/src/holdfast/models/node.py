@@ -50,6 +50,24 @@ class EtcdLayout(Model):
     namespace: str = "kube-system"  # of etcd's pod
     # The user in etcd's manifest, "UID" or "UID:GID"; "" if root or unset.
     runs_as: Annotated[str, StringConstraints(pattern=r"^(?:[0-9]{1,10}(?::[0-9]{1,10})?)?$")] = ""
+    # The server and peer certificates of an etcd on the host.
+    own_certificates: tuple[NodePath, ...] = ()
+
+
+class EtcdUnit(Model):
+    """The systemd unit of an etcd on the host."""
+
+    name: Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_.@-]{1,100}$")]
+    data_dir: NodePath
+    peer_urls: tuple[str, ...] = ()
+    # Its unit, drop-in, environment and configuration files, except those of a package. They are in the bundle.
+    files: tuple[NodePath, ...] = ()
+    settings_file: NodePath | None = None  # the one in `files` that sets the peer URL
+
+    @property
+    def is_bundled(self) -> bool:
+        """Whether `files` includes the unit file itself, so that a new host can get it from the bundle."""
+        return any(path.endswith(f"/{self.name}") for path in self.files)
 
 
 class ApiServerLayout(Model):
@@ -103,6 +121,9 @@ class NodeSurvey(Model):
     topology: Literal["stacked", "external-etcd", "control-plane", "none"]
     etcd: EtcdLayout | None = None
     etcd_problem: str = ""  # why the node's etcd cannot be queried; `etcd` is then None
+    # The units of the member and of a second etcd for events, if systemd runs them. None in older backups.
+    etcd_unit: EtcdUnit | None = None
+    events_unit: EtcdUnit | None = None
     apiserver: ApiServerLayout | None = None
     static_pod_path: NodePath | None = None
     kubernetes_version: str = ""

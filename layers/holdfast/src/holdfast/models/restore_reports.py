@@ -45,7 +45,7 @@ class PutBackReport(StoredModel):
 
 
 class UnitReport(StoredModel):
-    """Report of stop_unit and start_unit."""
+    """Report of stop_unit, start_unit and enable_units."""
 
     unit: SafeText
 
@@ -177,7 +177,7 @@ class PromotedReport(StoredModel):
 
 
 class JoinFilesReport(StoredModel):
-    """Report of join_files: whether the manifest had to be changed."""
+    """Report of join_files and join_unit: whether a file had to be changed."""
 
     changed: bool
 
@@ -191,6 +191,7 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "stop_unit": UnitReport,
     "start_unit": UnitReport,
     "put_unit_back": PutBackReport,
+    "enable_units": UnitReport,
     "fetch": FetchReport,
     "rebuild": RebuildReport,
     "forget_new": ForgetReport,
@@ -210,4 +211,5 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "add_learner": LearnerReport,
     "promote": PromotedReport,
     "join_files": JoinFilesReport,
+    "join_unit": JoinFilesReport,
 }

@@ -34,7 +34,7 @@ def function_files(distribution: str) -> tuple[str, ...]:
 
 
 # The extra function files that a program needs.
-_EXTRA_FUNCTIONS = {"snapshot": ("sending",), "bundle": ("certificates",)}
+_EXTRA_FUNCTIONS = {"snapshot": ("sending",), "bundle": ("certificates",), "survey": ("units",)}
 
 
 @cache
@@ -53,7 +53,7 @@ def query_script(name: str) -> str:
 @cache
 def survey(name: str, *functions: str) -> str:
     """Return a complete host survey, preceded by the shared survey functions and by `functions`."""
-    return "".join(script(each) for each in ("frames", "host", *functions, name))
+    return "".join(script(each) for each in ("frames", "host", *_EXTRA_FUNCTIONS.get(name, ()), *functions, name))
 
 
 @cache

@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Output functions for manual restores. Each script runs in a subshell, so that exit does not close the terminal.
+PATH=$PATH:/usr/local/bin:/opt/bin # where installers put etcd's tools
 
 result() {
 	printf '%s\n' "$1"

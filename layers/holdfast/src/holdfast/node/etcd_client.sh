@@ -28,20 +28,40 @@ answer() { # SOURCE: print the result from ca_pem, certificate, key and token
 		"$(printf '%s\n' "$certificate" | as_json)" "$(printf '%s\n' "$key" | as_json)" "${token:+,\"server_token\":\"$token\"}"
 }
 
-find_etcd_ca() { # set $token, and two paths without extension: $authority (etcd's CA), $own (client certificate)
+external_setting() { # PATTERN: print the first existing file that such a flag or variable names
+	for settings in kubernetes/manifests/kube-apiserver.yaml etcd.env etcd/etcd.env etcd/etcd.conf default/etcd \
+		systemd/system/etcd.service; do
+		path=$(sed -nE "s/^[^#]*($1)[=\"' ]+(\/[^\"' ]+).*/\2/p" "$root/etc/$settings" 2>/dev/null | tail -n 1)
+		[ ! -f "$root$path" ] || { echo "$root$path" && return; }
+	done
+	return 1
+}
+
+find_external_ca() { # the same as find_etcd_ca, for an etcd that is not a static pod
+	[ ! -f "$root/etc/kubernetes/manifests/etcd.yaml" ] || return 1
+	authority=$(external_setting '--etcd-cafile|ETCD_TRUSTED_CA_FILE|--trusted-ca-file') || return 1
+	authority_key=${authority%.*}.key
+	[ -f "$authority_key" ] || authority_key=${authority%.*}-key.pem
+	own=$(external_setting '--etcd-certfile|ETCD_CERT_FILE|--cert-file')
+	own_key=$(external_setting '--etcd-keyfile|ETCD_KEY_FILE|--key-file')
+}
+
+find_etcd_ca() { # set $token and the paths $authority (etcd's CA), $own (a client certificate), and their keys
 	token=""
+	! find_external_ca || return 0
 	pki=$(sed -n 's/^.*--trusted-ca-file=\(.*\)\/etcd\/ca\.crt.*$/\1/p' "$root/etc/kubernetes/manifests/etcd.yaml" 2>/dev/null |
 		head -n 1)
 	: "${pki:=/etc/kubernetes/pki}"
 	authority=$root$pki/etcd/ca own=$root$pki/apiserver-etcd-client
 	for distribution in k3s rke2; do # both use the same file names
-		[ ! -f "$authority.crt" ] || return 0
+		[ ! -f "$authority.crt" ] || break
 		authority=$root/var/lib/rancher/$distribution/server/tls/etcd/server-ca
 		own=$root/var/lib/rancher/$distribution/server/tls/etcd/client
 		token=$(sed 's/["\\]/\\&/g' "$root/var/lib/rancher/$distribution/server/token" 2>/dev/null | tr -d '\r\n')
 	done
 	[ -f "$authority.crt" ] || give_up etcd_authority_missing \
-		"$(uname -n) has no etcd CA in the kubeadm, K3s or RKE2 location ($pki/etcd/ca.crt)"
+		"$(uname -n) has no etcd CA in the kubeadm, Kubespray, etcdadm, K3s or RKE2 location ($pki/etcd/ca.crt)"
+	authority_key=$authority.key authority=$authority.crt own_key=$own.key own=$own.crt
 }
 
 in_namespace() {
@@ -73,7 +93,7 @@ request() { # use our own configuration: the node's may be incomplete, or may pr
 }
 
 sign() { # sign the request on standard input; fail rather than prompt if the CA key has a passphrase
-	openssl x509 -req -sha256 -days "$days" -CA "$authority.crt" -CAkey "$authority.key" -passin pass: \
+	openssl x509 -req -sha256 -days "$days" -CA "$authority" -CAkey "$authority_key" -passin pass: \
 		-set_serial "0x$(openssl rand -hex 16)" -extfile /dev/fd/3 3<<-END
 			basicConstraints = critical, CA:FALSE
 			keyUsage = critical, digitalSignature
@@ -90,18 +110,18 @@ main() {
 	[ "$(id -u)" -eq 0 ] || give_up node_not_root "only root can read etcd's CA, but the script runs as $(id -un)"
 	[ -z "${namespace:=}" ] || { print_from_secret && return; }
 	find_etcd_ca
-	ca_pem=$(cat "$authority.crt")
-	if [ -f "$authority.key" ] && command -v openssl >/dev/null; then
+	ca_pem=$(cat "$authority")
+	if [ -f "$authority_key" ] && command -v openssl >/dev/null; then
 		key=$(new_key) || give_up node_tool_failed "openssl cannot generate a P-256 key"
 		csr=$(request 2>&1) || give_up node_tool_failed "openssl cannot create the certificate request: $csr"
 		certificate=$(printf '%s\n' "$csr" | sign 2>&1) ||
 			give_up node_tool_failed "openssl cannot sign the certificate: $certificate"
 		answer issued
-	elif [ -f "$own.crt" ] && [ -f "$own.key" ]; then
-		certificate=$(cat "$own.crt") key=$(cat "$own.key")
-		answer "${own##*/}"
+	elif [ -f "$own" ] && [ -f "$own_key" ]; then
+		certificate=$(cat "$own") key=$(cat "$own_key") own=${own##*/}
+		answer "${own%.*}"
 	else
-		give_up etcd_authority_missing "$(uname -n) has neither $own.crt nor etcd's CA key and openssl"
+		give_up etcd_authority_missing "$(uname -n) has neither ${own:-a client certificate} nor etcd's CA key and openssl"
 	fi
 }
 

@@ -219,6 +219,10 @@ pod_names() { # print the names as JSON strings
 	printf '%s\n' "$pods" | awk '{ printf "%s\"%s\"", comma, $1; comma = "," }'
 }
 
+reload_units() {
+	output=$(systemctl daemon-reload 2>&1) || stopped_by restore_unit_failed "systemctl daemon-reload" "$output"
+}
+
 restart_kubelet() { # restart kubelet, and wait until it stays up: a misconfigured kubelet is briefly active too
 	output=$(systemctl restart kubelet 2>&1) || stopped_by kubelet_not_active "systemctl restart kubelet" "$output"
 	wait_for kubelet_is_stable || give_up kubelet_not_active "kubelet did not stay active within $limit_s s"

@@ -1,9 +1,10 @@
-# shellcheck shell=sh disable=SC2154 # frames.sh and host.sh come before this script
+# shellcheck shell=sh disable=SC2154 # frames.sh, host.sh and units.sh come before this script
 # Survey a kubeadm node. Read-only; omits whatever is unreadable. A distribution may define more_facts, which prints
 # extra NAME=VALUE lines.
 #
 # etcd's arguments contain no secrets, but its environment may, such as a root password. Report only these variables.
 etcd_names='NAME|DATA_DIR|CONFIG_FILE|(ADVERTISE|LISTEN)_CLIENT_URLS|(PEER_)?(CERT|KEY|TRUSTED_CA)_FILE|CLIENT_CERT_AUTH'
+etcd_names="$etcd_names|INITIAL_ADVERTISE_PEER_URLS"
 
 about() {
 	about_host
@@ -35,8 +36,8 @@ kubelet_configuration() { # print the file; staticPodURLHeader may hold a token,
 pod_files() { # like kubelet, skip hidden files and ignore extensions
 	for file in "$root$manifests"/*; do
 		[ -f "$file" ] && [ "$(($(wc -c <"$file")))" -le 65536 ] &&
-			grep -qE "name[\"']?:[[:space:]]*[\"']?(etcd|kube-apiserver)[\"']?([[:space:],}]|\$)" "$file" && echo "$file"
-	done 2>/dev/null | head -n 6
+			grep -qE "name[\"']?:[[:space:]]*[\"']?(etcd|kube-(apiserver|controller-manager|scheduler))[\"']?([[:space:],}]|\$)" "$file" && echo "$file"
+	done 2>/dev/null | head -n 10
 }
 
 pods() {
@@ -48,13 +49,39 @@ members() { # report all processes named etcd: static pods, host processes and u
 	for process in $(processes etcd | head -n 8); do
 		pod=no
 		grep -q kubepods "$process/cgroup" 2>/dev/null && pod=yes
-		printf 'container=%s\npod=%s\ncwd=%s\n' "$(container_of "$process")" "$pod" "$(readlink "$process/cwd")" |
-			section "etcd $number"
+		printf 'container=%s\npod=%s\ncwd=%s\nunit=%s\n' "$(container_of "$process")" "$pod" "$(readlink "$process/cwd")" \
+			"$(unit_of "$process")" | section "etcd $number"
 		arguments "$process" | section "etcd $number argv"
 		tr '\n\0' '?\n' 2>/dev/null <"$process/environ" | grep -E "^ETCD_($etcd_names)=" | section "etcd $number env"
 		config=$(config_file "$process")
 		[ -n "$config" ] && head -c 65536 "$process/root$config" 2>/dev/null | section "etcd $number config"
 		number=$((number + 1))
+	done
+}
+
+service_names() { # print the units that may run etcd, and kubelet's
+	{
+		for process in $(processes etcd); do grep -q kubepods "$process/cgroup" 2>/dev/null || unit_of "$process"; done
+		for folder in $unit_folders; do
+			for file in "$root$folder"/etcd*.service; do [ ! -f "$file" ] || echo "${file##*/}"; done
+		done
+	} | sort -u | head -n 8
+	echo kubelet.service
+}
+
+services() {
+	for unit in $(service_names); do
+		first_unit_file "$unit" >/dev/null || continue
+		settings=$(read_unit "$unit" "ETCD_($etcd_names)" 2>/dev/null)
+		config=$(printf '%s\n' "$settings" | sed -n 's/^arg //p' | flag config-file)
+		[ -n "$config" ] || config=$(printf '%s\n' "$settings" | sed -n 's/^env ETCD_CONFIG_FILE=//p')
+		{
+			printf '%s\n' "$settings"
+			! is_enabled "$unit" || echo "enabled yes"
+			[ -z "$config" ] || echo "file $config"
+			[ -z "$config" ] || ! grep -qs '^initial-advertise-peer-urls:' "$root$config" || echo "peers $config"
+		} | section "unit $unit"
+		[ -z "$config" ] || head -c 65536 "$root$config" 2>/dev/null | section "unit $unit config"
 	done
 }
 
@@ -88,12 +115,16 @@ paths() { # print the referenced paths that exist, directly or under a hostPath 
 	{
 		printf '%s\n' /etc/kubernetes/pki "$manifests" "$kubelet_config" "$drop_ins"
 		printf '%s\n' /var/lib/kubelet/kubeadm-flags.env /var/lib/kubelet/instance-config.yaml \
-			/etc/default/kubelet /etc/sysconfig/kubelet
+			/etc/default/kubelet /etc/sysconfig/kubelet /etc/kubernetes/kubeadm-config.yaml
 		for file in "$root"/etc/kubernetes/*.conf; do echo "${file#"$root"}"; done
 		printf '%s\n' "$client_files"
 		for path in $named; do
 			echo "$path"
-			case $path in *.crt | *.pem) printf '%s\n' "${path%/*}/healthcheck-client.crt" "${path%/*}/healthcheck-client.key" ;; esac
+			case $path in *.crt | *.pem)
+				printf '%s\n' "${path%/*}/healthcheck-client.crt" "${path%/*}/healthcheck-client.key"
+				printf '%s\n' "${path%/*}" "${path%.*}.key" "${path%.*}-key.pem"
+				;;
+			esac
 			rest=$path
 			while case $rest in */*) true ;; *) false ;; esac do
 				rest=${rest#*/}
@@ -124,7 +155,7 @@ manifests=${manifests%/}
 	printf '%s\n' "$client_files" | section kubelet-client
 	kubelet_certificate | section kubelet-certificate
 	pods
-	members=$(members && echo .)
+	members=$(members && services && echo .)
 	printf '%s' "${members%.}"
 	cluster=$(kubeadm_config)
 	printf '%s\n' "$cluster" | section kubeadm-config

@@ -121,12 +121,13 @@ def _runner(host: str, *, as_root: bool = True) -> Callable[[str], bytes]:
 def _survey(names: Sequence[str], driver: str) -> tuple[str, tuple[_SurveyedHost, ...]]:
     """Survey the hosts, and detect the distribution if the user did not specify one."""
     from holdfast.cli.clusters.root_shell import destination
-    from holdfast.engine.registry.new_cluster import driver_for, read_host, survey_host
+    from holdfast.engine.registry.new_cluster import driver_for, read_host, require_member, survey_host
 
     addresses = [destination(name) for name in names]
     hosts = [read_host(name, _runner(name)) for name in names]
     driver = driver or driver_for(hosts)
     surveys = [survey_host(name, driver, _runner(name)) for name in names]
+    require_member(surveys)
     return driver, tuple(map(_SurveyedHost, names, addresses, hosts, surveys))
 
 

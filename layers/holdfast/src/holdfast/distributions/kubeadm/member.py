@@ -5,17 +5,19 @@ the process takes precedence, because that is what Holdfast connects to.
 """
 
 import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
+from holdfast.distributions.kubeadm.host_etcd import HostEtcd, split_by_role, with_services
 from holdfast.facts.etcd_config import read_etcd_config
 from holdfast.facts.host_files import NodeFiles
-from holdfast.facts.process import etcd_settings
+from holdfast.facts.process import etcd_settings, flags
 from holdfast.facts.sections import pairs
 from holdfast.facts.static_pod import StaticPod
+from holdfast.facts.units import Service
 from holdfast.facts.unreadable import build_model
-from holdfast.models.node import EtcdLayout
+from holdfast.models.node import EtcdLayout, EtcdUnit
 
 
 @dataclass(frozen=True)
@@ -30,6 +32,7 @@ class EtcdProcess:
     container: bool
     cwd: str
     settings: Mapping[str, str]
+    unit: str = ""  # the systemd unit in its cgroup
 
     @property
     def data_dir(self) -> str:
@@ -55,6 +58,7 @@ def read_processes(context: str, output: Mapping[str, str]) -> tuple[EtcdProcess
                 container=bool(about.get("container")),
                 cwd=about.get("cwd", ""),
                 settings=etcd_settings(arguments, pairs(output.get(f"{section} env", "")), file),
+                unit=about.get("unit", ""),
             )
         )
     return tuple(processes)
@@ -64,6 +68,7 @@ _CLIENT_URL = re.compile(r"https://[A-Za-z0-9\[][A-Za-z0-9.:_\]-]{0,260}/?", re.
 _PEER_URL = re.compile(r"https?://[A-Za-z0-9\[][A-Za-z0-9.:_\]-]{0,260}/?", re.ASCII)
 # etcd's default for --advertise-client-urls.
 _DEFAULT_URL = "http://localhost:2379"
+_TLS_FLAGS = tuple(f"{side}{kind}-file" for side in ("", "peer-") for kind in ("cert", "key", "trusted-ca"))
 
 
 @dataclass(frozen=True)
@@ -71,12 +76,15 @@ class MemberLookup:
     """The result of `find_member`.
 
     `layout` is None if there is no member, or if it cannot be queried; in the second case, `problem` says why.
-    `files` are the host paths of the member's certificates and keys.
+    `files` are the host paths of the member's certificates, keys and settings. `unit` and `events_unit` are the systemd
+    units of the member and of a second etcd for events.
     """
 
     layout: EtcdLayout | None = None
     problem: str = ""
     files: tuple[str, ...] = ()
+    unit: EtcdUnit | None = None
+    events_unit: EtcdUnit | None = None
 
 
 def find_member(
@@ -85,24 +93,72 @@ def find_member(
     processes: tuple[EtcdProcess, ...],
     apiserver: StaticPod | None,
     node_files: NodeFiles,
+    services: Mapping[str, Service] | None = None,
 ) -> MemberLookup:
     """Find the node's member. Raises PermanentError `node_output_unreadable` for invalid paths or names."""
     in_pods = [each for each in processes if each.pod]
-    on_host = [each for each in processes if not each.pod and not each.container]
     if pods:
         return _find_pod_member(context, pods, in_pods, apiserver, node_files)
-    if len(on_host) > 1:
-        return MemberLookup(
-            problem=f"{len(on_host)} etcd processes are running; cannot determine which one is the cluster's"
-        )
-    if on_host:
-        process = on_host[0]
-        return _MemberBuilder(
-            context, process.settings, process.data_dir, lambda path: path, apiserver, node_files
-        ).build()
-    if any(each.container and not each.pod for each in processes):
+    on_host = [each for each in processes if not each.pod and not each.container]
+    if not on_host and any(each.container and not each.pod for each in processes):
         return MemberLookup(problem="etcd runs in a container that is not a static pod, so its files cannot be located")
-    return MemberLookup()
+    running = [(HostEtcd(each.settings, each.data_dir, None), each.unit) for each in on_host]
+    return _find_host_member(context, with_services(context, running, services or {}), apiserver, node_files)
+
+
+def _find_host_member(
+    context: str, etcds: list[HostEtcd], apiserver: StaticPod | None, node_files: NodeFiles
+) -> MemberLookup:
+    candidates, events = split_by_role(etcds, flags(apiserver.arguments) if apiserver else {})
+    if len(candidates) > 1:
+        return MemberLookup(
+            problem=f"{len(candidates)} etcd processes are running; cannot determine which one is the cluster's"
+        )
+    if not candidates:
+        return MemberLookup()
+    (etcd,) = candidates
+    member = _MemberBuilder(context, etcd.settings, etcd.data_dir, lambda path: path, apiserver, node_files).build()
+    files = [path for each in (etcd, events) if each for path in _host_files(each)]
+    return replace(
+        member,
+        files=(*member.files, *files),
+        unit=_unit_of(context, etcd, node_files),
+        events_unit=_unit_of(context, events, node_files) if events else None,
+    )
+
+
+def _host_files(etcd: HostEtcd) -> Iterator[str]:
+    """Yield the paths that may hold the certificates and settings of an etcd on the host.
+
+    Installers need more than etcd does: without the CA's key, Kubespray generates a new CA. So take the whole
+    certificate folder if it is etcd's own, as opposed to a shared one such as /etc/ssl/certs.
+    """
+    yield from etcd.service.files if etcd.service else ()
+    for path in filter(None, (etcd.settings.get(flag, "") for flag in _TLS_FLAGS)):
+        stem, folder = path.rpartition(".")[0], PurePosixPath(path).parent
+        yield from (path, f"{stem}.key", f"{stem}-key.pem")
+        if "etcd" in str(folder) and not PurePosixPath(etcd.data_dir).is_relative_to(folder):
+            yield str(folder)
+
+
+def _unit_of(context: str, etcd: HostEtcd, node_files: NodeFiles) -> EtcdUnit | None:
+    if etcd.service is None:
+        return None
+    return build_model(
+        f"{context}: etcd's systemd unit",
+        EtcdUnit,
+        name=etcd.service.name,
+        data_dir=etcd.data_dir,
+        peer_urls=_peer_urls(etcd.settings),
+        files=tuple(path for path in etcd.service.files if path in node_files.files),
+        settings_file=next(reversed(etcd.service.peer_files), None),
+    )
+
+
+def _peer_urls(settings: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the advertised peer URLs, ignoring etcd's default of localhost."""
+    advertised = settings.get("initial-advertise-peer-urls", "")
+    return tuple(url for url in advertised.split(",") if _PEER_URL.fullmatch(url))
 
 
 def _find_pod_member(
@@ -175,15 +231,15 @@ class _MemberBuilder:
             key=pair[1],
             container=pod is not None,
             image=pod.image if pod else "",
-            peer_urls=self._peer_urls(),
+            peer_urls=_peer_urls(self.settings),
             runs_as=pod.runs_as if pod else "",
+            own_certificates=() if pod else self._own_certificates(),
         )
         return MemberLookup(layout=layout, files=files)
 
-    def _peer_urls(self) -> tuple[str, ...]:
-        """Return the advertised peer URLs, ignoring etcd's default of localhost."""
-        advertised = self.settings.get("initial-advertise-peer-urls", "")
-        return tuple(url for url in advertised.split(",") if _PEER_URL.fullmatch(url))
+    def _own_certificates(self) -> tuple[str, ...]:
+        paths = {self.settings.get(flag, "") for flag in ("cert-file", "peer-cert-file")}
+        return tuple(sorted(filter(self._exists, paths)))
 
     def _exists(self, path: str) -> bool:
         return bool(path) and self.host_path(path) in self.node_files.files
@@ -219,7 +275,6 @@ class _MemberBuilder:
         return etcd_settings(self.apiserver.arguments, {}).get(flag, "") if self.apiserver else ""
 
     def _files(self) -> tuple[str, ...]:
-        kinds = ("cert-file", "key-file", "trusted-ca-file")
-        configured = [self.settings.get(f"{side}{kind}", "") for side in ("", "peer-") for kind in kinds]
+        configured = [self.settings.get(flag, "") for flag in _TLS_FLAGS]
         pair = self._client_pair() or ()
         return tuple(host for path in (*configured, *pair) if path and (host := self.host_path(path)))

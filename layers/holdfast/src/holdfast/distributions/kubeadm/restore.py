@@ -10,6 +10,7 @@ first checks that enough voters are healthy.
 from collections.abc import Iterable, Sequence
 
 from holdfast.distributions.kubeadm import steps, values
+from holdfast.models.node import EtcdUnit
 from holdfast.models.restore import ChangePhase, RestoreStep
 from holdfast.planning.restores import data_steps, member_steps
 from holdfast.planning.restores.data_steps import data_paths, node_command
@@ -59,6 +60,7 @@ def _restore_data(task: RestoreTask, nodes: Sequence[TaskNode], members: Sequenc
         steps.swap_files(task.run_id, bundle_nodes),
         member_steps.swap(task.run_id, nodes),
         steps.start_kubelet(bundle_nodes),
+        steps.enable_units(bundle_nodes, with_events=True),
     ]
 
 
@@ -113,6 +115,7 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             else None,
             data_steps.move_data_aside(task.run_id, target),
             steps.start_kubelet(bundle_nodes),
+            steps.enable_units(bundle_nodes, with_events=False),
             add_learner(task.helper, task.node, quorum_after_removal, name="add-learner"),
             join_files(task.run_id, task.node, task.initial_cluster, name="join-files"),
             *steps.start_etcd(task.run_id, target),
@@ -165,6 +168,8 @@ def add_learner(
 
 
 def join_files(run_id: str, new: TaskNode, initial_cluster: str, *, name: str) -> RestoreStep:
+    if new.etcd_unit:
+        return _join_unit(run_id, new, new.etcd_unit, initial_cluster, name)
     paths = data_paths(run_id, new) | values.aside(run_id, new)
     return RestoreStep(
         name=name,
@@ -174,6 +179,19 @@ def join_files(run_id: str, new: TaskNode, initial_cluster: str, *, name: str) -
         commands=(node_command(new, paths, {"initial_cluster": initial_cluster}),),
         timeout_s=TIMEOUT_MARGIN_S,
         done_when="the manifest lists all members and has --initial-cluster-state=existing",
+    )
+
+
+def _join_unit(run_id: str, new: TaskNode, unit: EtcdUnit, initial_cluster: str, name: str) -> RestoreStep:
+    files = {"settings_file": unit.settings_file or "", "files": "\n".join(unit.files)}
+    return RestoreStep(
+        name=name,
+        phase="RestartCluster",
+        title=f"Edit {unit.settings_file or unit.name} on {new.name} to join the existing cluster",
+        script="join_unit",
+        commands=(node_command(new, data_paths(run_id, new), files, {"initial_cluster": initial_cluster}),),
+        timeout_s=TIMEOUT_MARGIN_S,
+        done_when="etcd's settings list all members, and its initial cluster state is `existing`",
     )
 
 

@@ -96,7 +96,7 @@ def swap_files(run_id: str, nodes: Nodes) -> RestoreStep | None:
 
 def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[RestoreStep | None]:
     """Start pods before units: starting a unit may block until there is a quorum."""
-    pods, units = nodes_with(nodes, (CONTAINER,), desired=True), [node for node in nodes if node.unit]
+    pods, units = nodes_with(nodes, (CONTAINER,), desired=True), [node for node in nodes if node.desired_unit]
     step = RestoreStep(
         name=name,
         phase="RestartCluster",
@@ -182,6 +182,26 @@ def start_kubelet(nodes: Nodes) -> RestoreStep | None:
             ),
             timeout_s=2 * TIMEOUT_MARGIN_S,
             done_when="the kubelet service is active",
+        )
+    )
+
+
+def enable_units(nodes: Nodes, *, with_events: bool) -> RestoreStep | None:
+    """Prepare etcd's restored units. `with_events` also starts the etcd for events, which needs all of its members."""
+    return unless_empty(
+        RestoreStep(
+            name="enable-units",
+            phase="RestartCluster",
+            title="Enable etcd at boot"
+            + (", and start the etcd for events" if with_events and any(each.events_unit for each in nodes) else ""),
+            script="enable_units",
+            commands=tuple(
+                node_command(each, values.units_to_enable(each, with_events=with_events))
+                for each in nodes
+                if each.desired_unit
+            ),
+            timeout_s=2 * TIMEOUT_MARGIN_S,
+            done_when="the systemd unit is enabled",
         )
     )
 

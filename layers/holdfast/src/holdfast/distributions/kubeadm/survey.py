@@ -7,6 +7,7 @@ from datetime import datetime
 from pathlib import PurePosixPath
 
 from holdfast.distributions.kubeadm.member import MemberLookup, find_member, read_processes
+from holdfast.distributions.kubeadm.values import CONTROLLERS
 from holdfast.errors import PermanentError
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields, topology
@@ -14,6 +15,7 @@ from holdfast.facts.kubelet import kubelet_version, static_pod_path
 from holdfast.facts.process import flags
 from holdfast.facts.sections import pairs, sections
 from holdfast.facts.static_pod import StaticPod, read_static_pod
+from holdfast.facts.units import read_services
 from holdfast.facts.unreadable import build_model, unreadable
 from holdfast.facts.yaml_text import MAX_YAML_CHARS, mapping, read_yaml, text_of
 from holdfast.models.command import CommandResult
@@ -34,7 +36,9 @@ _KUBELET_FILES = (
     "/etc/default/kubelet",
     "/etc/sysconfig/kubelet",
 )
-# API server flags that name output files.
+# Kubespray runs kubeadm with this file.
+_KUBEADM_CONFIG = "/etc/kubernetes/kubeadm-config.yaml"
+# Control-plane flags that name output files.
 _OUTPUT_FLAGS = {"audit-log-path", "log-file", "log-dir"}
 
 
@@ -47,7 +51,8 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     apiserver = next(iter(_pods(output, "kube-apiserver")), None)
     etcd_pods = _pods(output, "etcd")
     processes = read_processes(node, output)
-    member = find_member(node, etcd_pods, processes, apiserver, paths)
+    services = read_services(output)
+    member = find_member(node, etcd_pods, processes, apiserver, paths, services)
     if member == MemberLookup() and any(process.pod for process in processes):
         member = MemberLookup(problem=_unreadable_manifest(output))
     certificates_dir = read_certificates_dir(f"{node}: the ConfigMap kubeadm-config", output.get("kubeadm-config", ""))
@@ -55,6 +60,11 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     data_disk = disks.of(member.layout.host_data_dir) if member.layout else disks.work
     static_pod_folder = _static_pod_folder(node, about, output)
     kubelet_files = tuple(path for path in output.get("kubelet-client", "").splitlines() if path.startswith("/"))
+    other_files = (
+        *kubelet_files,
+        *(services["kubelet.service"].files if "kubelet.service" in services else ()),
+        *(path for name in CONTROLLERS for pod in _pods(output, name) for path in _files_in_flags(pod, paths)),
+    )
     return build_model(
         f"{node}: survey",
         NodeSurvey,
@@ -64,13 +74,13 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         topology=topology(has_member=bool(member.layout or member.problem), has_apiserver=apiserver is not None),
         etcd=member.layout,
         etcd_problem=member.problem,
+        etcd_unit=member.unit,
+        events_unit=member.events_unit,
         apiserver=layout,
         static_pod_path=static_pod_folder if static_pod_folder in paths.folders else None,
         kubernetes_version=(apiserver.version if apiserver else "")
         or kubelet_version(about.get("kubelet_version", "")),
-        bundle_paths=paths.existing(
-            (*_bundle_paths(about, certificates_dir, apiserver, member, paths), *kubelet_files)
-        ),
+        bundle_paths=paths.existing((*_bundle_paths(about, certificates_dir, apiserver, member, paths), *other_files)),
         missing=tuple(
             sorted({*_missing_files(layout, paths), *(path for path in kubelet_files if path not in paths.files)})
         ),
@@ -177,15 +187,21 @@ def _bundle_paths(
     if apiserver or member.layout:
         yield about.get("static_pod_path", "")
     if apiserver:
-        for flag, value in flags(apiserver.arguments).items():
-            if value.startswith("/") and flag not in _OUTPUT_FLAGS and (apiserver.on_node(value) or "") in paths.files:
-                yield apiserver.on_node(value) or ""
+        yield from _files_in_flags(apiserver, paths)
+        yield _KUBEADM_CONFIG
     yield from member.files
     yield about.get("kubelet_config", "")
     drop_ins = about.get("kubelet_drop_ins", "")
     if drop_ins.count("/") > 1:
         yield drop_ins
     yield from _KUBELET_FILES
+
+
+def _files_in_flags(pod: StaticPod, paths: NodeFiles) -> Iterator[str]:
+    """Yield the host paths of the existing input files that the pod's flags name."""
+    for flag, value in flags(pod.arguments).items():
+        if value.startswith("/") and flag not in _OUTPUT_FLAGS and (path := pod.on_node(value) or "") in paths.files:
+            yield path
 
 
 def read_certificates_dir(source: str, text: str) -> str:

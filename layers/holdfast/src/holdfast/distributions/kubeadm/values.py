@@ -42,6 +42,8 @@ def facts_command(survey: NodeSurvey) -> Command:
         "certificates": "\n".join(certificates(survey)),
         "encryption_config": (survey.apiserver.encryption_config if survey.apiserver else None) or "",
     }
+    if survey.etcd_unit:
+        values["etcd_unit"] = survey.etcd_unit.name
     return Command(node.restore_script("facts"), values, timeout_s=RESTORE_FACTS_S)
 
 
@@ -52,7 +54,7 @@ def certificates(survey: NodeSurvey) -> tuple[str, ...]:
 def _certificates(survey: NodeSurvey) -> Iterator[str]:
     """Yield only known certificates, so that a stale *.crt file cannot block a restore."""
     if survey.etcd:
-        yield from (survey.etcd.ca, survey.etcd.cert)
+        yield from (survey.etcd.ca, survey.etcd.cert, *survey.etcd.own_certificates)
         yield from (_sibling(survey.etcd.ca, name) for name in _ETCD_CERTIFICATES)
     if survey.apiserver:
         yield from (path for path in (survey.apiserver.ca, survey.apiserver.client_cert) if path)
@@ -71,9 +73,10 @@ def assumed_facts(survey: NodeSurvey, etcd_version: str) -> RestoreFacts:
     folder = survey.static_pod_path or _MANIFESTS
     in_pod = survey.etcd is not None and survey.etcd.container
     containers = ((CONTAINER,) if in_pod else ()) + ((API, *CONTROLLERS) if survey.apiserver else ())
+    unit_name = survey.etcd_unit.name if survey.etcd_unit else _UNIT
     return RestoreFacts(
         pods=tuple(PodFile(container=name, path=f"{folder}/{name}.yaml") for name in containers),
-        unit=_UNIT if survey.etcd and not in_pod else "",
+        unit=unit_name if survey.etcd and not in_pod else "",
         data_exists=survey.etcd is not None,
         data_free=survey.data_free,
         etcd_tool=etcd_version,
@@ -102,7 +105,18 @@ def pods(run_id: str, node: TaskNode, containers: Iterable[str], *, starting: bo
 
 
 def unit(node: TaskNode) -> dict[str, str]:
-    return {"unit": node.unit, "limit_s": str(UNIT_S)}
+    return {"unit": node.desired_unit, "limit_s": str(UNIT_S)}
+
+
+def units_to_enable(node: TaskNode, *, with_events: bool) -> dict[str, str]:
+    events = node.events_unit if with_events else None
+    return {
+        "unit": node.desired_unit,
+        "data_dir": node.data_dir,
+        "events_unit": events.name if events else "",
+        "events_dir": events.data_dir if events else "",
+        "events_files": "\n".join(events.files) if events else "",
+    }
 
 
 def api_start(run_id: str, node: TaskNode, container: str) -> dict[str, str]:

@@ -25,7 +25,7 @@ from holdfast.state.base import ClusterRegistry
 _SCRIPT_ERRORS: dict[str, tuple[type[HoldfastError], str]] = {
     "etcd_authority_missing": (
         PermanentError,
-        "Use a control-plane node of kubeadm, K3s or RKE2. To store your own certificate: holdfast credentials put ID",
+        "Use a node that runs etcd or an API server. To store your own certificate: holdfast credentials put ID",
     ),
     "kubeconfig_missing": (PermanentError, "Use a host that has the kubeconfig, or pass its path: --file PATH."),
     "node_not_root": (RefusedError, "Log in as root, or give the user passwordless sudo."),

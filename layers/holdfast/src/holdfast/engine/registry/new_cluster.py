@@ -20,6 +20,7 @@ from holdfast.transports.steps import assignments
 
 # Marks the end of any output from login scripts.
 _BEGIN_MARKER = "holdfast-begin\n"
+_LOOPBACK_URL = re.compile(r"https://(127\.0\.0\.1|localhost|\[::1\]):")
 
 # Runs a script on one host through the operator's SSH, and returns its output.
 type ScriptRunner = Callable[[str], bytes]
@@ -85,10 +86,25 @@ def survey_host(ssh_target: str, driver: str, run: ScriptRunner) -> NodeSurvey:
     asked_at = datetime.now(UTC)
     text = _script_output(ssh_target, run(_program(distribution.survey())))
     survey = distribution.read_survey(ssh_target, CommandResult(0, text), asked_at=asked_at, read_at=datetime.now(UTC))
-    if survey.etcd is None:
+    if survey.etcd is None and not _uses_external_etcd(survey):
         reason = survey.etcd_problem or f"no {driver} etcd is running on this host"
         raise PermanentError("no_etcd_here", f"{ssh_target}: {reason}", hint="Specify only control-plane nodes.")
     return survey
+
+
+def _uses_external_etcd(survey: NodeSurvey) -> bool:
+    servers = survey.apiserver.etcd_servers if survey.apiserver and not survey.etcd_problem else ()
+    return any(not _LOOPBACK_URL.match(url) for url in servers)
+
+
+def require_member(surveys: Sequence[NodeSurvey]) -> None:
+    """Raise PermanentError `no_etcd_here` unless one of the hosts runs etcd."""
+    if not any(survey.etcd for survey in surveys):
+        raise PermanentError(
+            "no_etcd_here",
+            f"etcd runs on other hosts than {', '.join(survey.node for survey in surveys)}",
+            hint="Specify the etcd hosts as well as the control-plane nodes.",
+        )
 
 
 def new_key(cluster_id: str) -> NewKey:
@@ -120,7 +136,7 @@ def ssh_node(host: Host, survey: NodeSurvey, address: str, port: int) -> Mapping
 def etcd_endpoints(surveys: Sequence[NodeSurvey]) -> list[str]:
     """Return the members' client URLs, without loopback addresses."""
     urls = [url for each in surveys if each.etcd for url in each.etcd.client_urls]
-    return [url for url in dict.fromkeys(urls) if not re.match(r"https://(127\.0\.0\.1|localhost|\[::1\]):", url)]
+    return [url for url in dict.fromkeys(urls) if not _LOOPBACK_URL.match(url)]
 
 
 def _program(command: Command) -> str:

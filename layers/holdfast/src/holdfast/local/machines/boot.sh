@@ -35,7 +35,7 @@ for each in bin sbin lib lib32 lib64 libx32; do
 		bind "/$each" "$root/$each" ro
 	fi
 done
-for each in alternatives ca-certificates.conf ld.so.cache localtime login.defs nsswitch.conf ssl; do
+for each in alternatives ca-certificates.conf ld.so.cache localtime login.defs nsswitch.conf ssl/certs ssl/openssl.cnf; do
 	[ ! -e "/etc/$each" ] || bind "/etc/$each" "$root/etc/$each" ro
 done
 

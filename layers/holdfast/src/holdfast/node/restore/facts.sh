@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Report what a restore needs to know about a node. Read-only. Needs common.sh.
 # Variables: manifests, data_dir, etcd_image, how (container, host), etcd_name, certificates (lines of paths),
-# encryption_config (a path, or empty).
+# encryption_config (a path, or empty). If the survey found etcd's systemd unit, etcd_unit is its name.
 LINE='
 '
 manifests=${manifests:-/etc/kubernetes/manifests} # if empty, we would read every file in /, even a swap file
@@ -38,11 +38,6 @@ unparsable_manifests() { # print manifests that look like the control plane's bu
 			grep -qE "name[\"']?:[[:space:]]*[\"']?(etcd|kube-(apiserver|controller-manager|scheduler))[\"']?([[:space:],}]|\$)" "$file" &&
 			echo "$file"
 	done
-}
-unit() { # print the systemd unit that etcd runs in
-	grep -slx etcd /proc/[0-9]*/comm | while IFS= read -r process; do
-		sed -n 's|.*/\([A-Za-z0-9_.@-]*\.service\).*|\1|p' "${process%/comm}/cgroup"
-	done | head -n 1
 }
 as_json_strings() { # print the lines of standard input as JSON strings
 	while IFS= read -r each; do
@@ -119,10 +114,7 @@ wal_dir() { # print the WAL directory if it is outside the data directory
 }
 comma=""
 found_unit=""
-if [ "$how" = host ]; then
-	found_unit=$(unit)
-	[ -n "$found_unit" ] || ! systemctl cat etcd.service >/dev/null 2>&1 || found_unit=etcd.service
-fi
+[ "$how" != host ] || ! systemctl cat "${etcd_unit:=etcd.service}" >/dev/null 2>&1 || found_unit=$etcd_unit
 data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
 existing_dir=$(data_dir_target)

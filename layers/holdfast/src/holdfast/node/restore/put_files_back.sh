@@ -26,6 +26,7 @@ if [ -d "$keep/old-files" ]; then
 	(cd "$keep/old-files" && find . ! -type d) | while IFS= read -r path; do
 		put_file "$keep/old-files${path#.}" "$(current_path "${path#.}")"
 	done || exit 1
+	if [ -d "$keep/old-files/etc/systemd" ] || grep -qs ^/etc/systemd/ "$keep/brought"; then reload_units; fi
 	back=$(($(find "$keep/old-files" ! -type d | wc -l)))
 	sync
 	output=$(rm -rf "$keep/brought" "$keep/old-files.new" "$keep/old-files" 2>&1) ||

@@ -5,7 +5,7 @@
 keep_dir
 [ -d "$keep/files/tree" ] || give_up restore_bundle_missing "$keep/files does not exist"
 umask 077
-mkdir -p "$aside" "$keep/old-files"
+mkdir -p ${pods:+"$aside"} "$keep/old-files"
 (cd "$keep/files/tree" && find . -type d) | while IFS= read -r folder; do
 	folder=${folder#.}
 	[ ! -d "$folder/" ] || continue
@@ -20,5 +20,6 @@ done || exit 1
 	place=$(place_of "$path")
 	put_file "$keep/files/tree$path" "$place" "$keep/old-files$place"
 done || exit 1
+[ ! -d "$keep/files/tree/etc/systemd" ] || reload_units
 files=$(($(find "$keep/files/tree" ! -type d | wc -l))) kept=$(($(find "$keep/old-files" ! -type d | wc -l)))
 result "{\"files\":$files,\"kept\":$kept}"

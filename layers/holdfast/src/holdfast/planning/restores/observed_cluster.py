@@ -85,17 +85,19 @@ def survey_after_restore(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBa
     """
     before = backup.survey_of(survey.node)
     if mode not in ("full", "new-hosts") or before is None:
-        return survey
+        return _with_peer_urls(survey, survey)
     return with_restored_layout(survey, before)
 
 
 def with_restored_layout(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
     """Return the current survey with the layout from `before`, the node's survey at the time of the backup."""
-    return survey.model_copy(
+    restored = survey.model_copy(
         update={
             "topology": before.topology,
             "etcd": before.etcd,
             "etcd_problem": "",
+            "etcd_unit": before.etcd_unit or survey.etcd_unit,
+            "events_unit": before.events_unit,
             "apiserver": before.apiserver,
             "static_pod_path": before.static_pod_path,
             "bundle_paths": before.bundle_paths,
@@ -104,6 +106,18 @@ def with_restored_layout(survey: NodeSurvey, before: NodeSurvey) -> NodeSurvey:
             "boot_units": before.boot_units,
         }
     )
+    return _with_peer_urls(restored, survey)
+
+
+def _with_peer_urls(layout: NodeSurvey, current: NodeSurvey) -> NodeSurvey:
+    """Take the peer URLs from the node if the layout has none, as in older backups of an etcd without flags.
+
+    Those backups also lack etcd's settings, so the node's own are the ones that etcd will start with.
+    """
+    if layout.etcd is None or layout.etcd.peer_urls:
+        return layout
+    urls = next((each.peer_urls for each in (current.etcd, current.etcd_unit) if each and each.peer_urls), ())
+    return layout.model_copy(update={"etcd": layout.etcd.model_copy(update={"peer_urls": urls})})
 
 
 def cluster_from_backup(

@@ -15,8 +15,10 @@ from holdfast.planning.restores.restore_backup_checks import check_expiries, che
 from holdfast.planning.restores.restore_findings import override_and_sort
 from holdfast.planning.restores.restore_node_checks import (
     WAL_BYTES,
+    can_join,
     check_root_access,
     check_unfinished_restores,
+    unit_problem,
     why_unreachable,
 )
 from holdfast.planning.restores.restore_task import RestoreDriver
@@ -195,12 +197,14 @@ def _check_layout(observed: ObservedCluster, node: str, backup: ChosenBackup | N
             f"{node}: {layout.etcd_problem or 'no etcd manifest with a member name and peer URL'}",
             "Restore the node's files from its secrets bundle (docs/runbooks/restore-by-hand.md, step 4).",
         )
-    elif not layout.etcd.container:
+    elif not can_join(layout):
         yield refuse(
             "mode_unsupported",
-            f"{node}: etcd runs under systemd, and Holdfast only replaces members in static pods",
+            f"{node}: a replacement edits etcd's settings, but the file that holds them was not found",
             _REPLACE_MANUALLY,
         )
+    elif facts and (problem := unit_problem(layout, facts, restores_files=layout is not survey)):
+        yield refuse("layout_unknown", f"{node}: {problem}", "Install etcd and its unit on the node, then try again.")
 
 
 def target_layout(survey: NodeSurvey, backup: ChosenBackup | None) -> NodeSurvey:
@@ -238,8 +242,11 @@ def _check_certificates(
 
 def _check_lost_files(observed: ObservedCluster, node: str, backup: ChosenBackup | None) -> Iterator[Finding]:
     survey = observed.survey_of(node)
-    if backup and survey and target_layout(survey, backup) is not survey:
+    if backup and survey and (layout := target_layout(survey, backup)) is not survey:
+        events = layout.events_unit
         yield info(
-            "files_from_backup", f"{node} has lost its files and will get them from backup {backup.manifest.backup_id}"
+            "files_from_backup",
+            f"{node} has lost its files and will get them from backup {backup.manifest.backup_id}",
+            f"Replace its member of the etcd for events manually: {events.name} stays stopped." if events else "",
         )
         yield from check_signature(backup)

@@ -34,7 +34,7 @@ _PERMANENT: dict[str, str] = {
     "download_plan_invalid": "Report this as a bug in Holdfast.",
     "download_refused": "See the store's error in the message.",
     "download_untrusted": "Make the node trust the CA of the store, or of the proxy that intercepts TLS.",
-    "etcd_not_ready": "Check etcd's log in /var/log/pods on each node: all members must be running.",
+    "etcd_not_ready": "Check etcd's log on each node (/var/log/pods, or `journalctl -u etcd`): all members must run.",
     "hash_differs": (
         "Do not start the API servers. Compare the members' hashes with `etcdctl endpoint hashkv --cluster`. "
         "The old data is still on the nodes."
@@ -55,7 +55,7 @@ _PERMANENT: dict[str, str] = {
     "restore_manifest_missing": "Restore the manifest from the secrets bundle.",
     "restore_manifest_twice": "Remove one of the manifest's two copies: something recreated it during the restore.",
     "restore_manifest_unreadable": (
-        "Set --initial-cluster and --initial-cluster-state=existing in the manifest manually."
+        "Set --initial-cluster and --initial-cluster-state=existing in etcd's manifest or unit manually."
     ),
     "restore_nothing_rebuilt": "Find out what removed the new data from the node during the restore.",
     "restore_pod_not_started": "Check `journalctl -u kubelet` and `crictl ps -a` on the node.",

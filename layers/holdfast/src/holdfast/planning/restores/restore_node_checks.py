@@ -15,6 +15,9 @@ from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 DISK_SPACE_FACTOR = 3
 # etcd preallocates two WAL files of 64 MB.
 WAL_BYTES = 128 * 1000**2
+_NO_PEER_URL = (
+    "neither the backup nor an enabled systemd unit has etcd's peer URL; install and enable the unit, with its settings"
+)
 
 
 def check_reachability(spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
@@ -116,14 +119,30 @@ def _etcd_layout_problem(
             "it had an etcd member at the time of the backup, but has none now" if lost else ""
         )
     if not layout.etcd.peer_urls:
-        return "etcd's flags have no peer URL"
-    if not layout.etcd.container and facts and not facts.unit:
-        return "etcd runs on the host without a systemd unit"
+        return "etcd's flags have no peer URL" if layout.etcd.container else _NO_PEER_URL
+    if facts and (problem := unit_problem(layout, facts, restores_files=pods is None)):
+        return problem
     if facts and facts.wal_dir:
         return f"etcd has a separate WAL directory ({facts.wal_dir}), and Holdfast only swaps the data directory"
     if layout.etcd.container and pods is not None and "etcd" not in pods:
         return "the etcd manifest is not in the static pod folder"
     return ""
+
+
+def unit_problem(layout: NodeSurvey, facts: RestoreFacts, *, restores_files: bool) -> str:
+    """Return why an etcd on the host could not be started, or ""."""
+    if layout.etcd is None or layout.etcd.container or facts.unit:
+        return ""
+    if not restores_files:
+        return "etcd runs on the host without a systemd unit"
+    if layout.etcd_unit and layout.etcd_unit.is_bundled:
+        return ""
+    return "etcd's systemd unit is neither on the host nor in the backup; install it"
+
+
+def can_join(layout: NodeSurvey) -> bool:
+    """Return whether Holdfast can edit the member's settings so that it joins a running cluster."""
+    return bool(layout.etcd and (layout.etcd.container or (layout.etcd_unit and layout.etcd_unit.settings_file)))
 
 
 def _api_layout_problem(layout: NodeSurvey, pods: set[str] | None) -> str:
@@ -144,10 +163,12 @@ def _api_layout_problem(layout: NodeSurvey, pods: set[str] | None) -> str:
 def check_mode(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> Iterator[Finding]:
     targets = [survey_after_restore(request.mode, survey, backup) for survey in observed.surveys]
     members = [layout.etcd for layout in targets if layout.etcd]
-    if request.mode == "one-first" and any(not member.container for member in members):
+    uneditable = [layout.node for layout in targets if layout.etcd and not can_join(layout)]
+    if request.mode == "one-first" and uneditable:
         yield refuse(
             "mode_unsupported",
-            "mode one-first edits etcd's manifests, but etcd runs under systemd here",
+            f"mode one-first edits etcd's settings, but the file that holds them was not found on "
+            f"{', '.join(uneditable)}",
             "Use `--mode etcd`, which restores all members at once.",
         )
     elif request.mode == "one-first" and len(members) == 1:

@@ -59,6 +59,8 @@ def task_node(
         kubelet=facts.kubelet or (bundle is not None and survey.static_pod_path is not None),
         bundle=bundle,
         boot_units=survey.boot_units,
+        etcd_unit=survey.etcd_unit if on_host else None,
+        events_unit=survey.events_unit if on_host else None,
     )
 
 

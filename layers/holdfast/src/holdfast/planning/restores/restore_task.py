@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from holdfast.models.backup import Compression, SecretsBundle
-from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
+from holdfast.models.node import ApiServerLayout, EtcdLayout, EtcdUnit, NodeSurvey
 from holdfast.models.restore import PodFile, RestoreFacts, RestoreMode, RestoreStep
 from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
@@ -21,11 +21,13 @@ class TaskNode:
         name: Its name in Kubernetes.
         data_dir: etcd's data directory on the host.
         static_pod_dir: The static pod folder, or "".
-        unit: etcd's systemd unit, or "" for a static pod.
+        unit: etcd's systemd unit, or "" for a static pod and for a new host that lacks the unit.
         current_pods: The control plane's current static pods.
         desired_pods: The static pods to run afterwards, including those from a bundle.
         name_override: `name` if it differs from the hostname, else "".
         boot_units: The kubelet and runtime units that systemd started at boot.
+        etcd_unit: The files of etcd's systemd unit, if they are known.
+        events_unit: The same for a second etcd that stores events.
     """
 
     node: str
@@ -41,6 +43,13 @@ class TaskNode:
     bundle: SecretsBundle | None = None
     name_override: str = ""
     boot_units: tuple[str, ...] = ()
+    etcd_unit: EtcdUnit | None = None
+    events_unit: EtcdUnit | None = None
+
+    @property
+    def desired_unit(self) -> str:
+        """The unit that runs etcd afterwards, which may come from the bundle; "" for a static pod."""
+        return self.unit or (self.etcd_unit.name if self.etcd_unit else "")
 
 
 @dataclass(frozen=True)

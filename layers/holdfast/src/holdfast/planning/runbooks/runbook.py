@@ -185,7 +185,9 @@ def _step(number: int, step: RestoreStep, plan: RestorePlan) -> Iterator[str]:
 
 def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
     """Render the extra steps for nodes that lost their files."""
-    steps = [step for step in plan.steps if step.name in ("fetch-bundle", "swap-files", "start-kubelet")]
+    steps = [
+        step for step in plan.steps if step.name in ("fetch-bundle", "swap-files", "start-kubelet", "enable-units")
+    ]
     if not steps:
         return
     yield "## Nodes that lost their files"
@@ -195,6 +197,8 @@ def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
         "(`crictl pull`) are installed. Complete this section before step `rebuild`. The *Shutdown* steps have no "
         "effect on such a node."
     )
+    if any(step.name == "enable-units" for step in steps):
+        yield "systemd runs etcd here, so install `etcd`, `etcdctl` and `etcdutl` at their old paths, not an image."
     yield from prepare_bundles(plan, secrets)
     for step in steps:
         yield f"### {step.name}"
