@@ -14,11 +14,14 @@ from bench.values import objects
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from builders import bolt_writer as bolt
+from builders.stored_objects import live_objects
+from holdfast.objects.etcd_key import parse_etcd_key
 
 # Values repeat after tens of megabytes. This does not improve compression, because each 4 MiB frame is independent.
 DISTINCT_VALUES = 10_000
 # bbolt splits a leaf with more than four records once it outgrows a page.
 PER_LEAF, PER_BRANCH = 4, 100
+SAMPLE_NAMESPACE = "harbour"
 _EMPTY_BUCKETS = (b"auth", b"authRoles", b"authUsers", b"members_removed")
 
 
@@ -40,16 +43,19 @@ class _FileWriter(bolt.BoltWriter):
         return page_id
 
 
-def write_snapshot(path: Path, size: int, *, omit_every: int = 0) -> None:
+def write_snapshot(path: Path, size: int, *, omit_every: int = 0, with_sample: bool = False) -> None:
     """Write a snapshot of about `size` bytes, in which every record is a live Kubernetes object.
 
-    `omit_every` leaves out each nth object, so that the snapshot differs slightly from one without it.
+    `omit_every` leaves out each nth object, so that the snapshot differs slightly from one without it. `with_sample`
+    adds a real cluster's cluster-scoped objects at the start, and spreads its `SAMPLE_NAMESPACE` over the whole file.
     """
     with path.open("w+b") as file:
         writer = _FileWriter(file)
         buckets = bolt.etcd_buckets([]) | {name: [] for name in _EMPTY_BUCKETS}
         roots = {name: writer.tree(items) for name, items in buckets.items() if name != b"key"}
-        roots[b"key"] = _write_keys(writer, size, omit_every)
+        roots[b"key"] = _write_keys(
+            writer, size, omit_every, _with_sample(writer, size) if with_sample else _generated()
+        )
         entries = [(name, struct.pack("<QQ", root, 0)) for name, root in sorted(roots.items())]
         root = writer.add(bolt.LEAF, len(entries), bolt.leaf_body(entries, kind=1))
         metas = writer.metas(root, bolt.NO_FREELIST, txid=8)
@@ -59,9 +65,9 @@ def write_snapshot(path: Path, size: int, *, omit_every: int = 0) -> None:
         file.write(hashlib.file_digest(file, "sha256").digest())
 
 
-def _write_keys(writer: _FileWriter, size: int, omit_every: int) -> int:
+def _write_keys(writer: _FileWriter, size: int, omit_every: int, values: Iterator[tuple[bytes, bytes]]) -> int:
     """Write the tree of the key bucket and return the id of its root page."""
-    records = enumerate(_records(), 1)
+    records = enumerate((bolt.put(revision, *each) for revision, each in enumerate(values, start=2)), 1)
     level: list[tuple[bytes, int]] = []
     while writer.next_id * writer.page_size < size:
         leaf = [each for number, each in islice(records, PER_LEAF) if not omit_every or number % omit_every]
@@ -74,6 +80,17 @@ def _write_keys(writer: _FileWriter, size: int, omit_every: int) -> int:
     return level[0][1]
 
 
-def _records() -> Iterator[tuple[bytes, bytes]]:
-    for revision, (key, value) in enumerate(cycle(islice(objects(), DISTINCT_VALUES)), start=2):
-        yield bolt.put(revision, b"%s-%d" % (key, revision), value)
+def _generated() -> Iterator[tuple[bytes, bytes]]:
+    for number, (key, value) in enumerate(cycle(islice(objects(), DISTINCT_VALUES)), start=2):
+        yield b"%s-%d" % (key, number), value
+
+
+def _with_sample(writer: _FileWriter, size: int) -> Iterator[tuple[bytes, bytes]]:
+    sample = [(key.namespace, (each.key, each.value)) for each in live_objects() if (key := parse_etcd_key(each.key))]
+    yield from (each for namespace, each in sample if not namespace)
+    spread, generated = [each for namespace, each in sample if namespace == SAMPLE_NAMESPACE], _generated()
+    for number, each in enumerate(spread):
+        while writer.next_id * writer.page_size < size * number / len(spread):
+            yield next(generated)
+        yield each
+    yield from generated

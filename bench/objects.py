@@ -1,4 +1,4 @@
-"""Measure a search across many backups, the read of one object from a large backup, the history and a diff.
+"""Measure a search across many backups, the read of one object from a large backup, a plan, the history and a diff.
 
 python -m bench.objects -o json
 
@@ -24,12 +24,14 @@ from rich.table import Table
 
 from bench.catalogue import fill, generate_backups
 from bench.command import describe_machine
-from bench.database import write_snapshot
+from bench.database import SAMPLE_NAMESPACE, write_snapshot
 from bench.object_changes import measure_diff, measure_history
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
+from builders.live_cluster import live_cluster
 from builders.object_backups import back_up
 from builders.services import START, MemoryServices, services_with
+from builders.stored_objects import api_objects
 from holdfast.engine.backups.verification import load_report, verify_and_record, verify_backup
 from holdfast.engine.objects.find import find_objects
 from holdfast.engine.objects.history import newest_history, write_history
@@ -37,7 +39,11 @@ from holdfast.engine.objects.index import Entry, digest_of
 from holdfast.engine.objects.snapshot import Filter
 from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
 from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.started import start
 from holdfast.errors import HoldfastError
+from holdfast.models.object_restore import ObjectRequest
+from holdfast.models.restore import ChangeRequest
 from holdfast.planning.lifecycle.catalog_key import catalog_key
 from holdfast.planning.naming import INDEX_FILES, backup_key
 from holdfast.signing.base import Signing
@@ -99,6 +105,15 @@ def _get(backup: str, name: str, services: MemoryServices) -> None:
         snapshot.get("deployment", name, None).decoded()
 
 
+def _plan(backup: str, services: MemoryServices) -> None:
+    """Run the Started state of a restore of the deleted sample namespace, against an API server in memory."""
+    live_cluster(services, api_objects().values()).delete_namespace(SAMPLE_NAMESPACE)
+    request = ChangeRequest(cluster=CLUSTER, backup=backup, objects=ObjectRequest(namespace=SAMPLE_NAMESPACE))
+    plan = load_plan(services, start(services, request, "plan", services.clock(), None).run)
+    if not (plan.objects and any(each.writes for each in plan.objects.items)):
+        raise BenchError(f"the plan does not restore {SAMPLE_NAMESPACE}")
+
+
 def _verify(backup: str, folder: Path, services: MemoryServices) -> None:
     verify_backup(services.reader, CLUSTER, backup, signing=services.signing, work_dir=folder, clock=services.clock)
 
@@ -125,9 +140,9 @@ def measure_many_backups(target: Target, count: int) -> Figures:
 
 
 def measure_one_backup(target: Target, megabytes: int, folder: Path) -> dict[str, Figures]:
-    """Back up a generated database, index it again, and read one Deployment."""
+    """Back up a generated database, index it again, read one Deployment, and plan the restore of a namespace."""
     services, path = _services(target, target.client()), folder / "snapshot.db"
-    write_snapshot(path, megabytes * 10**6)
+    write_snapshot(path, megabytes * 10**6, with_sample=True)
     with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         backup = back_up(services, cast("bytes", content))
     path.unlink()
@@ -147,6 +162,7 @@ def measure_one_backup(target: Target, megabytes: int, folder: Path) -> dict[str
         "verify_and_index": _measure(target, partial(_verify_and_index, backup, folder)),
         "get": _measure(target, partial(_get, backup, name)),
         "find": _measure(target, partial(_find, name, backup)),
+        "plan": _measure(target, partial(_plan, backup)),
     }
 
 
@@ -179,6 +195,7 @@ def main() -> int:
         "get_within_1_s_and_20_mb": get["seconds"] <= 1 and get["fetched_mb"] <= 20,
         "peak_within_200_mb": max(find["peak_mb"], get["peak_mb"]) <= 200,
         "peak_within_10_percent_at_ten_times_the_size": get["peak_mb"] <= 1.1 * figures["small_get"]["peak_mb"],
+        "plan_within_3_s_of_cpu": figures["large_plan"]["cpu_seconds"] <= 3,
         "history_within_1_mb_per_backup": figures["history"]["mean_mb"] <= 1,
         "diff_within_a_quarter_of_the_baseline": figures["diff"]["ratio"] <= 0.25,
     }
