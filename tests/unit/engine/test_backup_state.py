@@ -25,6 +25,7 @@ from holdfast.engine.catalogue.damage import load_damage
 from holdfast.engine.catalogue.presence import BATCHES_PER_CHECK, MAX_REPORTS, report_defects
 from holdfast.engine.catalogue.removal import remove_backup
 from holdfast.engine.catalogue.retention import plan_retention
+from holdfast.engine.catalogue.suspicion import mark_restored
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.evidence.report import build_report
 from holdfast.engine.objects.stored_backup import open_backup
@@ -295,3 +296,20 @@ def test_the_backup_after_a_restore_is_compared_with_the_restored_one(
     site.put(CLUSTER, NOW + timedelta(minutes=1), keys=keys_afterwards)
     assert codes(check_freshness(site.services).clusters[0]) == findings
     assert read_catalog(site.services.bucket, CLUSTER).unrecognized == ()
+
+
+@pytest.mark.parametrize(("keys_afterwards", "findings"), [(5000, []), (300, ["backup_keys_fell"])])
+def test_a_restore_that_corrects_an_earlier_one_brings_back_its_baseline(
+    keys_afterwards: int, findings: list[str]
+) -> None:
+    site = backup_store(nodes_spec(schedule=NIGHTLY, retention={"keep_last": 3}))
+    wrong = site.put(CLUSTER, NOW - timedelta(hours=20), keys=400)
+    *_, right = (site.put(CLUSTER, NOW - timedelta(hours=hours), keys=5000) for hours in (8, 7, 6))
+    for hours, backup in ((5, wrong), (4, right)):
+        site.services.clock.now = NOW - timedelta(hours=hours)
+        mark_restored(site.services, CLUSTER, backup)
+    for hours in (3, 2, 1):
+        site.put(CLUSTER, NOW - timedelta(hours=hours), keys=keys_afterwards)
+    site.services.clock.now = NOW
+    plan = plan_retention(site.services, CLUSTER).plan
+    assert ([each.code for each in plan.findings], bool(plan.removals)) == (findings, not findings)

@@ -11,7 +11,7 @@ verified has two keys until the Retain phase removes the outdated one.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -86,8 +86,7 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set()}
     superseded: list[str] = []
     unrecognized: list[str] = []
-    undone: set[str] = set()
-    restores: list[re.Match[str]] = []
+    restores: list[tuple[str, str]] = []
     for key in keys:
         name = key.removeprefix(catalog_prefix(cluster_id))
         backup, _, marker = name.partition(".")
@@ -100,11 +99,10 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
         elif marker in marked and _is_backup_id(backup):
             marked[marker].add(backup)
         elif restore := _RESTORE.fullmatch(name):
-            restores.append(restore)
+            restores.append((restore[1], restore[2]))
         else:
             unrecognized.append(key)
-    for restore in restores:
-        undone.update(backup for backup in best if restore[2] < backup < restore[1])
+    undone = _undone(best, restores)
     held, accepted = frozenset(marked[_HOLD]), frozenset(marked[_ACCEPT])
     return Catalog(
         entries=tuple(
@@ -120,6 +118,20 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
         superseded=tuple(superseded),
         unrecognized=tuple(unrecognized),
     )
+
+
+def _undone(backups: Collection[str], restores: Iterable[tuple[str, str]]) -> set[str]:
+    """Return the backups from which the cluster's data no longer descends, given each restore's time and backup.
+
+    A restore also undoes the restores since its backup was taken, so those are ignored.
+    """
+    undone: set[str] = set()
+    source = ""
+    for restored_at, restored in sorted(restores, reverse=True):
+        if not source or restored_at < source:
+            undone.update(backup for backup in backups if restored < backup < restored_at)
+            source = restored
+    return undone
 
 
 def _parse_entry(cluster_id: str, name: str) -> BackupEntry | None:
