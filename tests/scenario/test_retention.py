@@ -402,9 +402,9 @@ def test_superseded_catalogue_entries_are_removed() -> None:
     assert listed_ids(services) == ids(backups)
 
 
-def test_catalogue_entry_without_a_backup_counts_as_damaged_and_is_removed() -> None:
+def test_expired_catalogue_entry_without_a_backup_counts_as_damaged_and_is_removed() -> None:
     backups = days(12)
-    services = services_with_backups(*backups)
+    services = services_with_backups(*backups, keep_last=11)
     for key in [key for key in services.bucket.objects if f"/{backups[0].backup_id}/" in key]:
         del services.bucket.objects[key]
     assert (current_plan(services).verdicts[-1].state, planned_removals(services)) == (

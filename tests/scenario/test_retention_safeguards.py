@@ -82,7 +82,7 @@ def test_index_marks_a_backup_without_a_manifest_as_damaged_and_not_unsealed() -
 def test_backup_that_reappears_after_planning_is_kept() -> None:
     """An operator restores the versions that a delete marker hid."""
     backups = days(12)
-    services = services_with_backups(*backups)
+    services = services_with_backups(*backups, keep_last=11)
     objects = {key: body for key, body in services.bucket.objects.items() if f"/{backups[0].backup_id}/" in key}
     for key in objects:
         del services.bucket.objects[key]

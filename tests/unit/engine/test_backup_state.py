@@ -190,6 +190,20 @@ def test_an_old_backup_is_kept_for_a_week_after_it_lost_its_snapshot(services: M
     assert (oldest(services) > backup, recorded_codes(services)) == (True, ())
 
 
+def test_a_deleted_backup_is_not_purged_before_the_check_reports_it(services: MemoryServices) -> None:
+    """Removal would also delete the versions behind the delete markers, and nobody would learn of the loss."""
+    backup = list_backups(services.bucket, CLUSTER)[0].backup_id
+    for day in ("11-01", "11-02", "11-03"):
+        back_up(services, at(f"{day} 02:00"))
+    services.bucket.remove([key for key in services.bucket.objects if key.startswith(f"{CLUSTER}/{backup}/")])
+    back_up(services, at("11-04 02:00"))
+    recorded_codes(services)
+    assert (oldest(services), recorded_codes(services)) == (backup, ("backup_object_gone",))
+    for day in ("11-09", "11-12"):
+        back_up(services, at(f"{day} 02:00"))
+    assert oldest(services) > backup
+
+
 def test_a_held_backup_is_checked_by_every_status_and_listing(services: MemoryServices) -> None:
     backup = oldest(services)
     services.bucket.put(hold_key(CLUSTER, backup), b"{}")

@@ -4,7 +4,7 @@ Retention holds the cluster's lease while it removes backups, so an unsealed bac
 Other clients may still change the bucket, so each backup is checked again just before it is removed.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
@@ -76,8 +76,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     last_restored = _last_restored(services.reader, drills, entries)
     decide_verdicts = partial(
         decide,
-        entries,
-        spec,
+        spec=spec,
         now=now,
         current=current,
         findings=findings,
@@ -90,14 +89,16 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     orphans = removable_orphans(secrets_only, facts)
     plan = RetentionPlan(
         cluster_id=cluster_id,
-        verdicts=decide_verdicts(),
+        verdicts=decide_verdicts(entries),
         orphans=orphans,
         findings=(*findings, *_orphan_findings(cluster_id, len(secrets_only) - len(orphans))),
     )
     locks = locks_of(services, cluster_id, plan.removals)
-    damage_times = _damage_times(services.reader, cluster_id, plan.removals, now)
+    # Until the freshness check reports its damage, a backup that the rule would have kept counts as found damaged now.
+    damage_times = dict.fromkeys(_kept_if_intact(facts.newly_damaged, entries, decide_verdicts), now)
+    damage_times |= _damage_times(services.reader, cluster_id, plan.removals, now)
     if locks or damage_times:
-        plan = plan.model_copy(update={"verdicts": decide_verdicts(locks=locks, damage_times=damage_times)})
+        plan = plan.model_copy(update={"verdicts": decide_verdicts(entries, locks=locks, damage_times=damage_times)})
     forced = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
     return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, forced)
 
@@ -121,6 +122,18 @@ def _future_dated(reader: ObjectReader, entries: Sequence[BackupEntry], current:
 def _is_future_dated(reader: ObjectReader, entry: BackupEntry) -> bool:
     objects = reader.list(backup_prefix(entry.cluster_id, entry.backup_id))
     return all(entry.taken_at > info.modified + CLOCK_SKEW for info in objects)
+
+
+def _kept_if_intact(
+    damaged: Collection[str],
+    entries: Sequence[BackupEntry],
+    decide_verdicts: Callable[[Sequence[BackupEntry]], Sequence[Verdict]],
+) -> list[str]:
+    """Return those of the `damaged` backups that retention would keep if they were verified."""
+    if not damaged:
+        return []
+    intact = [each.model_copy(update={"state": "verified"}) if each.backup_id in damaged else each for each in entries]
+    return [each.backup_id for each in decide_verdicts(intact) if each.keep and each.backup_id in damaged]
 
 
 def _damage_times(

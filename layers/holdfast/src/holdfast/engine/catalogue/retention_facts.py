@@ -30,11 +30,13 @@ class RetentionFacts:
 
     `folders` are the ids of the backups that have at least one object, even if Holdfast did not write it. The secrets
     of these backups do not count as orphaned. `superseded` are catalogue keys that can be removed.
+    `newly_damaged` are the ids of the damaged backups that the catalogue still lists as verified.
     """
 
     entries: tuple[BackupEntry, ...]
     folders: frozenset[str]
     superseded: tuple[str, ...] = ()
+    newly_damaged: frozenset[str] = frozenset()
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -48,7 +50,9 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
         entries = _spot_check(reader, cluster_id, spec, listed, folders, current)
     if entries is None:
         entries = _full_scan(reader, cluster_id, listed)
-    return RetentionFacts(entries, folders, catalog.superseded)
+    verified = {entry.backup_id for entry in catalog.entries if entry.state == "verified"}
+    damaged = frozenset(entry.backup_id for entry in entries if entry.state == "damaged")
+    return RetentionFacts(entries, folders, catalog.superseded, damaged & verified)
 
 
 def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[str, ...]:
