@@ -63,6 +63,12 @@ WITH_SECRETS = {
         spec={"template": {"metadata": {}, "parameters": [{"name": "API_TOKEN", "value": CANARY}]}},
     ),
     "custom resource with a secret": resource("work.example/v1", "Work", spec={"manifests": [SECRET]}),
+    "secret without metadata": template(objects=[{"kind": "Secret", "stringData": {"code": CANARY}}]),
+    "rule that generates a secret": resource(
+        "kyverno.io/v1",
+        "ClusterPolicy",
+        spec={"rules": [{"generate": {"apiVersion": "v1", "kind": "Secret", "data": {"data": {"code": CANARY}}}}]},
+    ),
     "rancher token": resource("management.cattle.io/v3", "Token", token=CANARY),
     "rancher user": resource("management.cattle.io/v3", "User", password=CANARY),
     "rancher node template": resource("management.cattle.io/v3", "NodeTemplate", amazonec2Config={"secretKey": CANARY}),

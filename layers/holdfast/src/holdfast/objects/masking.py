@@ -18,6 +18,7 @@ from holdfast.objects.decoder import read_json
 MASK = "***"
 
 _SECRET_HEADER = ("apiVersion", "kind", "type", "immutable")
+_SECRET_DATA = ("data", "stringData")
 _OAUTH_TOKEN_KINDS = ("OAuthAccessToken", "OAuthAuthorizeToken", "UserOAuthAccessToken")
 _RANCHER_FIELDS = (
     r"(?i:.*(password|passphrase|token|secret|(secret|private|api|service|shared|sp|ssh)_?key|credential|kubeconfig))"
@@ -102,7 +103,7 @@ def _masked_object(obj: dict[str, Any]) -> dict[str, Any]:
         if name == "metadata":
             shown[name] = _masked_value(value, None)
         elif name.isdecimal() or (is_secret and name not in _SECRET_HEADER):
-            shown[name] = dict.fromkeys(value, MASK) if isinstance(value, dict) else MASK
+            shown[name] = _masked_data(value)
         else:
             shown[name] = _masked_field(name, value, fields)
     match obj:
@@ -131,8 +132,17 @@ def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
             shown = _masked_object(value)
             return value if shown == value else _with_masked_metadata(shown)
         case dict():
-            return {name: _masked_field(name, each, fields) for name, each in value.items()}
+            # A Secret may be embedded without metadata, as in a Kyverno rule that generates one.
+            data = _SECRET_DATA if _is_secret(value) else ()
+            return {
+                name: _masked_data(each) if name in data else _masked_field(name, each, fields)
+                for name, each in value.items()
+            }
     return value
+
+
+def _masked_data(value: Any) -> Any:
+    return dict.fromkeys(value, MASK) if isinstance(value, dict) else MASK
 
 
 def _masked_parameter(parameter: Any) -> Any:
