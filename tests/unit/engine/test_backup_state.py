@@ -173,6 +173,7 @@ def test_a_lost_snapshot_stays_a_finding_until_it_is_back(services: MemoryServic
     assert recorded_codes(services) == ("backup_object_gone",)
     assert all(views(services, backup).values())
     services.bucket.objects[key] = hidden
+    assert f"holdfast backup verify {CLUSTER} {backup}" in holdfast("status", services=services).stdout
     services.bucket.put(hold_key(CLUSTER, backup), b"{}")
     back_up(services, at("10-05 02:00"))
     assert not any(views(services, backup).values())

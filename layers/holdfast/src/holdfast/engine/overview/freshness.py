@@ -229,7 +229,10 @@ def _missing_findings(cluster_id: str, defects: dict[str, str]) -> list[Finding]
         return []
     (newest, defect), *others = defects.items()
     more = f", and {len(others)} older ones are also incomplete" if others else ""
-    hint = f"Check the bucket for deleted versions. To see what is left: holdfast backup list {cluster_id} --objects"
+    hint = (
+        f"Check the bucket for deleted versions. After you recover them: holdfast backup verify {cluster_id} {newest}. "
+        f"To see what is left: holdfast backup list {cluster_id} --objects"
+    )
     return [refuse("backup_object_gone", f"{newest}: {defect}{more}", hint)]
 
 
