@@ -17,6 +17,7 @@ from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.phases import CLUSTER, STEPS, phase_scene
 from builders.restore_machine import ChangeMachine
+from builders.s3_server import client_of, new_bucket
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import rewrite_manifest, tamper_with_manifest
 from builders.specs import cluster_spec
@@ -38,6 +39,7 @@ from holdfast.models.evidence import InstallationFacts
 from holdfast.models.restore import ChangePhase, ChangeRequest
 from holdfast.planning.naming import run_key
 from holdfast.signing.memory import MemorySigningKey
+from holdfast.signing.public_keys import pem
 from holdfast.state.memory import MemoryAccess, MemoryClusters
 from holdfast.storage.memory import MemoryBucket
 
@@ -268,6 +270,29 @@ def test_the_command_recovers_an_emptied_table_only_after_confirmation(tmp_path:
     assert (load_cluster_spec(tmp_path / f"{CLUSTER}.yaml"), services.access.get()) == (SPEC, FILE)
     assert holdfast("status", "-o", "json", services=services).value["clusters"][0]["state"] == "paused"
     assert "nothing to recover" in holdfast("recover", services=services).stdout
+
+
+def test_the_command_reads_another_s3_store_with_a_profile(
+    s3_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (old, backups), new, store = old_installation(), MemoryServices(), client_of(s3_url)
+    snapshots, secrets = new_bucket(store), new_bucket(store)
+    for bucket, name in ((old.bucket, snapshots), (old.secrets, secrets)):
+        for key in bucket.objects:
+            store.put_object(Bucket=name, Key=key, Body=bucket.read(key))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    Path("config").write_text("[profile copies]\naws_access_key_id = test\naws_secret_access_key = test\n")
+    Path("old.pem").write_text(pem(source_of(old).trusted[0]), encoding="utf-16")  # as PowerShell saves it
+    source = f"--from s3://{snapshots}/ --from-secrets {secrets} --from-profile copies --from-endpoint {s3_url}"
+    result = holdfast("recover", *source.split(), "--trust-key", "old.pem", "--yes", services=new)
+    assert (result.code, backups_of(new)) == (0, backups), result.stderr
+    assert (load_signed(new, CLUSTER, backups[0]).signature, new.secrets.objects.keys()) == (
+        "valid",
+        old.secrets.objects.keys(),
+    )
+    assert "store these secrets" in result.stdout
 
 
 @pytest.mark.parametrize(
