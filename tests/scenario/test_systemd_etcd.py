@@ -95,8 +95,8 @@ def test_kubespray_is_restored_onto_new_machines_with_an_empty_etcd_for_events(k
     assert {path: node.path(path).read_text() for path in KUBESPRAY_FILES} == before
     assert node.run("systemctl", "is-enabled", "etcd", "etcd-events") == "enabled\nenabled\n"
     events = f"https://{node.address}:{EVENTS_PORT}"
-    tls = (f"--cacert={KUBESPRAY_PKI}/ca.pem", f"--cert={KUBESPRAY_PKI}/node-n2.pem")
-    tls += (f"--key={KUBESPRAY_PKI}/node-n2-key.pem",)
+    client = f"{KUBESPRAY_PKI}/node-n2"
+    tls = (f"--cacert={KUBESPRAY_PKI}/ca.pem", f"--cert={client}.pem", f"--key={client}-key.pem")
     assert node.run("etcdctl", f"--endpoints={events}", *tls, "get", "/", "--prefix", "--keys-only") == ""
 
 
