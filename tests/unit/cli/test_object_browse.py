@@ -197,3 +197,9 @@ def test_keys_that_the_api_server_does_not_serve_are_not_reported_as_removed() -
     live_cluster(services, [])
     found = run(services, "diff", backup, "live")
     assert (found["changes"], found["other_keys"], found["complete"]) == ([], keys, False)
+
+
+def test_a_secret_with_a_damaged_kind_stays_masked() -> None:
+    services, value = services_with(), json.dumps(SECRET | {"kind": "Secrdt"}).encode()
+    backup = back_up(services, snapshot_of(put(2, b"/registry/secrets/harbour/door-code", value)))
+    assert set(run(services, "get", backup, "secret/door-code")["data"].values()) == {"***"}

@@ -3,10 +3,12 @@
 import base64
 import json
 import random
+import time
 from copy import deepcopy
 from typing import Any
 
 import pytest
+import yaml
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
@@ -38,7 +40,29 @@ def template(**fields: Any) -> dict[str, Any]:
 
 
 SECRET = resource("v1", "Secret", stringData={"code": CANARY})
+SECRET_LIST = {"apiVersion": "v1", "kind": "SecretList", "items": [{"stringData": {"code": CANARY}}]}
+REFERENCE = {"apiVersion": "v1", "kind": "Secret", "name": "a"}
+EXAMPLE = "For example:\n\napiVersion: v1\nkind: Secret\ndata:\n  a: b"
+SCHEMA = {"description": EXAMPLE, "properties": {"kind": {"default": "Secret"}, "data": {"type": "object"}}}
+
+
+def work(manifest: Any) -> dict[str, Any]:
+    return resource("work.example/v1", "Work", spec={"manifest": manifest})
+
+
+def applied(obj: dict[str, Any]) -> dict[str, Any]:
+    return annotated(obj, {LAST_APPLIED: json.dumps(obj)})
+
+
 WITH_SECRETS = {
+    "secret as YAML": applied(work(f"kind: Namespace\n---\n{yaml.safe_dump(SECRET)}")),
+    "secret as JSON": applied(work(json.dumps(SECRET))),
+    "secret as JSON with tabs": work(json.dumps(SECRET, indent="\t")),
+    "secret in text in text": work(json.dumps(work(yaml.safe_dump(work(json.dumps(SECRET)))))),
+    "secret in a Helm template": work("{{- if .Values.on }}\n" + yaml.safe_dump(SECRET)),
+    "secret with an alias": work(f"a: &a {{code: {CANARY}}}\nb: {{kind: Secret, data: *a}}"),
+    "secret list": work(SECRET_LIST),
+    "secret list as YAML": work(yaml.safe_dump(SECRET_LIST)),
     "secret": SECRET,
     "route": route(key=CANARY),
     "undecoded field of a route": route(**{"99": CANARY}),
@@ -126,6 +150,11 @@ def test_a_private_key_is_masked_in_any_kind(key_format: PrivateFormat) -> None:
         build_config(source={"secrets": [{"secret": {"name": "npm"}}], "git": {"uri": "ssh://git@git.example:22/a"}}),
         template(parameters=[{"name": "PASSWORD", "generate": "expression"}, {"name": "SIZE", "value": "1Gi"}, 7]),
         resource("oauth.openshift.io/v1", "OAuthAccessToken", metadata={"name": "sha256~a"}),
+        applied(resource("apiextensions.k8s.io/v1", "CustomResourceDefinition", spec={"openAPIV3Schema": SCHEMA})),
+        applied(resource("rbac.authorization.k8s.io/v1", "Role", rules=[{"resources": ["secrets"], "verbs": ["get"]}])),
+        applied(work({"target": REFERENCE, "data": [{"key": "a"}]})),
+        work(yaml.safe_dump_all([work(REFERENCE), resource("v1", "ConfigMap", data={"a": "b"})])),
+        work(base64.b64encode(b"-----BEGIN CERTIFICATE-----\n" + b"A" * 200).decode()),
         resource("a.example/v1", "Secret", spec={"ref": {"apiVersion": "v1", "kind": "Secret", "name": "a"}}),
     ],
 )
@@ -156,3 +185,27 @@ def test_a_secret_is_masked_inside_objects_of_any_shape() -> None:
         before = deepcopy(obj)
         assert CANARY not in json.dumps(masked(obj)), obj
         assert obj == before
+
+
+@pytest.mark.parametrize("indent", range(3))
+def test_a_private_key_is_masked_in_base64(indent: int) -> None:
+    key = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    pem = b" " * indent + key
+    kubeconfig = b"client-key-data: " + base64.b64encode(pem)
+    forms = (base64.b64encode(pem), b"key\n" + base64.encodebytes(pem), kubeconfig, base64.b64encode(kubeconfig))
+    for form in forms:
+        assert masked(applied(work(form.decode()))) == annotated(work(MASK), {LAST_APPLIED: MASK})
+
+
+@pytest.mark.parametrize("piece", ["[", "{a: ", "- ", "\\", " ", "kind: ", "A", "A" * 79 + ".", "Vm0w", "- &a [*a]\n"])
+def test_long_text_is_masked_quickly(piece: str) -> None:
+    started = time.process_time()
+    assert holds_secrets(work(piece * (200_000 // len(piece)) + "\n---\n" + yaml.safe_dump(SECRET)))
+    assert time.process_time() - started < 3
+
+
+@pytest.mark.parametrize("damage", [{"kind": "Secrdt"}, {"apiVersion": "v0"}])
+def test_the_key_decides_if_the_kind_is_damaged(damage: dict[str, str]) -> None:
+    assert CANARY not in json.dumps(masked(SECRET | damage, "secrets"))
+    assert CANARY not in json.dumps(masked(route(key=CANARY) | {"kind": "Routd"}, "routes"))
+    assert masked(route(key=CANARY), "routes") == route(key=MASK)

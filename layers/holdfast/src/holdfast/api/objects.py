@@ -213,8 +213,9 @@ def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespa
 
     current_request().require("restore", "approve")
     with _open(cluster, backup) as snapshot:
-        content, unknown_fields = snapshot.get(kind, name, split_list([namespace])).decoded()
-    return ObjectResponse(object=masked(content), unknown_fields=tuple(unknown_fields))
+        stored = snapshot.get(kind, name, split_list([namespace]))
+    content, unknown_fields = stored.decoded()
+    return ObjectResponse(object=masked(content, stored.resource), unknown_fields=tuple(unknown_fields))
 
 
 @router.get(f"{_BACKUP_PATH}/manifests", summary="Extract objects as manifests, without Secrets", tags=_TAGS)

@@ -1,8 +1,8 @@
 """Mask the secret material in an object, keeping its structure.
 
-    a Secret              every value, also if another object embeds the Secret
+    a Secret              every value, also if another object embeds the Secret, as an object or as YAML or JSON text
     `_SECRET_FIELDS`      the credentials that OpenShift and Rancher keep in other kinds
-    any kind              private keys in PEM format, and top-level fields that could not be decoded
+    any kind              private keys in PEM format (also in base64), and top-level fields that could not be decoded
 
 Tools copy current and earlier values into annotations. So if an object holds any of these, its annotations are masked
 too, unless they are known to be harmless.
@@ -14,6 +14,8 @@ from typing import Any
 
 from holdfast.errors import DamagedError
 from holdfast.objects.decoder import read_json
+from holdfast.objects.kinds import built_in_kind
+from holdfast.objects.secret_text import has_private_key, has_secret_manifest, has_secret_values
 
 MASK = "***"
 
@@ -38,7 +40,6 @@ _SECRET_FIELDS = {
 }
 # The patterns are compiled on first use, because most commands import this module but mask nothing.
 _SECRET_PARAMETER = r"(?i)pass|pwd|secret|token|key|credential"  # noqa: S105 - names, not a password
-_PRIVATE_KEY = r"PRIVATE KEY(?: BLOCK)?-----(?:\s|\\{1,8}[rn]){1,80}(?:[A-Za-z0-9+/]{40}|Proc-Type|Version)"
 _URL_WITH_LOGIN = r"\w+://[^/@:\s]*:[^/@\s]+@"
 _HARMLESS_ANNOTATION = r"""(?x)
       argocd\.argoproj\.io/(sync-options|sync-wave|tracking-id)
@@ -59,8 +60,14 @@ def holds_secrets(obj: dict[str, Any]) -> bool:
     return masked(obj) is not obj
 
 
-def masked(obj: dict[str, Any]) -> dict[str, Any]:
-    """Return a copy with `MASK` in place of secret material, or the object itself if it has none."""
+def masked(obj: dict[str, Any], resource: str = "") -> dict[str, Any]:
+    """Return a copy with `MASK` in place of secret material, or the object itself if it has none.
+
+    `resource` comes from the etcd key. If it holds credentials but the object names another kind, the object is
+    damaged, and is masked like a Secret.
+    """
+    if _has_lost_its_kind(obj, resource):
+        return _with_masked_metadata(_masked_object(obj, is_secret=True))
     shown = _masked_object(obj)
     annotations = obj.get("metadata", {}).get("annotations") or {}
     if _is_secret(obj) or shown != obj or any(_is_secret_copy(text, obj) for text in annotations.values()):
@@ -82,6 +89,13 @@ def _is_secret(obj: dict[str, Any]) -> bool:
     return (obj.get("apiVersion", "v1"), obj.get("kind")) == ("v1", "Secret")
 
 
+def _has_lost_its_kind(obj: dict[str, Any], resource: str) -> bool:
+    known = built_in_kind(resource)
+    if known and _secret_fields({"apiVersion": f"{known.group}/v1", "kind": known.kind}):
+        return obj.get("kind") != known.kind or _secret_fields(obj) is None
+    return resource == "secrets" and not _is_secret(obj)
+
+
 def _group(obj: dict[str, Any]) -> str:
     return str(obj.get("apiVersion")).rpartition("/")[0]
 
@@ -95,13 +109,15 @@ def _secret_fields(obj: dict[str, Any]) -> re.Pattern[str] | None:
     return re.compile(rf"{names}|\d+") if names else None
 
 
-def _masked_object(obj: dict[str, Any]) -> dict[str, Any]:
+def _masked_object(obj: dict[str, Any], *, is_secret: bool = False) -> dict[str, Any]:
     """Mask an object, which may be embedded in another one and therefore have any shape."""
-    is_secret, fields = _is_secret(obj), _secret_fields(obj)
+    is_secret, fields = is_secret or _is_secret(obj), _secret_fields(obj)
     shown = {}
     for name, value in obj.items():
         if name == "metadata":
             shown[name] = _masked_value(value, None)
+        elif name == "items" and obj.get("kind") == "SecretList" and isinstance(value, list):
+            shown[name] = [_masked_list_item(each) for each in value]
         elif name.isdecimal() or (is_secret and name not in _SECRET_HEADER):
             shown[name] = _masked_data(value)
         else:
@@ -113,24 +129,37 @@ def _masked_object(obj: dict[str, Any]) -> dict[str, Any]:
     return shown
 
 
+def _masked_list_item(item: Any) -> Any:
+    """Mask an item of a SecretList, which need not name its kind."""
+    return _with_masked_metadata(_masked_object(item, is_secret=True)) if isinstance(item, dict) else MASK
+
+
 def _masked_field(name: str, value: Any, fields: re.Pattern[str] | None) -> Any:
     if fields and value and fields.fullmatch(name):
         if isinstance(value, str):
             return MASK
         if isinstance(value, list):
             return [_masked_field(name, _masked_parameter(each), fields) for each in value]
+    if name == "description" and isinstance(value, str):  # a schema may show a Secret as an example
+        return MASK if _has_credential(value, fields) else value
     return _masked_value(value, fields)
+
+
+def _has_credential(text: str, fields: re.Pattern[str] | None) -> bool:
+    return has_private_key(text) or bool(fields and re.match(_URL_WITH_LOGIN, text))
 
 
 def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
     match value:
-        case str() if re.search(_PRIVATE_KEY, value) or (fields and re.match(_URL_WITH_LOGIN, value)):
+        case str() if _has_credential(value, fields) or has_secret_manifest(value):
             return MASK
         case list():
             return [_masked_value(each, fields) for each in value]
         case {"kind": str(), "metadata": dict()}:
             shown = _masked_object(value)
             return value if shown == value else _with_masked_metadata(shown)
+        case dict() if has_secret_values(value):
+            return _masked_object(value)
         case dict():
             # A Secret may be embedded without metadata, as in a Kyverno rule that generates one.
             data = _SECRET_DATA if _is_secret(value) else ()

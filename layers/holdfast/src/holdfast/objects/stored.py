@@ -91,6 +91,11 @@ class StoredObject:
         return self._value
 
     @property
+    def resource(self) -> str:
+        """The resource that the key names, or "" if it is not a Kubernetes key."""
+        return self.parsed_key.resource if self.parsed_key else ""
+
+    @property
     def decryption_error(self) -> PermanentError | None:
         """Why the value is still encrypted although there were keys."""
         return self._decryption_error

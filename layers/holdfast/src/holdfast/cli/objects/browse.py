@@ -96,7 +96,9 @@ def get_object(
         for stored in found:
             record = record_reveal(session.services, cluster, backup, stored.key)
             echo(console(stderr=True), f"note: this access is recorded in {record}")
-    print_objects(decoded, reveal=reveal, managed_fields=show_managed_fields)
+    print_objects(
+        decoded, reveal=reveal, managed_fields=show_managed_fields, resources=[each.resource for each in found]
+    )
 
 
 def diff(

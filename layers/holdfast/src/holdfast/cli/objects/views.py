@@ -27,12 +27,24 @@ _MAX_SHOWN_FIELDS = 3
 _MAX_PATH_WIDTH = 28
 
 
-def print_objects(decoded: Sequence[tuple[dict[str, Any], list[str]]], *, reveal: bool, managed_fields: bool) -> None:
-    """Print objects, each with its unknown fields, as `kubectl get` would. Notes go to standard error."""
+def print_objects(
+    decoded: Sequence[tuple[dict[str, Any], list[str]]],
+    *,
+    reveal: bool,
+    managed_fields: bool,
+    resources: Sequence[str] = (),
+) -> None:
+    """Print objects, each with its unknown fields, as `kubectl get` would. Notes go to standard error.
+
+    `resources` are those of the objects' etcd keys.
+    """
     if OUTPUT.get() is OutputFormat.name_:
         print_names(((obj["kind"], obj["apiVersion"], obj["metadata"]["name"]) for obj, _ in decoded), ())
         return
-    items = [_shown(obj, unknown, reveal=reveal, managed_fields=managed_fields) for obj, unknown in decoded]
+    items = [
+        _shown(obj, unknown, resource, reveal=reveal, managed_fields=managed_fields)
+        for (obj, unknown), resource in zip(decoded, resources or [""] * len(decoded), strict=True)
+    ]
     document = _sorted(items[0] if len(items) == 1 else {"apiVersion": "v1", "kind": "List", "items": items})
     sys.stdout.write(json_text(document, indent=2) + "\n" if OUTPUT.get() is OutputFormat.json else yaml_text(document))
 
@@ -44,10 +56,12 @@ def print_names(objects: Iterable[tuple[str, str, str]], notes: Iterable[str]) -
         echo(console(stderr=True), note)
 
 
-def _shown(obj: dict[str, Any], unknown_fields: list[str], *, reveal: bool, managed_fields: bool) -> dict[str, Any]:
+def _shown(
+    obj: dict[str, Any], unknown_fields: list[str], resource: str, *, reveal: bool, managed_fields: bool
+) -> dict[str, Any]:
     if not managed_fields:
         obj["metadata"].pop("managedFields", None)
-    shown = obj if reveal else masked(obj)
+    shown = obj if reveal else masked(obj, resource)
     notes = console(stderr=True)
     if unknown_fields:
         echo(

@@ -74,8 +74,11 @@ def get_object(
     """Print objects from a snapshot file as YAML or JSON."""
     objects = split_objects(name)
     with _snapshot(session_of(context), file, load_keyring(encryption_config)) as snapshot:
-        decoded = [snapshot.get(*each, None if all_namespaces else namespace).decoded() for each in objects]
-    print_objects(decoded, reveal=reveal, managed_fields=show_managed_fields)
+        found = [snapshot.get(*each, None if all_namespaces else namespace) for each in objects]
+    decoded = [stored.decoded() for stored in found]
+    print_objects(
+        decoded, reveal=reveal, managed_fields=show_managed_fields, resources=[each.resource for each in found]
+    )
 
 
 def diff(
