@@ -208,6 +208,61 @@ def test_a_job_that_has_ended_is_not_waited_for() -> None:
     assert (outcome.status, "its result is unknown" in str(outcome.warnings)) == ("succeeded", True)
 
 
+def record(revision: int, status: str) -> Object:
+    labels = {"owner": "helm", "status": status}
+    return stored_object("v1", "Secret", f"sh.helm.release.v1.app.v{revision}", metadata={"labels": labels})
+
+
+@pytest.mark.parametrize(
+    ("live", "written", "warning"),
+    [
+        ([], {1, 2}, ""),
+        ([record(1, "superseded")], {2}, ""),
+        ([record(1, "deployed")], set(), "release_differs"),  # reinstalled
+        ([record(2, "superseded"), record(3, "deployed")], set(), "release_differs"),
+    ],
+)
+def test_two_histories_of_a_helm_release_are_never_mixed(live: list[Object], written: set[int], warning: str) -> None:
+    member = stored_object("v1", "ConfigMap", "app", metadata={"annotations": {"meta.helm.sh/release-name": "app"}})
+    scene = scene_with(record(1, "superseded"), record(2, "deployed"), member)
+    scene.api.objects |= {("Secret", "shop", each["metadata"]["name"]): each for each in live}
+    plan = scene.plan(namespace="shop", overwrite=True).values()
+    assert {int(each.name[-1]) for each in plan if each.kind == "Secret" and each.writes} == written
+    assert list(warnings(scene, "-n", "shop", "--overwrite")) == ([warning] if warning else [])
+    assert ("release_missing" in warnings(scene, "cm/app")) == (not live)
+
+
+def test_an_aggregated_role_brings_the_roles_that_make_up_its_rules() -> None:
+    def role(name: str, label: str = "", selects: str = "") -> Object:
+        rule = {"aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {selects: "true"}}]}} if selects else {}
+        return cluster_wide(RBAC, "ClusterRole", name, metadata={"labels": {label: "true"}}, **rule)
+
+    binding = stored_object(RBAC, "RoleBinding", "a", roleRef={"kind": "ClusterRole", "name": "top"})
+    scene = scene_with(
+        binding, role("top", selects="x"), role("middle", "x", "y"), role("part", "y"), role("other", "z")
+    )
+    assert created(scene, "-n", "shop") == {"shop/a", "top", "middle", "part"}
+
+
+def test_a_missing_object_that_is_left_to_its_owner_is_named() -> None:
+    owner = {"apiVersion": "shop.example/v1", "kind": "Db", "name": "main", "controller": True}
+    database = stored_object("shop.example/v1", "Db", "main")
+    scene = scene_with(
+        database, stored_object("shop.example/v1", "Member", "m1", metadata={"ownerReferences": [owner]})
+    )
+    assert "Member/m1" in str(scene.restore(namespace="shop").warnings)
+    assert "Member/m1 (managed by Db/main)" in warnings(scene, "-n", "shop")["nothing_to_restore"]
+
+
+def test_a_copied_claim_asks_for_nothing_that_belongs_to_the_original() -> None:
+    spec = {"volumeName": "disk", "selector": {"matchLabels": {"a": "b"}}, "dataSource": {"name": "seed"}}
+    scene = scene_with(claim("data", storageClassName="manual", **spec))
+    assert "create a volume" in scene.plan(into_namespace={"shop": "copy"})["PersistentVolumeClaim/data"].reason
+    scene.api.kinds["storage.k8s.io/v1", "StorageClass"] = False
+    scene.restore(into_namespace={"shop": "copy"}, storage_class={"manual": "fast"})
+    assert scene.api.objects["PersistentVolumeClaim", "copy", "data"]["spec"] == {"storageClassName": "fast"}
+
+
 def test_a_dry_run_says_what_it_could_not_check_and_never_advises_itself() -> None:
     scene = sample_scene()
     arguments = ("object", "restore", CLUSTER, "latest", "-n", "ferry", "--dry-run")

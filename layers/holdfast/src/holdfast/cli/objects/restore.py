@@ -157,7 +157,10 @@ def _resolve(
 def _extract_summary(
     folder: Path, exported: "Sequence[ExportedObject]", warnings: "Sequence[Finding]", subfolders: Sequence[str]
 ) -> "Iterator[RenderableType]":
-    rows = ((each.item.label, each.file or "-", each.item.reason or each.item.needed_by) for each in exported)
+    from holdfast.planning.object_restore.side_effects import labels
+
+    named = zip(labels([each.item for each in exported]), exported, strict=True)
+    rows = ((label, each.file or "-", each.item.reason or each.item.needed_by) for label, each in named)
     yield table(("OBJECT", "FILE", "DETAILS"), rows)
     yield from (f"warning: {each.text}. {each.hint}" for each in warnings)
     written = sum(bool(each.file) for each in exported)

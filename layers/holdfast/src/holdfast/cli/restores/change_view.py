@@ -33,7 +33,9 @@ def status_view(status: "ChangeStatus") -> "Iterator[RenderableType]":
         yield table(("", "STEP", "PHASE", "NODES", "TOOK"), _rows(status, states), right=("TOOK",), drop=("PHASE",))
     if status.plan and status.plan.objects:
         yield from restored_objects(status.records)
-    for record in unresolved_failures(status.records):
+    # The header and the objects already show why an object restore ended.
+    is_explained = status.plan and status.plan.objects and status.record.outcome
+    for record in () if is_explained else unresolved_failures(status.records):
         yield ""
         yield from _failure(record)
     yield ""

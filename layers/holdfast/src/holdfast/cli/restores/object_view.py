@@ -125,13 +125,14 @@ def _harm(item: "PlannedObject") -> int:
 
 def _planned_details(item: "PlannedObject") -> list[str]:
     """Return the details with all listed fields, and then with fewer and fewer of them."""
-    notes = ["dry run rejected" if item.dry_run == "rejected" else "", item.needed_by, item.reason]
+    rejection = f"rejected: {item.reason}" if item.dry_run == "rejected" else ""
+    notes = [item.needed_by, "" if rejection else item.reason]
     if item.state == "present" and item.action != "lost" and not item.code:
         notes.insert(0, "replaces all contents unseen" if item.writes else "exists; cannot be compared")
     elif item.state == "newer" and not item.code:
         notes.insert(0, "recreated")
     counts = range(len(item.fields), -1, -1) if item.fields else [0]
-    return ["; ".join(filter(None, (_changes(item, count), *notes))) for count in counts]
+    return ["; ".join(filter(None, (rejection, _changes(item, count), *notes))) for count in counts]
 
 
 def _changes(item: "PlannedObject", count: int) -> str:

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 
 from holdfast.engine.live.cluster import LiveCluster, Object, Resource
-from holdfast.errors import TransientError
+from holdfast.errors import TransientError, none_on
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.versions import writable_versions
 
@@ -55,6 +55,14 @@ class LiveLookup:
         if resource and name:
             return [each for each in [self._cluster.get(resource, namespace, name)] if each]
         return list(self._cluster.list(resource, namespace)) if resource else []
+
+    def helm_records(self, namespace: str) -> list[Object] | None:
+        """Return the metadata of the objects in which Helm keeps releases, or None if the user may not list them."""
+        resources = filter(None, (self._cluster.resource("v1", kind) for kind in ("Secret", "ConfigMap")))
+        records = (
+            each for kind in resources for each in self._cluster.list(kind, namespace, {"labelSelector": "owner=helm"})
+        )
+        return none_on("kubernetes_forbidden", lambda: [{"metadata": each["metadata"]} for each in records])
 
     def remember(self, resource: Resource, live: Object) -> None:
         """Replace what was read with the object that a write returned."""

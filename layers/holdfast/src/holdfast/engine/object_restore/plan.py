@@ -20,6 +20,7 @@ from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.objects.masking import holds_secrets
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.decisions import decide
+from holdfast.planning.object_restore.helm_history import HelmHistories
 from holdfast.planning.object_restore.identity import check_identity
 from holdfast.planning.object_restore.summary import findings, request_notes, selection_warnings, steps_for
 from holdfast.planning.restores.observed_cluster import ChosenBackup
@@ -67,7 +68,9 @@ def plan_objects(
             request.allow, check_identity(spec.id, cluster.route, uid, source.expected_uid, source_uid)
         )
         writer = LiveWriter(cluster, candidates, request.backup or "", strict=not objects.allow_unknown_fields)
-        items = decide(candidates, writer.lookup, objects, source.keys)
+        helm = HelmHistories(candidates, writer.lookup.helm_records)
+        items = decide(candidates, writer.lookup, objects, source.keys, helm)
+        helm_warnings = tuple(helm.warnings(list(zip(candidates, items, strict=True))))
         # A dry run sends the object's contents, so none goes to a cluster that is refused.
         if not any(each.level == "refuse" for each in identity):
             items = tuple(_dry_run(services, writer, objects, candidates, items, now + _MAX_PLANNING_TIME))
@@ -77,6 +80,7 @@ def plan_objects(
         *request_notes(objects, candidates),
         *selection_warnings(objects.from_cluster or spec.id, candidates, selected.hidden),
         *findings(spec.id, candidates, items, preview=preview),
+        *helm_warnings,
     )
     return RestorePlan(
         job=request.job,

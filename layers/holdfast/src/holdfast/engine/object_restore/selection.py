@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
+from functools import partial
 
 from holdfast.engine.objects.index import Entry, read_entries, scan
 from holdfast.engine.objects.snapshot import Filter, Snapshot
@@ -23,11 +24,12 @@ from holdfast.planning.object_restore.dependencies import (
     NEEDED_KINDS,
     accounts_of,
     describe_grant,
+    is_aggregated_into,
     is_status_data,
     needs,
     subjects_among,
 )
-from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES, TRANSIENT_RESOURCES
+from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES, TRANSIENT_RESOURCES, GeneratedObjects
 from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
 from holdfast.planning.object_restore.workloads import PART_RESOURCES, is_rollout_state, part_keys
 from holdfast.planning.text.name_lists import summarize
@@ -35,7 +37,7 @@ from holdfast.planning.text.name_lists import summarize
 # The whole selection is decoded in the memory of one Lambda function.
 MAX_OBJECTS, MAX_BYTES = 5_000, 50_000_000
 
-_NAMESPACES, _VOLUMES = "namespaces", "persistentvolumes"
+_NAMESPACES, _ROLES, _VOLUMES = "namespaces", "clusterroles", "persistentvolumes"
 _CLUSTER_FOLDERS = (_NAMESPACES, _VOLUMES, BINDINGS, *(each.partition(".")[0] for each in NEEDED_KINDS))
 
 
@@ -95,6 +97,7 @@ class _SelectionBuilder:
         self._add_namespaces_and_volumes()
         self._require_mapped_namespaces()
         self._add_cluster_dependencies()
+        self._add_aggregated_roles()
         digest = hashlib.sha256()
         for _, (entry, value) in sorted(self._values.items()):
             digest.update(hashlib.sha256(entry.key).digest() + hashlib.sha256(value).digest())
@@ -210,6 +213,20 @@ class _SelectionBuilder:
             if key not in self._chosen and self._exclusions.may_match(key):
                 self._add_dependencies(replace(each, needed_by=needed_by) for each in self._needed(key, found.get(key)))
 
+    def _add_aggregated_roles(self) -> None:
+        """Add the ClusterRoles from which an aggregated one gets its rules, unless that one is built in."""
+        generated = GeneratedObjects(())
+        pending = [each for each in self._chosen.values() if each.key.resource == _ROLES]
+        while pending := [
+            each for each in pending if "aggregationRule" in each.stored and not generated.skip_reason(each)
+        ]:
+            role = pending.pop()
+            keys = (key for key in self._cluster_wide if key.resource == _ROLES and self._exclusions.may_match(key))
+            parts = self._lookup(keys, partial(_is_part_of, role))
+            added = [replace(each, is_dependency=True, needed_by=f"for {role.kind}/{role.key.name}") for each in parts]
+            self._add(added)
+            pending += added
+
     def _mapped_class(self, key: ParsedKey, user: Candidate) -> ParsedKey:
         request = self._request
         is_copy = request.from_cluster or user.key.namespace in request.into_namespace
@@ -300,6 +317,12 @@ class _SelectionBuilder:
         where, option = (f" in namespace {namespace}", f" -n {shlex.quote(namespace)}") if namespace else ("", "")
         hint = f"Choose a backup from before the deletion, or list the objects: {self._snapshot.list_command}{option}"
         return PermanentError("object_unknown", f"the backup has no {description}{where}", hint=hint)
+
+
+def _is_part_of(role: Candidate, stored: StoredObject) -> bool:
+    return stored.parsed_key is not None and is_aggregated_into(
+        candidate_of(stored, stored.parsed_key).stored, role.stored
+    )
 
 
 def _too_many_error(max_bytes: int) -> RefusedError:

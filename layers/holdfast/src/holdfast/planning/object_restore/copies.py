@@ -127,6 +127,11 @@ class _Copier:
                 self._change_class(spec, "storageClassName")
             case "PersistentVolumeClaim":
                 self._change_class(annotations, _CLASS_ANNOTATION)
+                if spec.get("volumeName") not in self._moved:
+                    # The source that once filled the volume may be gone, and provisioners refuse a selector.
+                    selector = ["selector"] if spec.get("storageClassName") in self._classes else []
+                    for name in ("dataSource", "dataSourceRef", *selector):
+                        spec.pop(name, None)
         for claim in claim_specs(obj):
             self._change_class(claim, "storageClassName")
             if claim.get("volumeName") not in self._moved:

@@ -12,6 +12,7 @@ from holdfast.planning.object_restore.candidates import Candidate, Obstacle, und
 from holdfast.planning.object_restore.comparison import differences, removals, version_of
 from holdfast.planning.object_restore.dependencies import DEFINITIONS, drop_default_marker
 from holdfast.planning.object_restore.generated import GeneratedObjects, is_empty_default_account
+from holdfast.planning.object_restore.helm_history import OTHER_HISTORY, HelmHistories
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object, dig, manifest_of
 from holdfast.planning.object_restore.opaque import is_wire_compatible
 from holdfast.planning.object_restore.readiness import was_ready
@@ -40,10 +41,14 @@ class ClusterView(Protocol):
 
 
 def decide(
-    candidates: Sequence[Candidate], cluster: ClusterView, request: ObjectRequest, keys: Collection[str] | None
+    candidates: Sequence[Candidate],
+    cluster: ClusterView,
+    request: ObjectRequest,
+    keys: Collection[str] | None,
+    helm: HelmHistories | None = None,
 ) -> tuple[PlannedObject, ...]:
     """Return one decision per candidate. `keys` are the backup's encryption keys, or None if they are not known."""
-    return tuple(map(_Decider(candidates, cluster, request, keys).decide, candidates))
+    return tuple(map(_Decider(candidates, cluster, request, keys, helm).decide, candidates))
 
 
 def desired_manifest(candidate: Candidate, item: PlannedObject, api_version: str) -> Object:
@@ -69,8 +74,9 @@ class _Decider:
         cluster: ClusterView,
         request: ObjectRequest,
         keys: Collection[str] | None,
+        helm: HelmHistories | None,
     ) -> None:
-        self._cluster, self._request, self._keys = cluster, request, keys
+        self._cluster, self._request, self._keys, self._helm = cluster, request, keys, helm
         self._selected = {each.key: each for each in candidates}
         self._claims = {each.spec.get("volumeName"): each for each in candidates if each.key.resource == _CLAIMS}
         self._generated = GeneratedObjects(candidates, cluster.owner)
@@ -100,7 +106,11 @@ class _Decider:
 
     def _decide(self, candidate: Candidate) -> PlannedObject:
         if reason := self._generated.skip_reason(candidate):
+            if self._generated.is_left_to_owner(candidate) and self._cluster.current(candidate) is None:
+                return self._item(candidate, "missing", "skip", code="left_to_owner", reason=reason)
             return self._item(candidate, "unchecked", "skip", reason=reason)
+        if self._helm and (reason := self._helm.conflict(candidate)):
+            return self._item(candidate, "unchecked", "skip", code=OTHER_HISTORY, reason=reason)
         if (owner := self._generated.rollout_owner(candidate)) and not self.decide(owner).writes:
             return self._item(candidate, "unchecked", "skip", reason=f"managed by {owner.kind}/{owner.key.name}")
         if candidate.key.resource == _VOLUMES and candidate.is_copy:
@@ -217,7 +227,9 @@ class _Decider:
 
     def _claim_details(self, claim: Candidate) -> dict[str, Any]:
         if claim.original_volume:
-            return {"new_volume": True, "code": "volume_empty", "reason": "a copy, with a new, empty volume"}
+            is_static = claim.spec.get("storageClassName") == "" or "selector" in claim.spec
+            reason = "a copy; create a volume for it" if is_static else "a copy, with a new, empty volume"
+            return {"new_volume": True, "code": "volume_empty", "reason": reason}
         if claim.group_kind != "PersistentVolumeClaim" or not (name := claim.spec.get("volumeName")):
             return {}
         volume = self._selected.get(ParsedKey(_VOLUMES, "", name))

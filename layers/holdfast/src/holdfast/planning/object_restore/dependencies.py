@@ -70,6 +70,21 @@ def describe_grant(binding: Object) -> str:
     return f"grants {dig(binding, 'roleRef', 'name')} to {join_first(names, 5)}"
 
 
+def is_aggregated_into(part: Object, role: Object) -> bool:
+    """Return whether a ClusterRole contributes its rules to an aggregated one."""
+    labels = dig(part, "metadata", "labels") or {}
+
+    def holds(expression: Object) -> bool:
+        key, operator = expression.get("key"), expression.get("operator")
+        found = labels.get(key) in expression.get("values", ()) if operator in ("In", "NotIn") else key in labels
+        return found == (operator in ("In", "Exists"))
+
+    return any(
+        (each.get("matchLabels") or {}).items() <= labels.items() and all(map(holds, entries(each, "matchExpressions")))
+        for each in entries(role, "aggregationRule", "clusterRoleSelectors")
+    )
+
+
 def drop_default_marker(manifest: Object) -> bool:
     """Keep a class from becoming the default of the whole cluster. Return whether it was marked as the default."""
     annotations = manifest.get("metadata", {}).get("annotations", {})

@@ -94,6 +94,8 @@ def _clean_kind(manifest: Object, stored: Object) -> None:
             _remove(manifest.get("data"), "token", "ca.crt")
         case "PersistentVolume":
             _remove(spec.get("claimRef"), "uid", "resourceVersion")
+        case "ClusterRole.rbac.authorization.k8s.io" if manifest.get("aggregationRule"):
+            _remove(manifest, "rules")
         case "Namespace":
             _remove(metadata.get("labels"), "kubernetes.io/metadata.name")
         case "CustomResourceDefinition.apiextensions.k8s.io":

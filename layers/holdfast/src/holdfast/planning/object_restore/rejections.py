@@ -36,7 +36,8 @@ _KNOWN_PHRASE = re.compile(
         )
     )
 )
-_KNOWN_CAUSE = re.compile("immutable|already allocated")
+_KNOWN_CAUSE = re.compile("already allocated")
+_IMMUTABLE = re.compile("immutable|cannot change roleRef|pod updates may not change|updates to statefulset spec")
 
 
 def known_phrase(message: str) -> str:
@@ -57,5 +58,7 @@ def rejection_reason(status: int, body: Object) -> str:
 
 
 def _cause(cause: Object) -> str:
+    if _IMMUTABLE.search(str(cause.get("message", ""))):
+        return f"{cause['field']} (immutable; only a recreated object can have the backup's value)"
     known = _KNOWN_CAUSE.search(str(cause.get("message", "")))
     return f"{cause['field']} ({known[0] if known else cause.get('reason', 'invalid')})"

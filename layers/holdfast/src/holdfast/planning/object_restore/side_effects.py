@@ -75,6 +75,12 @@ _WARNINGS: tuple[tuple[str, str, str, Callable[[Candidate, PlannedObject], objec
         _runs_again,
     ),
     (
+        "left_to_owner",
+        "leaves {} to be recreated by the owner",
+        "If the owner does not do that, select the object as KIND/NAME.",
+        lambda _, item: item.code == "left_to_owner",
+    ),
+    (
         "dependencies_created",
         "also creates {}, which apply to the whole cluster",
         "To leave them out, add --no-dependencies.",

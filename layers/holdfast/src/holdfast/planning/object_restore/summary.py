@@ -9,6 +9,7 @@ from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.models.text import sanitize
 from holdfast.planning.object_restore.candidates import Candidate
+from holdfast.planning.object_restore.helm_history import OTHER_HISTORY
 from holdfast.planning.object_restore.side_effects import labels, side_effects
 from holdfast.planning.object_restore.workloads import claim_specs
 from holdfast.planning.text.name_lists import join_first, summarize
@@ -170,6 +171,13 @@ def _refusals(items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Find
             text, hint = f"{text}, but {format_names(recreated)} no longer has its data", _RECREATED_HINT
         elif left_out := [each for each in items if each.code == "dependency_missing"]:
             text = f"cannot restore {format_reasons(left_out)}"
+        elif owned := [each for each in items if each.code == "left_to_owner"]:
+            text, hint = f"only objects with an owner are missing: {format_reasons(owned)}", "Select them as KIND/NAME."
+        elif records := [each for each in items if each.code == OTHER_HISTORY]:
+            text, hint = (
+                f"no object can be restored as it is: {records[0].reason}",
+                "Use helm rollback, or add --overwrite.",
+            )
         elif changed := [each for each in items if each.action == "keep" and each.fields and not each.needed_by]:
             text, hint = (
                 f"{text}; changed since the backup: {format_names(changed)}",
@@ -197,7 +205,7 @@ def impact(plan: ObjectPlan) -> Iterator[tuple[str, str]]:
     yield "selection", sanitize(f"what {request.undo} overwrote" if request.undo else cli_arguments(request))
     if request.from_cluster:
         yield "source", f"cluster {request.from_cluster}, including its Secrets"
-    actions = (each.action for each in plan.items if not (each.needed_by and each.state == "unchanged"))
+    actions = (each.action for each in plan.items)
     yield "objects", tally(each if each in ("blocked", "lost") else f"to {each}" for each in actions)
     if dry_runs := [each.dry_run for each in plan.items if each.dry_run]:
         yield "dry run", tally(dry_runs)
