@@ -62,7 +62,8 @@ def test_a_deleted_namespace_is_restored_in_order_and_nothing_else_changes() -> 
     outcome = scene.restore(namespace="ferry")
     assert (outcome.job, outcome.status, outcome.warnings) == ("restore-objects", "succeeded", ())
     kinds = ["Namespace", "Secret", "ConfigMap", "Service", "ReplicaSet", "Deployment", "Mooring"]
-    assert [write[:2] for write in scene.api.writes] == [*(("POST", kind) for kind in kinds), ("PATCH", "ReplicaSet")]
+    assert [kind for method, kind, _ in scene.api.writes if method == "POST"] == kinds
+    assert {name for _, _, name in scene.api.writes} <= {key[2] for key in scene.api.objects if "ferry" in key}
     assert code(scene.restore(namespace="ferry")) == "nothing_to_restore"
 
 

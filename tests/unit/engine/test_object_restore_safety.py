@@ -117,6 +117,7 @@ def test_a_cluster_that_cannot_be_identified_is_pinned_by_its_route() -> None:
     scene, other = scene_with(SECRET), RecordingServer("staging")
     del scene.api.objects["Namespace", "", "kube-system"], other.objects["Namespace", "", "kube-system"]
     assert code(scene.restore(namespace="shop", before_approval=lambda: connect(scene, other))) == "cluster_mismatch"
+    assert (scene.plan(namespace="shop")["Secret/login"].dry_run, other.received) == ("deferred", "")
     assert "cannot confirm" in scene.restore(namespace="shop").warnings[0]
 
 

@@ -14,6 +14,7 @@ from builders.http_api import HttpApi
 from builders.live_cluster import Object
 from builders.object_restores import ObjectScene, sample_scene, scene_with, stored_object
 from builders.single_backup import CLUSTER
+from builders.specs import cluster_spec
 
 ONCE = {"restartPolicy": "Never"}
 RBAC = "rbac.authorization.k8s.io/v1"
@@ -129,8 +130,11 @@ def test_extract_and_the_api_select_and_copy_alike_and_keep_dependencies_apart(
 def test_extract_withholds_other_kinds_with_secrets_and_never_exports_a_volume_that_deletes(tmp_path: Path) -> None:
     route = stored_object("route.openshift.io/v1", "Route", "web", spec={"tls": {"key": "private"}})
     volume = cluster_wide("v1", "PersistentVolume", "disk", spec={"persistentVolumeReclaimPolicy": "Delete"})
-    scene = scene_with(route, volume)
-    holdfast("object", "extract", CLUSTER, "latest", "route/web", "pv/disk", f"-o{tmp_path}", services=scene.services)
+    release = stored_object("v1", "ConfigMap", "a", metadata={"labels": {"owner": "helm"}}, data={"release": "private"})
+    scene = scene_with(route, volume, release)
+    holdfast(
+        "object", "extract", CLUSTER, "latest", "cm/a", "route/web", "pv/disk", f"-o{tmp_path}", services=scene.services
+    )
     text = "".join(path.read_text() for path in tmp_path.iterdir())
     assert ("private" in text, "Retain" in text, "Delete" in text) == (False, True, False)
 
@@ -263,6 +267,45 @@ def test_a_copied_claim_asks_for_nothing_that_belongs_to_the_original() -> None:
     assert scene.api.objects["PersistentVolumeClaim", "copy", "data"]["spec"] == {"storageClassName": "fast"}
 
 
+def test_a_copy_is_not_created_while_the_originals_volume_is_free() -> None:
+    volume = cluster_wide("v1", "PersistentVolume", "disk", spec={"claimRef": {"namespace": "shop", "name": "data"}})
+    scene = scene_with(volume, claim("data", volumeName="disk"))
+    scene.api.objects["PersistentVolume", "", "disk"] = volume
+    outcome = scene.restore(into_namespace={"shop": "copy"}, exclude_kind="pv", before_approval=volume["spec"].clear)
+    assert scene.results(outcome)["PersistentVolumeClaim/data"].code == "object_unsafe"
+
+
+def test_only_a_named_volume_is_trusted_to_have_its_disk_or_moved_to_another_cluster(tmp_path: Path) -> None:
+    spec = {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "shop", "name": "data", "uid": "old"}}
+    scene = scene_with(cluster_wide("v1", "PersistentVolume", "disk", spec=spec), claim("data", volumeName="disk"))
+    assert created(scene, "-A", "--kind", "pv") == set()
+    assert "volume_lost" in warnings(scene, "-A", "--kind", "pv,pvc")
+    scene.services.clusters.put(cluster_spec("staging-1"), replace=True)
+    for number, (selection, is_moved) in enumerate((("-A --kind pv,pvc", False), ("pv/disk pvc/data", True))):
+        folder = tmp_path / str(number)
+        holdfast(
+            "object",
+            "extract",
+            CLUSTER,
+            "latest",
+            *selection.split(),
+            "--into",
+            "staging-1",
+            f"-o{folder}",
+            services=scene.services,
+        )
+        assert any("disk" in path.read_text() for path in folder.iterdir()) is is_moved
+
+
+def test_a_stateful_set_without_its_claims_is_pointed_out() -> None:
+    templates = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    scene = scene_with(workload("StatefulSet", "db", spec=templates), claim("data-db-0"))
+    assert ["claims_left_out" in warnings(scene, "sts/db", *more) for more in ((), ("--exclude-kind", "pvc"))] == [
+        False,
+        True,
+    ]
+
+
 def test_a_dry_run_says_what_it_could_not_check_and_never_advises_itself() -> None:
     scene = sample_scene()
     arguments = ("object", "restore", CLUSTER, "latest", "-n", "ferry", "--dry-run")
@@ -292,6 +335,7 @@ def test_the_copy_of_a_helm_release_names_nothing_outside_its_namespace() -> Non
     documents = (
         "kind: ConfigMap\nmetadata: {name: a, namespace: shop}\ndata: {url: shop.example, namespace: shop-2}\n",
         "kind: ClusterRole\nmetadata: {name: b}\n",
+        "apiVersion: shop.example/v1\nkind: Tenant\nmetadata: {name: b, namespace: shop}\n",
         "kind: Role\nmetadata:\n  name: c\n  namespace: kube-system\n",
     )
     release = {"namespace": "shop", "manifest": "".join(f"---\n{each}" for each in documents)}

@@ -23,6 +23,11 @@ def definition(**schemas: Object) -> Object:
     )
 
 
+def deleting_set(replicas: int) -> Object:
+    spec = {"replicas": replicas, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}
+    return stored_object("apps/v1", "StatefulSet", "db", spec=spec)
+
+
 def fields(**properties: Object) -> Object:
     return {"properties": properties}
 
@@ -36,6 +41,8 @@ def fields(**properties: Object) -> Object:
         (definition(v1=fields(a={})), definition(v1=PRESERVES), "v1"),
         (definition(v1=fields(a={}, b={})), definition(v1=fields(a={"type": "string"})), ""),
         (definition(v1=PRESERVES), definition(v1=fields(a={})), ""),
+        (definition(v1=PRESERVES | fields(a={"type": "object"})), definition(v1=PRESERVES), "v1.a"),
+        (definition(v1=PRESERVES | fields(a={"type": "string"})), definition(v1=PRESERVES), ""),
     ],
 )
 def test_a_definition_is_not_overwritten_by_one_that_prunes_fields(backup: Object, live: Object, lost: str) -> None:
@@ -52,6 +59,34 @@ def test_an_autoscaler_does_not_force_a_stateful_set_to_delete_claims(policy: st
     spec = {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}, "maxReplicas": most}
     autoscaler = stored_object("autoscaling/v2", "HorizontalPodAutoscaler", "db", spec=spec)
     assert bool(safeguard(autoscaler, None, lambda *_: [target]).obstacle) is is_refused
+
+
+def test_a_definition_is_not_overwritten_by_one_with_another_storage_version() -> None:
+    backup, live = definition(v1={}, v2={}), definition(v1={}, v2={})
+    backup["spec"]["versions"][0]["storage"] = live["spec"]["versions"][1]["storage"] = True
+    assert safeguard(manifest_of(backup), live, alone).obstacle
+
+
+@pytest.mark.parametrize("live_replicas", [None, 1])
+def test_a_stateful_set_does_not_hand_old_claims_to_an_autoscaler(live_replicas: int | None) -> None:
+    autoscaler = {"spec": {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}}}
+    live = deleting_set(live_replicas) if live_replicas else None
+    written = safeguard(
+        manifest_of(deleting_set(2)), live, lambda _, kind, *__: [autoscaler] * (kind != "Pod")
+    ).manifest
+    assert written["spec"]["persistentVolumeClaimRetentionPolicy"] == {"whenScaled": "Retain"}
+
+
+@pytest.mark.parametrize(("name", "is_refused"), [("db-0", False), ("db-1", True)])
+def test_a_pod_is_not_created_only_to_be_scaled_away_with_its_claims(name: str, is_refused: bool) -> None:
+    assert bool(safeguard(stored_object("v1", "Pod", name), None, lambda *_: [deleting_set(1)]).obstacle) is is_refused
+
+
+def test_a_cron_job_keeps_its_history() -> None:
+    backup, live = (
+        stored_object("batch/v1", "CronJob", "a", spec={"successfulJobsHistoryLimit": each}) for each in (0, 30)
+    )
+    assert safeguard(manifest_of(backup), live, alone).manifest["spec"] == live["spec"]
 
 
 def test_a_snapshot_content_comes_back_retained_and_unbound() -> None:

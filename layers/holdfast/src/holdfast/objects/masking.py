@@ -86,6 +86,9 @@ def masked_name(kind: str, name: str) -> str:
 
 
 def _is_secret(obj: dict[str, Any]) -> bool:
+    match obj:
+        case {"kind": "ConfigMap", "metadata": {"labels": {"owner": "helm"}}, "data": {"release": _}}:
+            return True  # a release's record has its values and rendered Secrets
     return (obj.get("apiVersion", "v1"), obj.get("kind")) == ("v1", "Secret")
 
 

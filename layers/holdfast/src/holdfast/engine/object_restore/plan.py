@@ -73,7 +73,8 @@ def plan_objects(
         helm_warnings = tuple(helm.warnings(list(zip(candidates, items, strict=True))))
         # A dry run sends the object's contents, so none goes to a cluster that is refused.
         if not any(each.level == "refuse" for each in identity):
-            items = tuple(_dry_run(services, writer, objects, candidates, items, now + _MAX_PLANNING_TIME))
+            is_origin = not (identity or objects.from_cluster)
+            items = tuple(_dry_run(services, writer, candidates, items, now + _MAX_PLANNING_TIME, is_origin=is_origin))
     all_findings = (
         *source.findings,
         *identity,
@@ -138,17 +139,18 @@ def _uid_in_newest_backup(services: Services, cluster_id: str) -> str:
 def _dry_run(
     services: Services,
     writer: LiveWriter,
-    request: ObjectRequest,
     candidates: Sequence[Candidate],
     items: Sequence[PlannedObject],
     deadline: datetime,
+    *,
+    is_origin: bool,
 ) -> Iterator[PlannedObject]:
     missing_namespaces = {each.name for each in items if (each.kind, each.state) == ("Namespace", "missing")}
     for candidate, item in zip(candidates, items, strict=True):
         if not item.writes:
             yield item
-        # No secret goes to another cluster before the approval.
-        elif services.clock() > deadline or (request.from_cluster and holds_secrets(candidate.stored)):
+        # Before the approval, a secret goes only to the cluster that it is known to come from.
+        elif services.clock() > deadline or (not is_origin and holds_secrets(candidate.stored)):
             yield item.model_copy(update={"dry_run": "deferred"})
         else:
             yield writer.dry_run(candidate, item, namespace_exists=item.namespace not in missing_namespaces)

@@ -37,6 +37,7 @@ from holdfast.models.run import ErrorInfo
 from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate
 from holdfast.planning.object_restore.comparison import version_of
 from holdfast.planning.object_restore.identity import require_planned_cluster
+from holdfast.planning.object_restore.readiness import was_ready
 from holdfast.planning.object_restore.summary import API_SERVER, AWAIT, CHECK, COMPARE, LINK, SAVE, WRITE, tally
 from holdfast.planning.object_restore.workloads import STATEFUL_SET, claim_names, claim_spellings
 
@@ -275,6 +276,11 @@ class ObjectSteps:
         result = writer.compare(candidate, item, result) if result and result.written else result
         result = result or _unwritten_result(item)
         is_gone = result.result == "failed" or ENDED_AND_REMOVED in result.reason
+        if item.was_ready is None and candidate.encryption and result.written and self._plan.request.ready_timeout_s:
+            # Only now is it known whether an encrypted custom resource has a Ready condition.
+            return (
+                readiness.judge(item.model_copy(update={"was_ready": True}), result) if was_ready(candidate) else result
+            )
         return readiness.judge(item, result) if self._is_checked(position) and not is_gone else result
 
     def _is_checked(self, position: int) -> bool:

@@ -17,7 +17,7 @@ from holdfast.planning.object_restore.generated import GeneratedObjects, is_empt
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, dig, manifest_of
 from holdfast.planning.object_restore.opaque import with_metadata
 from holdfast.planning.object_restore.rejections import rejection_reason
-from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard
+from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard, unreserved_volume
 from holdfast.planning.object_restore.versions import convert
 from holdfast.planning.object_restore.workloads import STATEFUL_SET, entries, held_back_ordinals
 from holdfast.planning.text.name_lists import join_first
@@ -165,7 +165,7 @@ class LiveWriter:
 
     def _create(self, candidate: Candidate, item: PlannedObject, resource: Resource) -> RestoredObject:
         manifest, notes, obstacle = self._safe(candidate, item, resource, None)
-        if obstacle:
+        if obstacle := obstacle or unreserved_volume(candidate, self.lookup.neighbours):
             return result_of(item, "failed", obstacle.reason, obstacle.code)
         if reason := self._owner_rejection(candidate):
             return result_of(item, "failed", reason, "object_rejected")
@@ -211,9 +211,9 @@ class LiveWriter:
             if obstacle:
                 return result_of(item, "failed", obstacle.reason, obstacle.code)
             if item.action == "overwrite" and not differences(manifest, live):
-                return result_of(item, success if self._is_restored(live) else "unchanged")
+                return result_of(item, success if is_saved else "unchanged")  # saved, so an earlier attempt wrote it
             if version_of(live) != item.live_version or not is_saved:
-                if item.action == "rebind" and self._is_restored(live):
+                if item.action == "rebind" and self._is_restored(live) and _is_reserved_as_before(candidate, live):
                     return result_of(item, success)
                 return result_of(item, "failed", _CHANGED, "object_changed")
             response = self._patch(resource, live, self._build_patch(candidate, item, manifest, live))
@@ -225,7 +225,8 @@ class LiveWriter:
         """Patch a written object with `change(live)`, unless that is None. Return the reason if it is rejected."""
         resource, live = self.lookup.resource(candidate), self.lookup.current(candidate)
         for _ in range(_PATCH_ATTEMPTS):
-            if not (resource and live and (patch := change(live))):
+            # By the time that a run is resumed, someone may have replaced the object.
+            if not (resource and live and (self._is_restored(live) or not self._backup_id) and (patch := change(live))):
                 return ""
             patch.setdefault("metadata", {})["resourceVersion"] = live["metadata"]["resourceVersion"]
             response = self._patch(resource, live, patch, subresource=subresource)
@@ -285,6 +286,11 @@ class LiveWriter:
     ) -> ApiResponse:
         path = resource.path(live["metadata"].get("namespace", ""), live["metadata"]["name"]) + subresource
         return self._cluster.write("PATCH", path, patch, dry_run=dry_run, strict=self._strict)
+
+
+def _is_reserved_as_before(volume: Candidate, live: Object) -> bool:
+    claims = [[dig(each, "spec", "claimRef", name) for name in ("namespace", "name")] for each in (volume.stored, live)]
+    return claims[0] == claims[1] and dig(live, "status", "phase") != "Released"
 
 
 def _chooses_addresses(service: Object) -> bool:

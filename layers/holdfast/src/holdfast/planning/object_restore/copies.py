@@ -59,9 +59,10 @@ class _Copier:
         self._namespaces, self._classes = request.into_namespace, request.storage_class
         self._same_cluster = request.from_cluster is None
         self._accounts = accounts_of(candidates)
-        # A volume follows its claim only into another cluster, and only if the user selected it.
+        # A volume follows its claim only into another cluster, and only if the user named it.
         volumes = (each for each in candidates if each.key.resource == "persistentvolumes")
-        self._moved = {each.key.name for each in volumes if not (each.is_dependency or self._same_cluster)}
+        self._moved = {each.key.name for each in volumes if each.requested_by_name and not self._same_cluster}
+        self._namespaced_kinds = {each.group_kind for each in candidates if each.key.namespace}
 
     def copies(self, candidate: Candidate) -> Iterator[Candidate]:
         resource, namespace, name = candidate.key
@@ -71,7 +72,7 @@ class _Copier:
             is_copied = not self._same_cluster or dig(candidate.spec, "claimRef", "namespace") in self._namespaces
             yield replace(candidate, is_copy=is_copied)
         elif resource == "persistentvolumes":
-            yield replace(self._copy(candidate), is_copy=False)
+            yield replace(self._copy(candidate), is_copy=False, notes=("the same disk as in the source cluster",))
         elif resource == "namespaces" and name in self._namespaces:
             yield replace(self._copy(candidate), key=candidate.key._replace(name=self._namespaces[name]))
         elif namespace in self._namespaces or (namespace and not self._same_cluster):
@@ -87,7 +88,7 @@ class _Copier:
             self._rewrite(stored)
             obstacle = obstacle or _shared_disk(stored)
             if is_release(stored) and (old := candidate.key.namespace) in self._namespaces:
-                move_release(stored, old, self._namespaces[old], same_cluster=self._same_cluster)
+                move_release(stored, old, self._namespaces[old], self._namespaced_kinds if self._same_cluster else None)
         except (AttributeError, LookupError, TypeError, ValueError):
             return replace(candidate, is_copy=True, obstacle=DAMAGED)
         manifest = manifest_of(stored)
@@ -225,6 +226,10 @@ def _addresses(manifest: Object) -> set[str]:
 
 def _shared_disk(workload: Object) -> Obstacle | None:
     for volume in entries(pod_spec(workload), "volumes"):
-        if source := next((name for name in _DISKS if name in volume and not dig(volume, name, "readOnly")), None):
+        is_share = bool(
+            (dig(volume, "csi", "volumeAttributes") or {}).keys() & {"server", "share", "shareName", "source"}
+        )
+        sources = (*_DISKS, "csi") if is_share else _DISKS
+        if source := next((name for name in sources if name in volume and not dig(volume, name, "readOnly")), None):
             return Obstacle("object_unsafe", f"would write to the original's {source} volume {volume.get('name')}")
     return None

@@ -16,7 +16,7 @@ from holdfast.planning.object_restore.helm_history import OTHER_HISTORY, HelmHis
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object, dig, manifest_of
 from holdfast.planning.object_restore.opaque import is_wire_compatible
 from holdfast.planning.object_restore.readiness import was_ready
-from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard
+from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard, unreserved_volume
 from holdfast.planning.object_restore.versions import convert
 from holdfast.planning.object_restore.workloads import runs_to_completion
 
@@ -99,7 +99,7 @@ class _Decider:
         if item.action == "skip":
             # An operator recreates the workloads of its custom resource, usually under the same names.
             owners = filter(None, (self._generated.selected_owner(candidate, each) for each in candidate.owners))
-            is_operated = any("." in each.key.resource and self.decide(each).writes for each in owners)
+            is_operated = any("." in each.key.resource and self.decide(each).action != "skip" for each in owners)
             if not (is_operated and candidate.key.resource in ("daemonsets", "deployments", "statefulsets")):
                 return ""
         return item.api_version or self._cluster.served_version(candidate)
@@ -140,10 +140,8 @@ class _Decider:
         return self._item(candidate, "missing", "skip", code="dependency_missing", reason=reason)
 
     def _decide_missing(self, candidate: Candidate) -> PlannedObject:
-        volume = self._selected.get(ParsedKey(_VOLUMES, "", candidate.original_volume))
-        if volume and (live := self._cluster.current(volume)) and not dig(live, "spec", "claimRef"):
-            reason = f"could take the original's volume {volume.key.name}, which is not reserved"
-            return self._item(candidate, "missing", "blocked", code="object_unsafe", reason=reason)
+        if obstacle := unreserved_volume(candidate, self._cluster.neighbours):
+            return self._item(candidate, "missing", "blocked", **obstacle._asdict())
         safe = self._safeguard(candidate, None)
         if candidate.needed_by and drop_default_marker(deepcopy(candidate.manifest)):
             safe = safe._replace(notes=("not as the cluster's default",))
@@ -214,7 +212,8 @@ class _Decider:
         """Decide what to do with a PersistentVolume whose claim is restored. Return None if the general rules apply."""
         claim = self._claims.get(volume.key.name)
         if claim is None:
-            return None
+            reason = "" if live else _why_lost(volume, None, None)
+            return self._item(volume, "missing", "lost", code="volume_lost", reason=reason) if reason else None
         if self._generated.skip_reason(claim) or not _needs_volume(self._cluster.current(claim), volume, live):
             reason = "its claim is not recreated"
             return self._item(volume, "unchecked", "skip", reason=reason) if volume.is_dependency else None
@@ -273,13 +272,13 @@ def _needs_volume(live_claim: Object | None, volume: Candidate, live_volume: Obj
     return names_volume and not (is_bound or live_claim["metadata"].get("deletionTimestamp"))
 
 
-def _why_lost(volume: Candidate, live: Object | None, claim: Candidate) -> str:
+def _why_lost(volume: Candidate, live: Object | None, claim: Candidate | None) -> str:
     """Return why a deleted claim cannot be bound to its old volume again, or ""."""
-    if live is None and not volume.is_dependency:
+    if live is None and volume.requested_by_name:
         return ""  # by naming a deleted volume, the user vouches that its disk exists
     spec = live["spec"] if live else volume.spec
     reference, policy = spec.get("claimRef") or {}, spec.get("persistentVolumeReclaimPolicy", "Retain")
-    if reference and (reference.get("namespace"), reference.get("name")) != claim.key[1:]:
+    if claim and reference and (reference.get("namespace"), reference.get("name")) != claim.key[1:]:
         return f"now belongs to claim {reference.get('namespace')}/{reference.get('name')}"
     if reference.get("uid") and policy != "Retain":
         return f"reclaim policy {policy}: its disk {'is being' if live else 'was'} deleted with the claim"

@@ -8,16 +8,19 @@ import base64
 import json
 import re
 import zlib
+from collections.abc import Collection
 
 import yaml
 
-from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.manifest import Object, dig, group_kind
 
 _GZIP = 31
 _MAX_RELEASE_BYTES = 64_000_000
-_CLUSTER_WIDE = re.compile(
-    r"Cluster\w*|\w*(Class|WebhookConfiguration|AdmissionPolicy(Binding)?)|APIService|CSIDriver|FlowSchema|Namespace"
-    r"|CustomResourceDefinition|PersistentVolume|PriorityLevelConfiguration|SecurityContextConstraints"
+# The built-in API groups that charts use, and their kinds that have no namespace.
+_GROUPS = ("", "apps", "autoscaling", "batch", "networking.k8s.io", "policy", "rbac.authorization.k8s.io")
+_CLUSTER_WIDE = (
+    *("ClusterRole", "ClusterRoleBinding", "IPAddress", "IngressClass", "Namespace", "Node", "PersistentVolume"),
+    *("PodSecurityPolicy", "ServiceCIDR"),
 )
 
 
@@ -26,10 +29,11 @@ def is_release(obj: Object) -> bool:
     return is_record and dig(obj, "metadata", "labels", "owner") == "helm" and bool(dig(obj, "data", "release"))
 
 
-def move_release(record: Object, old: str, new: str, *, same_cluster: bool) -> None:
+def move_release(record: Object, old: str, new: str, namespaced_kinds: Collection[str] | None) -> None:
     """Rewrite the record in place. Raises ValueError if it is malformed.
 
-    In the same cluster, objects outside the namespace belong to the original, so the copy's manifests omit them.
+    In the same cluster, objects outside the namespace belong to the original, so the copy's manifests omit them. Pass
+    the other kinds that are known to have a namespace for that, and None in another cluster.
     """
     encoded = record["data"]["release"]
     try:
@@ -39,7 +43,7 @@ def move_release(record: Object, old: str, new: str, *, same_cluster: bool) -> N
         release["namespace"] = new
         for part in (release, *(release.get("hooks") or ())):
             documents = re.split(r"(?m)^(?=---(?:\s|$))", part.get("manifest", ""))
-            kept = (each for each in documents if not same_cluster or _is_in_namespace(each, old))
+            kept = (each for each in documents if namespaced_kinds is None or _is_in(each, old, namespaced_kinds))
             part["manifest"] = _rename("".join(kept), old, new)
     except (AttributeError, RecursionError, TypeError, yaml.YAMLError, zlib.error) as error:
         raise ValueError("not a Helm release") from error
@@ -49,12 +53,16 @@ def move_release(record: Object, old: str, new: str, *, same_cluster: bool) -> N
     record["data"]["release"] = (base64.b64encode(text) if record["kind"] == "Secret" else text).decode()
 
 
-def _is_in_namespace(document: str, namespace: str) -> bool:
+def _is_in(document: str, namespace: str, namespaced_kinds: Collection[str]) -> bool:
+    def is_namespaced(obj: object) -> bool:
+        api_version, kind = str(dig(obj, "apiVersion") or "v1"), str(dig(obj, "kind"))
+        is_built_in = api_version.rpartition("/")[0] in _GROUPS and kind not in _CLUSTER_WIDE
+        return is_built_in or group_kind(api_version, kind) in namespaced_kinds
+
     parsed = yaml.load(document, getattr(yaml, "CBaseLoader", yaml.BaseLoader))  # noqa: S506 - builds only strings
     objects = dig(parsed, "items") if str(dig(parsed, "kind")).endswith("List") else None
     return all(
-        dig(each, "metadata", "namespace") in (None, "", namespace)
-        and not _CLUSTER_WIDE.fullmatch(str(dig(each, "kind")))
+        is_namespaced(each) and dig(each, "metadata", "namespace") in (None, "", namespace)
         for each in objects or [parsed]
     )
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from typing import Any, NamedTuple
 
-from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Obstacle
+from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate, Obstacle
 from holdfast.planning.object_restore.manifest import Object, dig, group_kind, manifest_of
 from holdfast.planning.object_restore.workloads import STATEFUL_SET, entries, ordinals, replicas
 from holdfast.planning.text.name_lists import join_first
@@ -16,6 +16,7 @@ from holdfast.planning.text.name_lists import join_first
 type Neighbours = Callable[[str, str, str, str], Iterable[Object]]
 
 _POLICY = ("spec", "persistentVolumeReclaimPolicy")
+_PRESERVES = "x-kubernetes-preserve-unknown-fields"
 _RETENTION = ("spec", "persistentVolumeClaimRetentionPolicy")
 
 
@@ -34,6 +35,14 @@ def safeguard(manifest: Object, live: Object | None, neighbours: Neighbours) -> 
         return SafeWrite(write.manifest, notes)
     hazard = _HAZARDS[kind](_Write(manifest, live, neighbours)) if kind in _HAZARDS else ""
     return SafeWrite(manifest, obstacle=Obstacle("object_unsafe", hazard) if hazard else None)
+
+
+def unreserved_volume(claim: Candidate, neighbours: Neighbours) -> Obstacle | None:
+    """Return an obstacle if the copy of a claim could bind to the original's volume."""
+    name = claim.original_volume
+    if name and any(not dig(each, "spec", "claimRef") for each in neighbours("v1", "PersistentVolume", "", name)):
+        return Obstacle("object_unsafe", f"could take the original's volume {name}, which is not reserved")
+    return None
 
 
 class _Write(NamedTuple):
@@ -102,12 +111,20 @@ def _stateful_set(write: _Write) -> Iterator[str]:
     if dig(write.manifest, *_RETENTION, "whenScaled") != "Delete":
         return
     wanted, metadata = ordinals(write.manifest), write.manifest["metadata"]
-    if write.live:
-        current = ordinals(write.live)
-        if current and not (current[0] in wanted and current[-1] in wanted):
-            write.keep_live("spec", "replicas")
-            write.keep_live("spec", "ordinals")
-            yield "keeps its replicas: scaling down would delete claims"
+    current = ordinals(write.live) if write.live else range(0)
+    if current and not (current[0] in wanted and current[-1] in wanted):
+        write.keep_live("spec", "replicas")
+        write.keep_live("spec", "ordinals")
+        yield "keeps its replicas: scaling down would delete claims"
+        return
+    if write.live and current == wanted:
+        return
+    # New pods take the claims that earlier ones left behind, and an autoscaler may remove those pods again.
+    autoscalers = write.neighbours("autoscaling/v2", "HorizontalPodAutoscaler", metadata.get("namespace", ""), "")
+    targets = (dig(each, "spec", "scaleTargetRef") for each in autoscalers)
+    if any((dig(each, "kind"), dig(each, "name")) == ("StatefulSet", metadata["name"]) for each in targets):
+        write.put("Retain", *_RETENTION, "whenScaled")
+        yield "with whenScaled Retain, to protect its claims from the autoscaler"
         return
     # Pods outlive their StatefulSet if it was deleted with --cascade=orphan.
     names = (each["metadata"]["name"] for each in write.neighbours("v1", "Pod", metadata.get("namespace", ""), ""))
@@ -120,6 +137,28 @@ def _stateful_set(write: _Write) -> Iterator[str]:
 def _job(write: _Write) -> Iterator[str]:
     if write.keep_live("spec", "ttlSecondsAfterFinished"):
         yield "keeps its time to live, because what it owns is deleted with it"
+
+
+def _cron_job(write: _Write) -> Iterator[str]:
+    """A CronJob deletes the Jobs beyond its history limits, with all that they own."""
+    for name, default in (("successfulJobsHistoryLimit", 3), ("failedJobsHistoryLimit", 1)):
+        limits = [(dig(each, "spec") or {}).get(name, default) for each in (write.manifest, write.live)]
+        if write.live and limits[0] < limits[1]:
+            write.keep_live("spec", name)
+            yield f"keeps its {name}, because what its Jobs own is deleted with them"
+
+
+def _pod_hazard(write: _Write) -> str:
+    metadata = write.manifest["metadata"]
+    name, _, number = metadata["name"].rpartition("-")
+    for each in (
+        write.neighbours("apps/v1", "StatefulSet", metadata.get("namespace", ""), name)
+        if name and number.isdecimal()
+        else ()
+    ):
+        if dig(each, *_RETENTION, "whenScaled") == "Delete" and int(number) not in ordinals(each):
+            return f"StatefulSet/{name} would delete it as surplus, with its claims"
+    return ""
 
 
 def _autoscaler_hazard(write: _Write) -> str:
@@ -136,6 +175,8 @@ def _definition_hazard(write: _Write) -> str:
     """The API server drops every field of a stored custom resource that the schema does not allow."""
     if write.live is None:
         return ""
+    if _storage(write.manifest) != _storage(write.live):
+        return "another storage version or conversion could drop fields of existing objects"
     schemas = {each.get("name"): _schema(each) for each in entries(write.manifest, "spec", "versions")}
     dropped: list[str] = []
     for version in entries(write.live, "spec", "versions"):
@@ -144,16 +185,22 @@ def _definition_hazard(write: _Write) -> str:
     return f"existing objects would lose {join_first(dropped, 3)}" if dropped else ""
 
 
+def _storage(definition: Object) -> tuple[object, ...]:
+    stored = [each.get("name") for each in entries(definition, "spec", "versions") if each.get("storage")]
+    return stored, dig(definition, "spec", "conversion", "strategy") or "None"
+
+
 def _schema(version: Object) -> Any:
     return dig(version, "schema", "openAPIV3Schema")
 
 
 def _dropped(current: Any, older: Any, path: str) -> Iterator[str]:
     """Yield the paths at which the `current` schema keeps values that the `older` one prunes."""
-    preserves = "x-kubernetes-preserve-unknown-fields"
-    if dig(current, preserves) and not dig(older, preserves):
-        yield path
-        return
+    if dig(current, _PRESERVES):
+        # Below such a node, only what is declared is pruned.
+        declared = (dig(older, "properties") or {}).items()
+        narrowed = (name for name, each in declared if dig(current, "properties", name) is None and _prunes(each))
+        yield from (f"{path}.{name}" for name in narrowed) if dig(older, _PRESERVES) else [path]
     children: list[tuple[str, tuple[str, ...]]] = [
         (f"{path}.{name}", ("properties", name)) for name in dig(current, "properties") or ()
     ]
@@ -161,8 +208,16 @@ def _dropped(current: Any, older: Any, path: str) -> Iterator[str]:
     for child, location in children:
         if (counterpart := dig(older, *location)) is not None:
             yield from _dropped(dig(current, *location), counterpart, child)
-        elif not dig(older, preserves):
+        elif not dig(older, _PRESERVES):
             yield child
+
+
+def _prunes(schema: Any) -> bool:
+    """Return whether a schema drops the unknown fields of some object."""
+    if dig(schema, "type") == "object" and not (dig(schema, _PRESERVES) or dig(schema, "additionalProperties")):
+        return True
+    children = (*(dig(schema, "properties") or {}).values(), dig(schema, "items"), dig(schema, "additionalProperties"))
+    return any(_prunes(each) for each in children if isinstance(each, dict))
 
 
 _RULES = {
@@ -171,5 +226,10 @@ _RULES = {
     "VolumeSnapshotContent.snapshot.storage.k8s.io": _snapshot_content,
     STATEFUL_SET: _stateful_set,
     "Job.batch": _job,
+    "CronJob.batch": _cron_job,
 }
-_HAZARDS = {"HorizontalPodAutoscaler.autoscaling": _autoscaler_hazard, CRD_GROUP_KIND: _definition_hazard}
+_HAZARDS = {
+    "Pod": _pod_hazard,
+    "HorizontalPodAutoscaler.autoscaling": _autoscaler_hazard,
+    CRD_GROUP_KIND: _definition_hazard,
+}

@@ -5,8 +5,16 @@ from collections.abc import Callable, Iterator, Sequence
 from holdfast.models.object_restore import ObjectEntry, PlannedObject
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.manifest import dig
-from holdfast.planning.object_restore.workloads import entries, held_back_ordinals, pod_spec, runs_to_completion
+from holdfast.planning.object_restore.manifest import Object, dig
+from holdfast.planning.object_restore.workloads import (
+    claim_names,
+    claim_spellings,
+    entries,
+    held_back_ordinals,
+    pod_spec,
+    replicas,
+    runs_to_completion,
+)
 from holdfast.planning.text.name_lists import join_first
 
 type Decision = tuple[Candidate, PlannedObject]
@@ -20,6 +28,7 @@ def side_effects(decisions: Sequence[Decision]) -> Iterator[Finding]:
         if items := [item for candidate, item in decisions if applies(candidate, item)]:
             yield warn(code, text.format(join_first(labels(items), 5)), hint)
     yield from _quotas(decisions)
+    yield from _claims_left_out(decisions)
 
 
 def export_limits(decisions: Sequence[Decision]) -> Iterator[Finding]:
@@ -48,9 +57,27 @@ def _runs_again(candidate: Candidate, item: PlannedObject) -> bool:
 def _reaches_outside(candidate: Candidate, item: PlannedObject) -> bool:
     """Return whether a copy may act on something that it shares with its original."""
     spec, resource = pod_spec(candidate.stored), candidate.key.resource
-    uses_node = spec.get("hostNetwork") or any("hostPath" in each for each in entries(spec, "volumes"))
+    uses_node = spec.get("hostNetwork") or any(each.keys() & {"flexVolume", "hostPath"} for each in _volumes(candidate))
     is_active = resource in ("cronjobs", "ingresses", "routes") or "." in resource or bool(uses_node)
     return candidate.is_copy and item.writes and is_active
+
+
+def _volumes(workload: Candidate) -> list[Object]:
+    return entries(pod_spec(workload.stored), "volumes")
+
+
+def _claims_left_out(decisions: Sequence[Decision]) -> Iterator[Finding]:
+    """Warn about a StatefulSet whose controller would create its claims, because none of them is selected."""
+    claims = (each.key for each, _ in decisions if each.key.resource == "persistentvolumeclaims")
+    selected = {(key.namespace, name) for key in claims for name in claim_spellings(key.name)}
+    starting = (
+        (item, {(item.namespace, name) for name in claim_names(each.stored) if name.endswith("*")})
+        for each, item in decisions
+        if item.action == "create" and each.key.resource == "statefulsets" and replicas(each.stored)
+    )
+    if items := [item for item, needed in starting if needed - selected]:
+        text = f"the claims of {join_first(labels(items), 5)} are not restored: if they are missing, it starts empty"
+        yield warn("claims_left_out", text, "Check them first: kubectl get pvc")
 
 
 def _quotas(decisions: Sequence[Decision]) -> Iterator[Finding]:
@@ -73,6 +100,18 @@ _WARNINGS: tuple[tuple[str, str, str, Callable[[Candidate, PlannedObject], objec
         "{} will run from the start, even if it has finished since the backup",
         "If it must not run twice, leave it out with --exclude-kind.",
         _runs_again,
+    ),
+    (
+        "ephemeral_volumes",
+        "overwriting {} may replace its pods, which deletes their ephemeral volumes",
+        "Save what you need from them first.",
+        lambda each, item: item.action == "overwrite" and any("ephemeral" in volume for volume in _volumes(each)),
+    ),
+    (
+        "volume_shared",
+        "{} is the same disk as in the source cluster",
+        "Stop everything that uses it there first, and set its reclaim policy there to Retain.",
+        lambda each, item: item.writes and each.key.resource == "persistentvolumes" and each.notes,
     ),
     (
         "left_to_owner",

@@ -65,6 +65,7 @@ STEPS = (CHECK, SAVE, WRITE, LINK, AWAIT, COMPARE)
 PREDICTIONS = frozenset(
     (
         "dependencies_created",
+        "ephemeral_volumes",
         "jobs_run_again",
         "objects_rejected",
         "objects_overwritten",
@@ -140,7 +141,7 @@ def findings(
             "Restore the data from a backup of the volume. If the disk still exists, restore pv/NAME pvc/NAME.",
         )
     if unchecked := [
-        item for candidate, item in written if candidate.encryption and candidate.key.resource in _VOLUMES
+        item for candidate, item in decisions if candidate.encryption and candidate.key.resource in _VOLUMES
     ]:
         text = f"cannot check whether the data of {format_names(unchecked)} still exists: the objects are encrypted"
         yield warn("volume_unchecked", text, "Check that the claims bind and their disks exist: kubectl get pv")
