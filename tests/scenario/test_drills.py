@@ -19,6 +19,7 @@ import zstandard
 from nacl.secret import SecretBox
 
 from builders.drill_scene import DrillScene, drill_scene, sha256, snapshot_of
+from builders.object_backups import RestrictedBucket, add_bundles
 from builders.proc import scan_processes
 from builders.real_etcd import DATA, real_snapshot, running_etcd
 from builders.services import START
@@ -32,7 +33,7 @@ from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import BytesSource
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.drill import DrillRecord
-from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT
+from holdfast.planning.naming import FILES, MANIFEST, SNAPSHOT, bundle_key
 
 TESTS = Path(__file__).parents[1]
 NEWEST_ETCD, KUBERNETES = TESTS.parent / ".tools/etcd", TESTS.parent / ".tools/kubernetes/bin"
@@ -194,6 +195,94 @@ def test_a_lost_bundle_fails_the_drill(work: Path) -> None:
     scene.add_bundle(KEYS)
     scene.services.secrets.remove([each.key for each in scene.services.secrets.list("")])
     assert verdict(scene.run()) == ("failed", "verified", "object_not_found")
+
+
+@pytest.mark.parametrize(("body", "code"), [(None, "object_not_found"), (b"junk", "object_sha256_mismatch")])
+def test_a_bad_bundle_fails_the_drill_without_encryption_at_rest(
+    scene: DrillScene, body: bytes | None, code: str
+) -> None:
+    add_bundles(scene.services, scene.backup, n1={"ca.key": b"1"}, n2={"ca.key": b"2"})
+    secrets, key = scene.services.secrets, bundle_key(CLUSTER, scene.backup, "n2")
+    secrets.remove([key])
+    if body:
+        secrets.put(key, body)
+    record = scene.run()
+    assert (verdict(record), checks(record, "failed")) == (("failed", "verified", code), ["bundles"])
+    assert "bundle of n2" in record.checks[-1].found
+
+
+def test_a_drill_that_may_not_read_bundles_says_so_and_clears_no_failure(scene: DrillScene) -> None:
+    secrets = scene.services.secrets = RestrictedBucket()
+    scene.add_bundle(b"")
+    secrets.put(bundle_key(CLUSTER, scene.backup, "n1"), b"junk")
+    secrets.denied = "bundle"
+    record = scene.run()
+    assert (record.result, checks(record, "skipped")) == ("passed", ["bundles", "readyz"])
+    for denied, result in (("", "failed"), ("bundle", "inconclusive")):
+        secrets.denied = denied
+        scene.services.clock.advance(timedelta(minutes=1))
+        assert scene.run().result == result
+
+
+@pytest.mark.parametrize("bad_node", ["n1", "n2"])
+def test_a_node_whose_keys_cannot_read_the_data_is_named(work: Path, bad_node: str) -> None:
+    scene = drill_scene(work, snapshot_of(encrypted_cluster()))
+    wrong = re.sub(rb"[\w+/]{20,}=+", base64.b64encode(bytes(32)), KEYS)
+    configs = {"n1": KEYS, "n2": KEYS, "etcd-only": b""} | {bad_node: wrong}
+    add_bundles(scene.services, scene.backup, **{node: {"enc.yaml": config} for node, config in configs.items()})
+    record = scene.run()
+    assert verdict(record) == ("inconclusive", "restored", "encryption_key_missing")
+    assert {check.name: check.found for check in record.checks}["decryption"].endswith(f"the keys of {bad_node}")
+
+
+@pytest.mark.parametrize(("driver", "result"), [("kubeadm", "failed"), ("other", "passed")])
+def test_only_another_etcd_may_hold_no_kubernetes_object(work: Path, driver: str, result: str) -> None:
+    scene = drill_scene(work, snapshot_of({b"foo": b"bar"}))
+    source = json.loads(scene.services.bucket.read(scene.key(MANIFEST)))["source"]
+    rewrite_manifest(scene.services, scene.backup, source=source | {"driver": driver})
+    assert scene.run().result == result
+
+
+def as_json(api_version: str, kind: str, **fields: object) -> bytes:
+    return json.dumps({"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}, **fields}).encode()
+
+
+def test_versions_that_the_cluster_lacks_fail(work: Path) -> None:
+    values = encrypted_cluster() | {
+        b"/registry/deployments/a/b": as_json("apps/v9", "Deployment"),
+        b"/registry/quay.example.com/tides/old": as_json("quay.example.com/v7", "Tide"),
+    }
+    scene = drill_scene(work, snapshot_of(values))
+    scene.add_bundle(KEYS)
+    check = scene.run().checks[-1]
+    assert (check.name, check.status, check.found[:19]) == ("values", "failed", "2 unreadable values")
+
+
+def test_versions_that_the_cluster_may_have_pass_and_doubtful_ones_are_counted(work: Path) -> None:
+    def definition(established: str) -> bytes:
+        versions = [{"name": "v1", "served": False}, {"name": "v2", "served": True}]
+        status = {"conditions": [{"type": "Established", "status": established}]}
+        return as_json(
+            "apiextensions.k8s.io/v1", "CustomResourceDefinition", spec={"versions": versions}, status=status
+        )
+
+    values = {
+        "apiextensions.k8s.io/customresourcedefinitions/cats.a.example": definition("True"),
+        "apiextensions.k8s.io/customresourcedefinitions/dogs.a.example": definition("False"),
+        "apiregistration.k8s.io/apiservices/v9.apps": as_json("apiregistration.k8s.io/v1", "APIService"),
+        "a.example/cats/unserved": as_json("a.example/v1", "Cat"),
+        "deployments/a/newer": as_json("apps/v9", "Deployment"),
+        "a.example/dogs/not-established": as_json("a.example/v3", "Dog"),
+        "jobs/a/successor": as_json("batch/v3alpha1", "Job"),
+        "horizontalpodautoscalers/a/retired": as_json("autoscaling/v2beta1", "HorizontalPodAutoscaler"),
+        "routes/a/aggregated": as_json("route.openshift.io/v9", "Route"),
+        "gone.example/things/a": as_json("gone.example/v9", "Thing"),
+        "namespaces/a": as_json("v1", "Namespace"),
+    }
+    record = drill_scene(work, snapshot_of({f"/registry/{path}".encode(): each for path, each in values.items()})).run()
+    assert record.error is None
+    found = "6 well-formed, 4 in an API version that could not be checked, 1 not read by the API server"
+    assert {check.name: check.found for check in record.checks}["values"] == found
 
 
 def test_an_api_server_that_does_not_start_is_inconclusive(work: Path, tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ that contain JSON), strings (a message that wraps an array of strings), or anoth
 """
 
 import re
-from functools import cache
+from functools import cache, lru_cache
 from importlib import import_module
 from typing import NamedTuple
 
@@ -98,6 +98,12 @@ class Messages:
 
     def get(self, name: str) -> Message | None:
         return next((table[name] for table in self._tables if name in table), None)
+
+
+@lru_cache(maxsize=256)
+def known_versions(group: str) -> tuple[str, ...]:
+    """Return the versions of an API group that have tables."""
+    return tuple(" ".join(_VERSIONS.get(group, ())).split())
 
 
 @cache

@@ -33,6 +33,7 @@ class CheckedValue(NamedTuple):
 
     group: str
     is_complete: bool
+    version: str
 
 
 def check_value(resource: str, value: bytes) -> CheckedValue:
@@ -43,7 +44,7 @@ def check_value(resource: str, value: bytes) -> CheckedValue:
     if not value.startswith(_PROTOBUF):
         match read_cbor(value) if value.startswith(SELF_DESCRIBED) else _read_json(value):
             case {"apiVersion": str(api_version), "kind": str(kind)}:
-                return CheckedValue(_check_type(resource, api_version, kind), is_complete=True)
+                return CheckedValue(_check_type(resource, api_version, kind), True, api_version.rpartition("/")[2])
         raise damaged("the value has no apiVersion or kind")
     envelope = dict(fields(value[len(_PROTOBUF) :]))
     type_meta, raw = envelope.get(1, b""), envelope.get(2, b"")
@@ -80,7 +81,8 @@ def _layout_of_type(resource: str, type_meta: bytes) -> tuple[_Layout, CheckedVa
     api_version, kind = names.get(1, ""), names.get(2, "")
     group, messages = _check_type(resource, api_version, kind), messages_of(api_version)
     is_known = messages.get(kind) is not None
-    return _layout(messages, kind if is_known else "Object", {}), CheckedValue(group, is_known)
+    checked = CheckedValue(group, is_known, api_version.rpartition("/")[2])
+    return _layout(messages, kind if is_known else "Object", {}), checked
 
 
 def _layout(messages: Messages, name: str, built: dict[str, _Layout]) -> _Layout:

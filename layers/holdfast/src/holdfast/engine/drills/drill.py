@@ -18,8 +18,9 @@ from holdfast.engine.backups.verification import find_report
 from holdfast.engine.catalogue.catalog import newest_verified, read_or_none
 from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
+from holdfast.engine.drills.bundles import BUNDLES, check_bundles
 from holdfast.engine.drills.checks import check_api, check_data, check_requests, kubernetes_prefix, newest_kubelet
-from holdfast.engine.drills.history import failed_decryption
+from holdfast.engine.drills.history import failed_check, failed_decryption
 from holdfast.engine.drills.progress import DrillProgress
 from holdfast.engine.drills.records import find_record, sign_record, write_record
 from holdfast.engine.drills.secrets import KeyCheck, check_encryption_keys, encryption_config
@@ -140,6 +141,8 @@ class _Drill:
                 read_back(self._services.reader, manifest.snapshot, file, progress=check_deadline)
         with progress.step("verify"):
             database = self._verify(signed, snapshot)
+            if manifest.bundles:
+                self._check_bundles(manifest)
         with progress.step("restore"):
             bump = (
                 revision_bump(database.head.revision, self._services.clock())
@@ -162,6 +165,14 @@ class _Drill:
         with progress.step("serve"):
             if reason := self._serve(testbed, etcd, database, keys):
                 progress.require([skipped("readyz", reason)])
+        if keys.nodes_without_keys:
+            # Not a failure, because the other nodes' keys make the backup restorable.
+            raise RefusedError(
+                "encryption_key_missing",
+                f"the EncryptionConfiguration of {', '.join(keys.nodes_without_keys)} cannot read all of the data",
+                hint="Give all nodes the same keys, then take a new backup: "
+                f"holdfast backup run {manifest.cluster_id} --wait",
+            )
 
     def _find_backup(self) -> SignedManifest:
         services, progress, record = self._services, self._progress, self._progress.record
@@ -241,6 +252,22 @@ class _Drill:
         self._progress.require([signature, compare("sha256", database.sha256, stored.sha256)])
         self._progress.update(level="verified")
         return database
+
+    def _check_bundles(self, manifest: Manifest) -> None:
+        """Check the secrets bundles. A drill that cannot read them does not overrule one that found them damaged."""
+        services, cluster, backup = self._services, manifest.cluster_id, manifest.backup_id
+        check, error = check_bundles(services.secrets_reader, manifest)
+        self._progress.update(checks=(*self._progress.record.checks, check))
+        if error:
+            raise error
+        if check.status == "skipped" and (
+            failure := failed_check(services.reader, cluster, backup, BUNDLES, services.clock())
+        ):
+            raise RefusedError(
+                "encryption_keys_denied",
+                f"drill {failure} found a secrets bundle damaged or gone, and this drill cannot read the bundles",
+                hint=f"Run it in the drill function: holdfast drill run {cluster} {backup} --wait",
+            )
 
     def _check_values(
         self, manifest: Manifest, database: DatabaseSummary, etcd: RestoredEtcd, values: Iterable[tuple[bytes, bytes]]

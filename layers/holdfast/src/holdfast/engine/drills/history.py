@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from holdfast.engine.drills.records import confirmed, entries_below, list_drills, load_record
+from holdfast.engine.drills.records import confirmed, entries_below, find_record, list_drills, load_record
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord
@@ -58,6 +58,13 @@ def failed_decryption(reader: ObjectReader, cluster_id: str, now: datetime) -> D
         return None
     record = load_record(reader, failure)
     return record if any((each.name, each.status) == ("decryption", "failed") for each in record.checks) else None
+
+
+def failed_check(reader: ObjectReader, cluster_id: str, backup_id: str, name: str, now: datetime) -> str:
+    """Return the id of the backup's last conclusive drill if that drill failed the check `name`."""
+    drill_id = failed_drill_of(reader, cluster_id, backup_id, now)
+    record = find_record(reader, cluster_id, drill_id) if drill_id else None
+    return drill_id if record and any((each.name, each.status) == (name, "failed") for each in record.checks) else ""
 
 
 def with_causes(reader: ObjectReader, spec: ClusterSpec, results: DrillResults, now: datetime) -> DrillResults:

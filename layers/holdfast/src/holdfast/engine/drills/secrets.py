@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from holdfast.engine.drills.checks import kubernetes_prefix
-from holdfast.engine.drills.values import KMS, ValueScan, describe_labels
-from holdfast.engine.objects.encryption_keys import keyring_from_bundles
+from holdfast.engine.drills.values import KMS, Problems, ValueScan, describe_labels
+from holdfast.engine.objects.encryption_keys import keyrings_by_node, merge_keyrings
 from holdfast.errors import PermanentError, none_on
 from holdfast.models.backup import Manifest
 from holdfast.models.database import DatabaseSummary
@@ -37,6 +37,7 @@ class KeyCheck:
     values: DrillCheck | None = None  # whether the plaintexts are well-formed
     lacks_keys: bool = False  # values were left encrypted for another reason than a KMS plugin
     resources: tuple[str, ...] = ()  # the encrypted ones, as an EncryptionConfiguration names them
+    nodes_without_keys: tuple[str, ...] = ()  # their own configuration cannot read what the other nodes' can
 
 
 def check_encryption_keys(
@@ -53,9 +54,14 @@ def check_encryption_keys(
     keys = _BackupKeys(secrets, manifest, etcd, kubernetes_prefix(etcd, database))
     scan = ValueScan(etcd, database.prefixes, keys.of_prefix)
     scan.read(etcd.items(b"") if values is None else values)
+    values_check = scan.check(may_be_empty=manifest.source.driver == "other")
     if not (scan.decrypted or scan.undecrypted or scan.undecryptable.count):
-        return KeyCheck(None, values=scan.check())
-    _check_rules(scan, keys)
+        return KeyCheck(None, values=values_check)
+    nodes: tuple[str, ...] = ()
+    if keys.bundled and keys.bundled.keys:
+        _check_rules(scan, keys, keys.bundled, scan.undecryptable)
+        by_node = (keys.by_node or {}).items()
+        nodes = tuple(node for node, keyring in by_node if _check_rules(scan, keys, keyring, Problems()).count)
     lacks_keys = not all(label.startswith(KMS) for label in scan.undecrypted)
     if scan.undecryptable.count:
         check = DrillCheck(name=_CHECK_NAME, status="failed", expected=_EXPECTED, found=str(scan.undecryptable))
@@ -63,15 +69,17 @@ def check_encryption_keys(
         reason = keys.unavailable_reason if lacks_keys else "a KMS plugin holds the keys"
         check = skipped(_CHECK_NAME, f"{reason}: {describe_labels(scan.undecrypted)}")
     else:
-        check = DrillCheck(name=_CHECK_NAME, status="passed", expected=_EXPECTED, found=describe_labels(scan.decrypted))
+        found = describe_labels(scan.decrypted) + (f"; not with the keys of {', '.join(nodes)}" if nodes else "")
+        check = DrillCheck(name=_CHECK_NAME, status="passed", expected=_EXPECTED, found=found)
     encrypted = {f"{name.partition('.')[0]}.{group}".rstrip(".") for _, name, group, key in scan.usage if key}
     return KeyCheck(
         check,
         keys.bundled if check.status == "passed" else None,
         denied=lacks_keys and keys.bundled is None,
-        values=scan.check(),
+        values=values_check,
         lacks_keys=lacks_keys,
         resources=tuple(sorted(encrypted)),
+        nodes_without_keys=nodes,
     )
 
 
@@ -82,9 +90,13 @@ class _BackupKeys:
         self._secrets, self._manifest, self._etcd, self._prefix = secrets, manifest, etcd, prefix
 
     @cached_property
+    def by_node(self) -> dict[str, Keyring] | None:
+        """The keys in each node's secrets bundle, or None if the caller may not read them."""
+        return none_on("encryption_keys_denied", lambda: keyrings_by_node(self._secrets, self._manifest))
+
+    @cached_property
     def bundled(self) -> Keyring | None:
-        """The keys in the secrets bundles, or None if the caller may not read them."""
-        return none_on("encryption_keys_denied", lambda: keyring_from_bundles(self._secrets, self._manifest))
+        return None if self.by_node is None else merge_keyrings(self.by_node.values(), self._manifest)
 
     @property
     def unavailable_reason(self) -> str:
@@ -112,15 +124,16 @@ class _BackupKeys:
                     yield parse_encryption_config(config, parsed.name)
 
 
-def _check_rules(scan: ValueScan, keys: _BackupKeys) -> None:
-    """Report the values for which the configuration has the right provider, but not in the entry of their resource."""
+def _check_rules(scan: ValueScan, keys: _BackupKeys, keyring: Keyring, problems: Problems) -> Problems:
+    """Add the values that an API server with `keyring` cannot read, because their resource's entry lacks their key."""
     for (prefix, resource, group, key), example in scan.usage.items():
         # Allocation ranges go by other names, and older API servers store custom resources in plaintext regardless.
         is_exempt = ("." in resource and key is None) or ("." not in resource and kind_of(resource) == resource)
-        keyring = keys.of_prefix(prefix) if keys.is_own(prefix) and not is_exempt else None
-        if keyring and not keyring.can_read(resource.partition(".")[0], group, key):
+        is_checked = keys.is_own(prefix) and not is_exempt
+        if is_checked and not keyring.can_read(resource.partition(".")[0], group, key):
             provider = f"the key {key.label}" if key else "the provider identity"
-            scan.undecryptable.add(example, f"the EncryptionConfiguration does not list {provider} for {resource}")
+            problems.add(example, f"the EncryptionConfiguration does not list {provider} for {resource}")
+    return problems
 
 
 def encryption_config(

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
+from holdfast.engine.drills.versions import StoredVersions
 from holdfast.errors import DamagedError
 from holdfast.models.drill import DrillCheck
 from holdfast.objects.encryption import EncryptionKey, Keyring
@@ -17,7 +18,6 @@ from holdfast.planning.text.name_lists import join_first
 from holdfast.testbed.base import RestoredEtcd
 
 KMS = "kms:"
-_DEFINITIONS = "apiextensions.k8s.io/customresourcedefinitions"
 _MAX_NAMED = 3
 _MAX_LABELS = 100  # damaged values can have any number of different labels
 
@@ -48,10 +48,9 @@ class ValueScan:
     """
 
     def __init__(self, etcd: RestoredEtcd, prefixes: Sequence[str], keys_of: Callable[[str], Keyring | None]) -> None:
-        self._etcd, self._keys_of = etcd, keys_of
+        self._keys_of, self._versions = keys_of, StoredVersions(etcd, self._plaintext)
         self._prefixes = [(each, f"{each}/".encode()) for each in sorted(prefixes, key=len, reverse=True)]
-        self._served: dict[tuple[str, str], bool] = {}
-        self.well_formed = self.outlined = self.foreign = 0
+        self.well_formed = self.outlined = self.unknown_version = self.foreign = 0
         self.malformed, self.undecryptable = Problems(), Problems()
         self.decrypted: Counter[str] = Counter()
         self.undecrypted: Counter[str] = Counter()
@@ -61,16 +60,20 @@ class ValueScan:
     def read(self, values: Iterable[tuple[bytes, bytes]]) -> None:
         for key, value in values:
             prefix, parsed = self._parse(key)
-            if parsed and self._is_served(prefix, parsed.resource):
+            if parsed and self._versions.is_served(prefix, parsed.resource):
                 self._read(prefix, key, parsed, value)
             else:
                 self.foreign += 1
 
-    def check(self) -> DrillCheck:
+    def check(self, *, may_be_empty: bool = True) -> DrillCheck:
         """Return the check `values`, which also states what was not checked."""
         if self.malformed.count:
             return DrillCheck(name="values", status="failed", expected="well-formed objects", found=str(self.malformed))
+        if not (may_be_empty or self.usage or self.undecrypted or self.undecryptable.count):
+            found = f"no Kubernetes object among {plural(self.foreign, 'key')}"
+            return DrillCheck(name="values", status="failed", expected="well-formed objects", found=found)
         gaps = (
+            (self.unknown_version, "in an API version that could not be checked"),
             (self.outlined, "of unknown kinds checked in outline only"),
             (self.undecrypted.total(), "not decrypted"),
             (self.foreign, "not read by the API server"),
@@ -86,14 +89,9 @@ class ValueScan:
                 return prefix, parse_etcd_key(moved) or parse_etcd_key(b"/".join(moved.split(b"/")[:5]))
         return "", None if self._prefixes else parse_etcd_key(key)
 
-    def _is_served(self, prefix: str, resource: str) -> bool:
-        """Return whether the API server reads a resource: it is built in, or has a CustomResourceDefinition."""
-        if "." not in resource or kind_of(resource) != resource:
-            return True
-        if (prefix, resource) not in self._served:
-            definition = f"{prefix}/{_DEFINITIONS}/{resource}".encode()
-            self._served[prefix, resource] = self._etcd.count(definition, 0, prefix=False) > 0
-        return self._served[prefix, resource]
+    def _plaintext(self, prefix: str, key: bytes, value: bytes) -> bytes:
+        keyring = self._keys_of(prefix) if value.startswith(ENCRYPTED) else None
+        return keyring.decrypt(key, value) if keyring else value
 
     def _read(self, prefix: str, key: bytes, parsed: ParsedKey, value: bytes) -> None:
         used: EncryptionKey | None = None
@@ -109,8 +107,15 @@ class ValueScan:
             else:
                 self.foreign += 1  # another program's key below the same prefix
             return
-        self.well_formed += checked.is_complete
-        self.outlined += not checked.is_complete
+        is_readable = self._versions.is_readable(prefix, parsed.resource, checked.group, checked.version)
+        if is_readable is False:
+            self.malformed.add(parsed, f"it is stored as version {checked.version[:63]}, which the cluster lacks")
+        elif not checked.is_complete:
+            self.outlined += 1
+        elif is_readable:
+            self.well_formed += 1
+        else:
+            self.unknown_version += 1
         self.usage.setdefault((prefix, parsed.resource, checked.group, used), parsed)
 
     def _decrypt(self, prefix: str, key: bytes, parsed: ParsedKey, value: bytes) -> tuple[EncryptionKey, bytes] | None:

@@ -4,7 +4,7 @@ import base64
 import hashlib
 import re
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from holdfast.engine.backups.unpacking import buffered, decompress
@@ -34,7 +34,12 @@ def keyring_from_bundles(secrets: ObjectReader, manifest: Manifest) -> Keyring:
     A backup without bundles has no keys. Raises RefusedError `encryption_keys_denied` if the caller may not read
     bundles, and any error from `keys_in_bundle`.
     """
-    found: list[Keyring] = []
+    return merge_keyrings(keyrings_by_node(secrets, manifest).values(), manifest)
+
+
+def keyrings_by_node(secrets: ObjectReader, manifest: Manifest) -> dict[str, Keyring]:
+    """Return the keys of each node that has an EncryptionConfiguration. Raises as `keyring_from_bundles` does."""
+    found: dict[str, Keyring] = {}
     for bundle in [each for each in manifest.bundles if each.encryption_keys] or manifest.bundles:
         try:
             data = secrets.read(bundle.key)
@@ -44,7 +49,13 @@ def keyring_from_bundles(secrets: ObjectReader, manifest: Manifest) -> Keyring:
             text = f"not allowed to read the encryption keys in {bundle.key}"
             hint = "Assume the break-glass role, or pass the keys with --encryption-config FILE."
             raise RefusedError("encryption_keys_denied", text, hint=hint) from error
-        found += _configs_in_bundle(bundle, data)
+        if configs := list(_configs_in_bundle(bundle, data)):
+            found[bundle.node] = merge_keyrings(configs, manifest)
+    return found
+
+
+def merge_keyrings(found: Collection[Keyring], manifest: Manifest) -> Keyring:
+    """Return one keyring with all keys and configurations that were found in a backup's bundles."""
     backup = f"backup {manifest.backup_id}"
     origin = f"the secrets bundles of {backup}" if manifest.bundles else f"{backup} (no secrets bundle)"
     keys = [key for each in found for key in each.keys]

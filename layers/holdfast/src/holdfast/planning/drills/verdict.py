@@ -19,6 +19,14 @@ _ADVICE = (
         "Free up space in etcd and run `etcdctl alarm disarm`, which a cluster restored from this backup also needs.",
     ),
     ("check decryption ", "Add the key to the cluster's EncryptionConfiguration, or replace the objects that need it."),
+    (
+        "check values .*found no Kubernetes object",
+        "Check that the cluster file names the right etcd. For an etcd without Kubernetes, set `driver: other`.",
+    ),
+    (
+        "check values .*is stored as version",
+        "Add that version to the CustomResourceDefinition, if there is one, or delete the key with etcdctl.",
+    ),
     ("check (values|lists) ", "If the cluster cannot list these objects either, delete their keys with etcdctl."),
 )
 
