@@ -13,6 +13,7 @@ from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.runs import succeeded
 from builders.services import MemoryServices
+from builders.single_backup import one_backup, only_backup
 from builders.specs import cluster_spec
 from holdfast.engine.backups.start_backup import start_manual
 from holdfast.engine.catalogue.removal import remove_backup
@@ -109,6 +110,17 @@ def test_the_same_buckets_give_the_same_facts_without_dynamodb(fleet: MemoryServ
     lost = replace(fleet, clusters=MemoryClusters(), runs=MemoryRuns(), pinned_specs={})
     assert build_report(lost, QUARTER).facts_sha256 == build_report(fleet, QUARTER).facts_sha256
     assert "old-1" in lost.pinned_specs
+
+
+def test_a_registered_cluster_without_an_audit_trail_is_reported() -> None:
+    services = one_backup()
+    write_record(services.writer, drill_record("prod-1", only_backup(services), services.clock(), "failed"))
+    services.clock.advance(timedelta(days=5))
+    facts = build_report(services, parse_period("2026-11", "2026-11")).facts
+    assert [(each.cluster_id, [drill.result for drill in each.drills]) for each in facts.clusters] == [
+        ("prod-1", ["failed"])
+    ]
+    assert "Clusters with an incomplete schedule history: 1" in summary(facts)
 
 
 def test_each_day_uses_the_schedule_that_applied_then(services: MemoryServices) -> None:

@@ -1,5 +1,6 @@
 """Building an evidence report from the buckets."""
 
+import logging
 import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -12,7 +13,7 @@ from holdfast.engine.evidence.cluster_records import read_store, read_trail
 from holdfast.engine.evidence.trail import Loader, entries
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.services import Services
-from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.audit import ACCESS, INSTALLATION, Configuration
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.evidence import ClusterEvidence, EvidenceReport, Facts, InstallationFacts, Period
@@ -26,6 +27,7 @@ from holdfast.planning.evidence.report import AuditContext, StoreRecords, cluste
 # out after 15 minutes.
 MAX_EXPECTED_BACKUPS = 35_000
 _THREADS = 10
+_LOG = logging.getLogger(__name__)
 _CLUSTER_FOLDER = re.compile(r"([a-z0-9](?:[a-z0-9-]{0,46}[a-z0-9])?)/")
 
 
@@ -45,19 +47,29 @@ def build_report(services: Services, period: Period, clusters: Sequence[str] = (
 
 
 def known_clusters(services: Services, selection: Sequence[str] = ()) -> Sequence[str]:
-    """Return `selection`, or else every cluster that has records, including removed ones.
+    """Return `selection`, or else every cluster that is registered or has records, including removed ones.
 
-    Raises PermanentError `cluster_unknown` if a named cluster has no records.
+    Raises PermanentError `cluster_unknown` if a named cluster is neither.
     """
     trail = services.audit_trail
     folders = {match[1] for folder in trail.folders("") if (match := _CLUSTER_FOLDER.fullmatch(folder))}
     recorded = {entry.subject for entry in entries(trail, Configuration)} - {ACCESS, INSTALLATION}
-    known = recorded | (folders - {UNKNOWN_CLUSTER})
+    known = recorded | (folders - {UNKNOWN_CLUSTER}) | _registered(services)
     for name in selection:
         if name not in known:
             text = f"there are no records of cluster {name[:60]!r}"
             raise PermanentError("cluster_unknown", text, hint="List the clusters: holdfast cluster list")
     return selection or sorted(known)
+
+
+def _registered(services: Services) -> set[str]:
+    """Return the registered clusters. One with its own store is in no other list until its registration is recorded."""
+    try:
+        specs, unreadable = services.clusters.readable()
+    except HoldfastError as error:
+        _LOG.warning("warning: clusters without records may be missing from the report: %s", error.message)
+        return set()
+    return {spec.id for spec in specs} | unreadable.keys()
 
 
 def _facts(services: Services, loader: Loader, audit: AuditContext, selection: Sequence[str]) -> Facts:
