@@ -4,20 +4,24 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from builders.command_line import holdfast
+from builders.drills import drill_record
 from builders.fake_node_backups import run as doubled_run
 from builders.fake_node_backups import three_node_cluster
 from builders.machine import BackupMachine
+from builders.object_backups import add_bundles
 from builders.runs import failed, run_record, succeeded
 from builders.services import START, MemoryServices, services_with
 from builders.single_backup import convert_to_gzip, convert_to_ssh_backup, mark_unverified, tamper_with_manifest
+from holdfast.engine.drills.records import write_record
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.run import ErrorInfo, Outcome, Progress
-from holdfast.planning.naming import SIGNATURE, SNAPSHOT, backup_key
+from holdfast.planning.naming import SIGNATURE, SNAPSHOT, backup_key, bundle_key
 from holdfast.signing.base import Signing
 from holdfast.signing.public_keys import pem
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, bucket_missing, clock_skew, slow_down
@@ -106,6 +110,27 @@ def test_show_as_json_has_every_field_of_a_bundle() -> None:
         ],
         "encryption_keys": ["aescbc:key1", "identity:-"],
     }
+
+
+def test_verify_states_what_it_did_not_cover() -> None:
+    services, backup = backed_up()
+    add_bundles(services, backup, n1={"ca.key": b"1"}, n2={"ca.key": b"2"})
+    verify = partial(holdfast, "backup", "verify", "prod-1", backup, services=services)
+    text = verify().stdout
+    assert text.startswith("sound: ")
+    assert "not checked: the secrets bundle of n1, n2." in text
+    services.secrets.remove([bundle_key("prod-1", backup, "n2")])
+    text = verify().stdout
+    assert text.startswith("only the snapshot is sound: ")
+    assert "the secrets bundle of n2 is gone" in text
+    drill = drill_record("prod-1", backup, services.clock(), "failed")
+    write_record(services.writer, drill)
+    found = verify("-o", "json").value
+    assert (found["unchecked_bundles"], found["lost_bundles"], found["failed_drill"]) == (
+        ["n1"],
+        ["n2"],
+        drill.drill_id,
+    )
 
 
 def test_gzip_backup_can_be_listed_shown_verified_and_downloaded(tmp_path: Path) -> None:

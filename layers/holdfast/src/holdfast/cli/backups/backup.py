@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
+    from holdfast.engine.catalogue.details import UncheckedParts
     from holdfast.engine.catalogue.signing import SignedManifest
     from holdfast.models.backup import Manifest, VerificationReport
 
@@ -166,11 +167,13 @@ def verify(
     Exit code 1 if it is damaged.
     """
     import tempfile
+    from dataclasses import asdict
 
     from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
     from holdfast.cli.backups.live import byte_bar
     from holdfast.engine.backups.verification import verify_and_record, verify_backup
     from holdfast.engine.catalogue.catalog import load_manifest
+    from holdfast.engine.catalogue.details import unchecked_parts
 
     session = session_of(context)
     cluster = cluster if record else resolve_cluster(session, cluster)
@@ -190,17 +193,34 @@ def verify(
                 clock=services.clock,
                 progress=progress,
             )
+    rest = unchecked_parts(services, manifest)
     print_result(
-        {"verification": report},
-        lambda: [_verified_line(manifest, report), f"signature {SIGNATURE_LABELS[report.signature]}"],
+        {"verification": report, **asdict(rest)},
+        lambda: [
+            _verified_line(manifest, report, rest),
+            f"signature {SIGNATURE_LABELS[report.signature]}",
+            *_caveats(manifest, rest),
+        ],
         as_json=session.as_json,
     )
 
 
-def _verified_line(manifest: "Manifest", report: "VerificationReport") -> str:
+def _caveats(manifest: "Manifest", rest: "UncheckedParts") -> "Iterator[str]":
+    cluster = manifest.cluster_id
+    if rest.unchecked_bundles:
+        nodes, command = ", ".join(rest.unchecked_bundles), f"holdfast drill run {cluster} {manifest.backup_id} --wait"
+        yield f"not checked: the secrets bundle of {nodes}. A drill checks bundles: {command}"
+    for node in rest.lost_bundles:
+        yield f"warning: the secrets bundle of {node} is gone, so its certificates and keys cannot be restored"
+    if rest.failed_drill:
+        yield f"warning: this backup failed its last drill: holdfast drill show {cluster} {rest.failed_drill}"
+
+
+def _verified_line(manifest: "Manifest", report: "VerificationReport", rest: "UncheckedParts") -> str:
     database = report.database
+    verdict = "only the snapshot is sound" if rest.lost_bundles or rest.failed_drill else "sound"
     return (
-        f"sound: {manifest.backup_id}, {human_bytes(manifest.snapshot.raw_size)} read and checked"
+        f"{verdict}: {manifest.backup_id}, {human_bytes(manifest.snapshot.raw_size)} read and checked"
         f" in {human_seconds(report.seconds)}: revision {database.head.revision}, {database.live_keys} keys"
     )
 

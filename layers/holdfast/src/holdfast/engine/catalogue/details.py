@@ -1,5 +1,6 @@
 """The details of one backup: manifest, verification, holds, locks and copy."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 from holdfast.engine.backups.verification import find_report
@@ -37,6 +38,15 @@ class BackupDetails:
         return tuple(bundle.node for bundle in self.manifest.bundles if bundle.key not in keys)
 
 
+@dataclass(frozen=True)
+class UncheckedParts:
+    """What a verification does not cover. Bundles are named by their node."""
+
+    unchecked_bundles: tuple[str, ...]
+    lost_bundles: tuple[str, ...]
+    failed_drill: str
+
+
 def load_details(services: Services, cluster: str, backup: str) -> BackupDetails:
     """Load a backup's details. Raises RefusedError `manifest_signature_invalid`."""
     signed = load_signed(services, cluster, backup)
@@ -50,6 +60,18 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
         _copy_state_or_unknown(services, cluster, backup),
         failed_drill_of(services.reader, cluster, backup, services.clock()),
     )
+
+
+def unchecked_parts(services: Services, manifest: Manifest) -> UncheckedParts:
+    """Return what is known about a backup beyond its snapshot, without reading a secrets bundle."""
+    cluster, backup = manifest.cluster_id, manifest.backup_id
+    lost: tuple[str, ...] = ()
+    if manifest.bundles:
+        with suppress(HoldfastError):  # the bundles are reported as not checked in any case
+            keys = {each.key for each in services.secrets_reader.list(backup_prefix(cluster, backup))}
+            lost = tuple(each.node for each in manifest.bundles if each.key not in keys)
+    unchecked = tuple(each.node for each in manifest.bundles if each.node not in lost)
+    return UncheckedParts(unchecked, lost, failed_drill_of(services.reader, cluster, backup, services.clock()))
 
 
 def current_damage(services: Services, manifest: Manifest) -> DamageReport | None:
