@@ -109,6 +109,7 @@ def test_show_as_json_has_every_field_of_a_bundle() -> None:
             },
         ],
         "encryption_keys": ["aescbc:key1", "identity:-"],
+        "lists_all_keys": False,
     }
 
 
