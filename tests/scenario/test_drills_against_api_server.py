@@ -78,8 +78,8 @@ def flip_ciphertext(values: Values) -> Values:
     return {path: flip(values[path], 100)}
 
 
-def stored_as(value: bytes, api_version: str) -> bytes:
-    return json.dumps(json.loads(value) | {"apiVersion": api_version}).encode()
+def stored_as(api_version: str, kind: str) -> bytes:
+    return json.dumps({"apiVersion": api_version, "kind": kind, "metadata": {"name": "old"}}).encode()
 
 
 # The changes to the backup, and whether it stays readable. The judge confirms that before the drill runs.
@@ -99,8 +99,8 @@ CASES: dict[str, tuple[bool, Callable[[Values], Values]]] = {
     "encrypted garbage": (False, lambda _: {SECRET: encrypt(b"k8s\0\x0a\x7f")}),
     "truncated value": (False, lambda v: {DEPLOYMENT: v[DEPLOYMENT][:500]}),
     "truncated custom resource": (False, lambda v: {TIDE: v[TIDE][:-20]}),
-    "unlisted version of a custom resource": (False, lambda v: {TIDE: stored_as(v[TIDE], "quay.example.com/v7")}),
-    "unknown version": (False, lambda _: {DEPLOYMENT: b'{"apiVersion":"apps/v9","kind":"Deployment"}'}),
+    "unlisted version of a custom resource": (False, lambda _: {TIDE: stored_as("quay.example.com/v7", "Tide")}),
+    "unknown version": (False, lambda _: {DEPLOYMENT: stored_as("apps/v9", "Deployment")}),
     "object of another kind": (False, lambda v: {SECRET: v[DEPLOYMENT]}),
 }
 BELOW_OTHER_PREFIX = ("odd key names", "wrong key", "garbage")
