@@ -8,17 +8,19 @@
 
 A prefix can have any number of segments, so a key is read from its end: it ends with an API group and a resource, or
 with a built-in resource, followed by an optional namespace and a name. Only a group contains a dot. Below the default
-prefixes, an unknown resource is accepted too.
+prefixes, an unknown resource is accepted too. A prefix that ends like a group, such as /clusters/prod.example, cannot
+be recognized from one key: see `KeyNormalizer`.
 
 Even an object's kind is stored in its value, so if the value is encrypted, the key is all that is known about the
 object. (Source: Kubernetes `test/integration/etcd/data.go`; OpenShift's `specialDefaultResourcePrefixes`.)
 """
 
-from collections.abc import Iterable
-from functools import lru_cache
+from collections.abc import Callable, Iterable
+from functools import cached_property, lru_cache
 from typing import NamedTuple
 
 DEFAULT_PREFIXES = ("/registry", "/kubernetes.io", "/openshift.io")
+SYSTEM_NAMESPACE = "kube-system"  # the API server creates it and refuses to delete it
 _VOLATILE = ("events", "leases", "masterleases")
 # Paths that differ from the resource's name.
 _RESOURCES = {
@@ -73,6 +75,41 @@ class _Folder(NamedTuple):
     namespace: str
 
 
+class KeyNormalizer:
+    """Moves a key to /registry if the last segment of its prefix would be parsed as an API group.
+
+    `read_keys` returns keys of the same database, at least those named `SYSTEM_NAMESPACE`. It is not called until a key
+    is ambiguous. A normalized key is only for parsing: lookups and decryption need the stored one.
+    """
+
+    def __init__(self, read_keys: Callable[[], Iterable[bytes]]) -> None:
+        self._read_keys = read_keys
+
+    def __call__(self, key: bytes) -> bytes:
+        folder = _parse_folder(key.rpartition(b"/")[0])
+        if folder is None or "." not in folder.path:
+            return key
+        group, _, plural = folder.path.partition("/")
+        if folder.prefix in DEFAULT_PREFIXES and (not _is_built_in(plural) or self._has_default_prefix):
+            return key
+        prefix = f"{folder.prefix}/{group}"
+        if prefix not in self._prefixes:
+            return key
+        return b"/registry/" + key.split(b"/", prefix.count("/") + 1)[-1]
+
+    @cached_property
+    def _has_default_prefix(self) -> bool:
+        """Unlike `_prefixes`, this stops at the first built-in object below a default prefix."""
+        folders = (_parse_folder(key.rpartition(b"/")[0]) for key in self._read_keys())
+        return any(each and each.prefix in DEFAULT_PREFIXES and _is_built_in(each.path) for each in folders)
+
+    @cached_property
+    def _prefixes(self) -> frozenset[str]:
+        suffix = f"/namespaces/{SYSTEM_NAMESPACE}".encode()
+        found = (key.removesuffix(suffix) for key in self._read_keys() if key.endswith(suffix))
+        return frozenset(outermost(each.decode(errors="backslashreplace") for each in found))
+
+
 def is_volatile(key: bytes) -> bool:
     """Return whether the key belongs to an Event or a Lease, which change all the time."""
     folder = _parse_folder(key.rpartition(b"/")[0])
@@ -114,6 +151,10 @@ def outermost(prefixes: Iterable[str]) -> list[str]:
         if not kept or not prefix.startswith(kept[-1]):
             kept.append(prefix)
     return [each[:-1] for each in kept]
+
+
+def _is_built_in(path: str) -> bool:
+    return path in _BUILT_IN[0] or path in _BUILT_IN[1]
 
 
 @lru_cache(maxsize=4096)

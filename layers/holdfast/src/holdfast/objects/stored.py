@@ -75,10 +75,16 @@ class StoredObject:
     """The value of one key. Reading it raises DamagedError `object_damaged` if it is malformed."""
 
     def __init__(
-        self, key: bytes, revision: int, value: bytes, *, decryption_error: PermanentError | None = None
+        self,
+        key: bytes,
+        revision: int,
+        value: bytes,
+        *,
+        decryption_error: PermanentError | None = None,
+        normalized_key: bytes | None = None,
     ) -> None:
         self.key = key.decode(errors="backslashreplace")  # for messages and records
-        self.parsed_key = parse_etcd_key(key)
+        self.parsed_key = parse_etcd_key(normalized_key or key)
         if self.parsed_key:
             resource, _, name = self.parsed_key
             self.key = self.key.removesuffix(name) + masked_name(kind_of(resource), name)

@@ -13,7 +13,7 @@ from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.engine.objects.sorted_file import SortedFile, sort_lines, sorted_in_memory
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError, RefusedError
 from holdfast.models.object_restore import ObjectRequest
-from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KindName, split_list
 from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.candidates import Candidate, Obstacle, candidate_of, restore_order
@@ -77,7 +77,7 @@ class _SelectionBuilder:
         self._chosen: dict[ParsedKey, Candidate] = {}
         self._definitions: dict[str, Candidate] = {}
         self._size = self._hidden = 0
-        keyed = ((parse_etcd_key(each.key), each) for each in read_entries(index, folder=_CLUSTER_FOLDERS))
+        keyed = ((self._snapshot.parse_key(each.key), each) for each in read_entries(index, folder=_CLUSTER_FOLDERS))
         self._cluster_wide = {key: entry for key, entry in keyed if key and not key.namespace}
         self._exclusions = self._filter()
 
@@ -261,7 +261,7 @@ class _SelectionBuilder:
     ) -> list[tuple[ParsedKey, Entry]]:
         entries = []
         for entry in self._snapshot.entries(wanted):
-            if (key := parse_etcd_key(entry.key)) and accept(key):
+            if (key := self._snapshot.parse_key(entry.key)) and accept(key):
                 entries.append((key, entry))
                 if len(entries) > MAX_OBJECTS and not wanted.labels:
                     raise _too_many_error(self._max_bytes)
@@ -273,7 +273,7 @@ class _SelectionBuilder:
         """Read the entries sorted by offset, so that no compressed frame of the snapshot is fetched twice."""
         for key, entry in sorted(entries, key=lambda each: each[1].offset):
             value = self._snapshot.value(entry)
-            stored = StoredObject(entry.key, entry.revision, value)
+            stored = self._snapshot.to_object(entry.key, entry.revision, value)
             if matches(stored):
                 self._values[key] = entry, value
                 self._size += len(value)

@@ -91,9 +91,8 @@ def changed_keys(old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bo
     else:
         pairs = changed_entries(old.source, new.source)
     changed = (ChangedKey(entry.key, before, after) for before, after in pairs if (entry := before or after))
-    selected = (
-        each for each in changed if (everything or not _is_routine(each.key)) and wanted.may_match_key(each.key)
-    )
+    keyed = (((new if each.new else old).normalize(each.key), each) for each in changed)
+    selected = (each for key, each in keyed if (everything or not _is_routine(key)) and wanted.may_match_key(key))
     return selected if old.index or new.index else iter(sorted(selected, key=lambda each: sort_key(each.key)))
 
 

@@ -19,7 +19,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.backup import BackupEntry, Manifest
 from holdfast.models.objects import Deletion, FoundObject, ObjectSearch, ObjectVersion
-from holdfast.objects.etcd_key import parse_etcd_key
+from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, KeyNormalizer, is_volatile, parse_etcd_key
 from holdfast.objects.kinds import KindName, KnownKind, is_built_in, kind_of, resolve_kind
 from holdfast.objects.masking import masked_name
 from holdfast.objects.timeline import Point, spans
@@ -67,6 +67,8 @@ class ObjectFinder:
         if history is None:
             raise index_missing(cluster_id, f"cluster {cluster_id}")
         self._history = history
+        system = f"{SYSTEM_NAMESPACE}\t".encode()
+        self._normalize = KeyNormalizer(lambda: (key for key, _ in history.timelines(system, system)))
         self._searched = sorted(map(str.encode, self._in_order & history.backups))
 
     def kind_name(self, text: str) -> KindName:
@@ -98,7 +100,7 @@ class ObjectFinder:
             if truncated := len(found) == limit or (max_versions is not None and version_count >= max_versions):
                 break
             after = key.decode("latin-1")
-            if (parsed := parse_etcd_key(key)) is None:
+            if (parsed := parse_etcd_key(self._normalize(key))) is None:
                 other_keys += 1
                 continue
             version_count += len(versions)
@@ -131,7 +133,10 @@ class ObjectFinder:
 
         def is_wanted(key: bytes) -> bool:
             name = key.rpartition(b"/")[2].decode(errors="backslashreplace")
-            if not (fnmatchcase(name, glob) and wanted.may_match_key(key)):
+            if not fnmatchcase(name, glob):
+                return False
+            key = self._normalize(key)
+            if is_volatile(key) or not wanted.may_match_key(key):  # older files may list Events and Leases
                 return False
             # Even with its name masked, a match would confirm a guess of a token's first characters.
             parsed = parse_etcd_key(key)
@@ -169,7 +174,8 @@ class ObjectFinder:
 
     @cached_property
     def _stored_kinds(self) -> Sequence[KnownKind]:
-        resources = {parsed.resource for key in self._history.etcd_keys() if (parsed := parse_etcd_key(key))}
+        keys = map(self._normalize, self._history.etcd_keys())
+        resources = {parsed.resource for key in keys if (parsed := parse_etcd_key(key))}
         return [KnownKind(each, each) for each in sorted(resources) if not is_built_in(each)]
 
     def _read[T](self, backup: str, read: Callable[[Snapshot], T]) -> T | None:

@@ -23,11 +23,11 @@ from urllib.parse import unquote_to_bytes
 
 from pydantic import ValidationError
 
-from holdfast.engine.objects.index import sort_key
+from holdfast.engine.objects.index import key_normalizer, sort_key
 from holdfast.engine.objects.sorted_file import SortedFile, open_sorted, write_sorted
 from holdfast.errors import PermanentError
 from holdfast.models.objects import Deletion, HistorySummary
-from holdfast.objects.etcd_key import is_volatile, parse_etcd_key
+from holdfast.objects.etcd_key import KeyNormalizer, is_volatile, parse_etcd_key
 from holdfast.objects.kinds import kind_of
 from holdfast.objects.timeline import Point, TimelineJoiner, TimelineMerger
 from holdfast.planning.naming import OBJECT_HISTORY, backup_key
@@ -39,8 +39,9 @@ MAX_LOOKBACK = 50
 # A file absorbs the next one when it reaches 11, 121 or 1,331 backups. The base is a prime so that the large files do
 # not always fall on backups that a daily or weekly retention rule removes.
 _BASE = 11
-# More people may read the history than the objects, and a hash would let them check a guess.
-_CREDENTIALS = re.compile(r"secrets|routes|builds|buildconfigs|template(s|instances)|oauth\w+|.+\.cattle\.io")
+# More people may read the history than the objects, and a hash would let them check a guess. Any group matches, because
+# it may be the end of an --etcd-prefix.
+_CREDENTIALS = re.compile(r"(secrets|routes|builds|buildconfigs|template(s|instances))(\..+)?|oauth\w+|.+\.cattle\.io")
 _HASH = re.compile(rb",[0-9a-f]{12}(?= |$)")
 _MAX_DELETIONS, _MAX_EXAMPLES = 5, 3
 # Resources that controllers delete routinely, so their deletions are not reported.
@@ -157,9 +158,10 @@ def write_history(
     searchable = sorted(chain(indexes, *kept))
     to_store, to_search = _Merger(kept[:absorbed], indexes), _Merger(kept, indexes)
     sources: list[Iterator[_Row]] = [_history_rows(file.lines(), number) for number, file in enumerate(files)]
-    sources += (_index_rows(index, number) for number, index in enumerate(indexes.values(), len(files)))
+    normalize = key_normalizer(*indexes.values())
+    sources += (_index_rows(index, number, normalize) for number, index in enumerate(indexes.values(), len(files)))
     added = dict(enumerate((backup.encode() for backup in indexes), len(files)))
-    deletions = _Deletions()
+    deletions = _Deletions(normalize)
 
     def lines() -> Iterator[bytes]:
         newest = searchable[-1].encode()
@@ -229,10 +231,10 @@ def _joiner(backups_by_file: Sequence[Sequence[str]]) -> TimelineJoiner:
     return TimelineJoiner([map(str.encode, backups) for backups in backups_by_file])
 
 
-def _index_rows(index: SortedFile, number: int) -> Iterator[_Row]:
+def _index_rows(index: SortedFile, number: int, normalize: KeyNormalizer) -> Iterator[_Row]:
     for line in index.lines():
         head, version, _ = line.rsplit(b"\t", 2)
-        if not is_volatile(head.partition(b"\t")[2]):
+        if not is_volatile(normalize(head.partition(b"\t")[2])):
             yield head, number, _without_secret_hash(head, version)
 
 
@@ -268,17 +270,18 @@ def _etcd_key(head: bytes) -> bytes:
 class _Deletions:
     """Counts deleted objects, grouped by namespace and by the first backup that lacks them."""
 
-    def __init__(self) -> None:
+    def __init__(self, normalize: KeyNormalizer) -> None:
+        self._normalize = normalize
         self._counts: Counter[tuple[str, str]] = Counter()
         self._examples: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
 
-    @staticmethod
-    def reports(head: bytes) -> bool:
-        return _resource(head.partition(b"\t")[2]) not in _SHORT_LIVED_RESOURCES
+    def reports(self, head: bytes) -> bool:
+        folder = self._normalize(head.partition(b"\t")[2])
+        return _resource(folder) not in _SHORT_LIVED_RESOURCES and not is_volatile(folder)
 
     def add(self, head: bytes, last: Point) -> None:
         backup, version = last
-        parsed_key = None if version else parse_etcd_key(_etcd_key(head))
+        parsed_key = None if version else parse_etcd_key(self._normalize(_etcd_key(head)))
         if parsed_key is None:
             return
         is_namespace = parsed_key.resource == "namespaces"

@@ -17,6 +17,7 @@ from holdfast.engine.objects.sorted_file import SortedFile, open_sorted, sort_li
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
 from holdfast.models.backup import Manifest
+from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, KeyNormalizer
 from holdfast.planning.naming import OBJECT_INDEX, backup_key
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
@@ -75,6 +76,11 @@ def open_index(reader: ObjectReader, manifest: Manifest) -> SortedFile | None:
     if index and index.metadata != manifest.snapshot.sha256:
         raise index.invalid("it belongs to another snapshot")
     return index
+
+
+def key_normalizer(*indexes: SortedFile) -> KeyNormalizer:
+    """Return a normalizer for the keys of these indexes. It reads about one block of each."""
+    return KeyNormalizer(lambda: (each.key for index in indexes for each in read_entries(index, SYSTEM_NAMESPACE)))
 
 
 def read_entries(

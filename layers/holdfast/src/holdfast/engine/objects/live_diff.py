@@ -14,7 +14,7 @@ from holdfast.engine.objects.listing import UnreadableObject, describe
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.objects.difference import managers
-from holdfast.objects.etcd_key import ParsedKey, is_volatile, parse_etcd_key
+from holdfast.objects.etcd_key import ParsedKey, is_volatile
 from holdfast.objects.kinds import KnownKind, is_built_in
 from holdfast.objects.stored import ListingEntry
 
@@ -78,15 +78,18 @@ class _LiveDiff:
 
     def _read_backup(self) -> None:
         snapshot = self._snapshot
-        entries = (each for each in snapshot.entries(self._wanted) if self._everything or not is_volatile(each.key))
-        for entry in sorted((each for each in entries if not is_bookkeeping(each.key)), key=lambda each: each.offset):
+        keyed = ((snapshot.normalize(each.key), each) for each in snapshot.entries(self._wanted))
+        entries = (
+            each for key, each in keyed if (self._everything or not is_volatile(key)) and not is_bookkeeping(key)
+        )
+        for entry in sorted(entries, key=lambda each: each.offset):
             value = snapshot.value(entry)
             stored = snapshot.to_object(entry.key, entry.revision, value)
             try:
                 listed = describe(snapshot, stored)
             except DamagedError as error:
                 self._result.unreadable.append(UnreadableObject(stored.key, error.message))
-                self._damaged.add(parse_etcd_key(entry.key))
+                self._damaged.add(stored.parsed_key)
                 continue
             if listed:
                 saved = _SavedObject(listed, entry, self._spool.tell())

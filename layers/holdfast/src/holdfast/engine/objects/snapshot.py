@@ -7,12 +7,12 @@ from functools import cached_property, partial
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from holdfast.engine.objects.index import Entry, digest_of, read_entries, scan
+from holdfast.engine.objects.index import Entry, digest_of, key_normalizer, read_entries, scan
 from holdfast.engine.objects.sorted_file import SortedFile, sort_lines
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
-from holdfast.objects.etcd_key import ParsedKey, parse_etcd_key
+from holdfast.objects.etcd_key import KeyNormalizer, ParsedKey, parse_etcd_key
 from holdfast.objects.kinds import KindName, KnownKind, is_built_in, resolve_kind, split_list
 from holdfast.objects.selector import Selector
 from holdfast.objects.stored import ListingEntry, StoredObject, encryption_of
@@ -101,7 +101,7 @@ class Filter:
         )
 
     def may_match_key(self, key: bytes) -> bool:
-        """Like `may_match`, for any etcd key.
+        """Like `may_match`, for any normalized etcd key.
 
         A key of unknown form may still hold an object, so its last two segments stand in for namespace and name.
         """
@@ -162,25 +162,36 @@ class Snapshot:
         """Resolve a kind against the built-in kinds and this snapshot's. Raises InvalidInputError `kind_unknown`."""
         return kind_resolver(self)(text)
 
+    @cached_property
+    def normalize(self) -> KeyNormalizer:
+        """Prepares this snapshot's keys for parsing, whatever its --etcd-prefix is."""
+        source = self.source
+        if self.index:
+            return key_normalizer(self.index)
+        return KeyNormalizer(lambda: (each.key for each in live_keys(source)))
+
+    def parse_key(self, key: bytes) -> ParsedKey | None:
+        return parse_etcd_key(self.normalize(key))
+
     def entries(self, wanted: Filter) -> Iterator[Entry]:
         """Yield the keys that may match, in the order of `sort_key`."""
         if self.index is None:
-            matches = (entry for entry in scan(self.source) if wanted.may_match_key(entry.key))
+            matches = (entry for entry in scan(self.source) if wanted.may_match_key(self.normalize(entry.key)))
             return map(Entry.from_line, sort_lines(map(Entry.to_line, matches)))
         any_name = replace(wanted, name=None)
 
         def is_wanted(folder: bytes) -> bool:
-            key = parse_etcd_key(folder + b"name")
+            key = self.parse_key(folder + b"name")
             return key is None or any_name.may_match(key._replace(name=""))
 
         entries = read_entries(self.index, wanted.name, wanted.literal_namespaces, is_wanted)
-        return (entry for entry in entries if wanted.may_match_key(entry.key))
+        return (entry for entry in entries if wanted.may_match_key(self.normalize(entry.key)))
 
     def objects(self, wanted: Filter) -> Iterator[StoredObject]:
         """Yield the values whose keys may match, in no particular order. The caller applies `Filter.matches`."""
         if self.index:
             return self.read(self.entries(wanted))
-        matches = (each for each in live_keys(self.source) if wanted.may_match_key(each.key))
+        matches = (each for each in live_keys(self.source) if wanted.may_match_key(self.normalize(each.key)))
         return (self.to_object(each.key, each.revision, each.value) for each in matches)
 
     def read(self, entries: Iterable[Entry]) -> Iterator[StoredObject]:
@@ -205,10 +216,12 @@ class Snapshot:
         If decryption fails, the object can still be listed, and its `decoded` method raises the error.
         """
         keyring = self._keyring if encryption_of(value) else None
+        normalized = self.normalize(key)
         try:
-            return StoredObject(key, revision, keyring.decrypt(key, value) if keyring else value)
+            plaintext = keyring.decrypt(key, value) if keyring else value
         except PermanentError as error:
-            return StoredObject(key, revision, value, decryption_error=error)
+            return StoredObject(key, revision, value, decryption_error=error, normalized_key=normalized)
+        return StoredObject(key, revision, plaintext, normalized_key=normalized)
 
     def get(self, kind: str, name: str, namespace: str | Sequence[str] | None) -> StoredObject:
         """Return the only object of that kind and name. As in kubectl, a cluster-scoped object ignores `namespace`.
@@ -240,7 +253,7 @@ class Snapshot:
         if not missing:
             return []
         for entry in read_entries(self.index) if self.index else live_keys(self.source):
-            if key := parse_etcd_key(entry.key):
+            if key := self.parse_key(entry.key):
                 namespace = key.name if key.resource == "namespaces" else key.namespace
                 missing = [each for each in missing if not _matches_any(namespace, [each])]
                 if not missing:
@@ -266,7 +279,7 @@ class Snapshot:
         """The kinds that have objects but are neither built in nor defined, such as an aggregated API server's."""
         samples: dict[str, Entry] = {}
         for entry in read_entries(self.index) if self.index else scan(self.source):
-            key = parse_etcd_key(entry.key)
+            key = self.parse_key(entry.key)
             if key and not is_built_in(key.resource) and key.resource not in self.custom_kinds:
                 samples.setdefault(key.resource, entry)
         kinds = []
