@@ -269,10 +269,21 @@ def test_a_copied_claim_asks_for_nothing_that_belongs_to_the_original() -> None:
 
 def test_a_copy_is_not_created_while_the_originals_volume_is_free() -> None:
     volume = cluster_wide("v1", "PersistentVolume", "disk", spec={"claimRef": {"namespace": "shop", "name": "data"}})
-    scene = scene_with(volume, claim("data", volumeName="disk"))
+    scene = scene_with(volume, claim("data", volumeName="disk"), claim("logs"))
     scene.api.objects["PersistentVolume", "", "disk"] = volume
     outcome = scene.restore(into_namespace={"shop": "copy"}, exclude_kind="pv", before_approval=volume["spec"].clear)
-    assert scene.results(outcome)["PersistentVolumeClaim/data"].code == "object_unsafe"
+    assert [each.code for each in scene.results(outcome).values() if each.namespace] == ["object_unsafe"] * 2
+
+
+def test_a_stateful_set_that_comes_back_with_its_autoscaler_retains_its_claims() -> None:
+    spec = {"replicas": 2, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}
+    target = {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}}
+    scene = scene_with(
+        workload("StatefulSet", "db", spec=spec),
+        stored_object("autoscaling/v2", "HorizontalPodAutoscaler", "db", spec=target),
+    )
+    outcome = scene.restore(namespace="shop")
+    assert (outcome.status, "with whenScaled Retain" in str(outcome.warnings)) == ("succeeded", True)
 
 
 def test_only_a_named_volume_is_trusted_to_have_its_disk_or_moved_to_another_cluster(tmp_path: Path) -> None:
@@ -333,7 +344,7 @@ def test_a_copy_does_not_write_to_a_disk_that_its_pods_name_directly() -> None:
 
 def test_the_copy_of_a_helm_release_names_nothing_outside_its_namespace() -> None:
     documents = (
-        "kind: ConfigMap\nmetadata: {name: a, namespace: shop}\ndata: {url: shop.example, namespace: shop-2}\n",
+        "kind: ConfigMap\nmetadata: {name: a, namespace: &ns shop}\ndata: {url: shop.example, namespace: shop-2}\n",
         "kind: ClusterRole\nmetadata: {name: b}\n",
         "apiVersion: shop.example/v1\nkind: Tenant\nmetadata: {name: b, namespace: shop}\n",
         "kind: Role\nmetadata:\n  name: c\n  namespace: kube-system\n",

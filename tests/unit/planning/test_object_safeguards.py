@@ -41,6 +41,12 @@ def fields(**properties: Object) -> Object:
         (definition(v1=fields(a={})), definition(v1=PRESERVES), "v1"),
         (definition(v1=fields(a={}, b={})), definition(v1=fields(a={"type": "string"})), ""),
         (definition(v1=PRESERVES), definition(v1=fields(a={})), ""),
+        (definition(v1={}), definition(v1={"x-kubernetes-embedded-resource": True}), "v1"),
+        (
+            definition(v1=PRESERVES | fields(a={"type": "object"})),
+            definition(v1={"additionalProperties": True}),
+            "v1.a",
+        ),
         (definition(v1=PRESERVES | fields(a={"type": "object"})), definition(v1=PRESERVES), "v1.a"),
         (definition(v1=PRESERVES | fields(a={"type": "string"})), definition(v1=PRESERVES), ""),
     ],
@@ -51,12 +57,12 @@ def test_a_definition_is_not_overwritten_by_one_that_prunes_fields(backup: Objec
 
 
 @pytest.mark.parametrize(
-    ("policy", "most", "is_refused"), [("Delete", 2, True), ("Delete", 3, False), ("Retain", 2, False)]
+    ("policy", "fewest", "is_refused"), [("Delete", 2, True), ("Delete", 3, False), ("Retain", 2, False)]
 )
-def test_an_autoscaler_does_not_force_a_stateful_set_to_delete_claims(policy: str, most: int, is_refused: bool) -> None:
+def test_an_autoscaler_cannot_make_a_stateful_set_delete_claims(policy: str, fewest: int, is_refused: bool) -> None:
     spec = {"replicas": 3, "persistentVolumeClaimRetentionPolicy": {"whenScaled": policy}}
     target = stored_object("apps/v1", "StatefulSet", "db", spec=spec)
-    spec = {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}, "maxReplicas": most}
+    spec = {"scaleTargetRef": {"kind": "StatefulSet", "name": "db"}, "minReplicas": fewest, "maxReplicas": 9}
     autoscaler = stored_object("autoscaling/v2", "HorizontalPodAutoscaler", "db", spec=spec)
     assert bool(safeguard(autoscaler, None, lambda *_: [target]).obstacle) is is_refused
 
@@ -82,9 +88,12 @@ def test_a_pod_is_not_created_only_to_be_scaled_away_with_its_claims(name: str, 
     assert bool(safeguard(stored_object("v1", "Pod", name), None, lambda *_: [deleting_set(1)]).obstacle) is is_refused
 
 
-def test_a_cron_job_keeps_its_history() -> None:
-    backup, live = (
-        stored_object("batch/v1", "CronJob", "a", spec={"successfulJobsHistoryLimit": each}) for each in (0, 30)
+def test_a_cron_job_keeps_its_jobs() -> None:
+    backup = stored_object(
+        "batch/v1", "CronJob", "a", spec={"successfulJobsHistoryLimit": 0, "concurrencyPolicy": "Replace"}
+    )
+    live = stored_object(
+        "batch/v1", "CronJob", "a", spec={"successfulJobsHistoryLimit": 30, "concurrencyPolicy": "Forbid"}
     )
     assert safeguard(manifest_of(backup), live, alone).manifest["spec"] == live["spec"]
 

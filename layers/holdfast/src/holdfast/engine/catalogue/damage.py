@@ -1,6 +1,6 @@
 """Damage reports: `damaged.json` in a backup's folder.
 
-Whoever finds that a backup's objects are missing or differ from its manifest writes the report, and everything else
+Any reader that finds a backup's objects missing or different from its manifest writes the report, and everything else
 reads the backup's state from it.
 
 A verification's report is final. Any other report is doubtful (`DamageReport.is_doubtful`) until a verification

@@ -19,8 +19,11 @@ class LiveLookup:
         self._cluster = cluster
         self._cache: dict[tuple[Resource, str, str], Object | None] = {}
         self._expected: dict[tuple[str, str], set[str]] = defaultdict(set)
+        self._autoscalers: dict[tuple[str, str], list[Object]] = defaultdict(list)
         for each in expected:
             self._expected[each.kind, each.key.namespace].add(each.key.name)
+            if each.key.resource == "horizontalpodautoscalers" and each.manifest:
+                self._autoscalers[each.kind, each.key.namespace].append(each.manifest)
 
     def resource(self, candidate: Candidate) -> Resource | None:
         if candidate.api_version:
@@ -50,11 +53,12 @@ class LiveLookup:
         return owner if owner and not owner["metadata"].get("deletionTimestamp") else None
 
     def neighbours(self, api_version: str, kind: str, namespace: str, name: str) -> list[Object]:
-        """Read these afresh, because a safeguard depends on them."""
+        """Implement `Neighbours` (safeguards.py). Nothing is cached, because data depends on the answer."""
         resource = self._cluster.resource(api_version, kind)
         if resource and name:
             return [each for each in [self._cluster.get(resource, namespace, name)] if each]
-        return list(self._cluster.list(resource, namespace)) if resource else []
+        live = self._cluster.list(resource, namespace) if resource else ()
+        return [*live, *self._autoscalers.get((kind, namespace), ())]
 
     def helm_records(self, namespace: str) -> list[Object] | None:
         """Return the metadata of the objects in which Helm keeps releases, or None if the user may not list them."""

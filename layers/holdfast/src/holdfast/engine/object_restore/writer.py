@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Sequence
+from functools import cache, partial
 from http import HTTPStatus
 
 from holdfast.engine.live.cluster import LiveCluster, Object, Resource
@@ -53,6 +54,7 @@ class LiveWriter:
         self.lookup = LiveLookup(cluster, selected)
         self._generated = GeneratedObjects(selected, self.lookup.owner)
         self._selected = {each.key for each in selected if each.manifest}
+        self._unreserved_volume = cache(partial(unreserved_volume, selected, self.lookup.neighbours))
         self._owner_rejections: dict[ParsedKey, str] = {}
 
     def dry_run(self, candidate: Candidate, item: PlannedObject, *, namespace_exists: bool) -> PlannedObject:
@@ -165,7 +167,9 @@ class LiveWriter:
 
     def _create(self, candidate: Candidate, item: PlannedObject, resource: Resource) -> RestoredObject:
         manifest, notes, obstacle = self._safe(candidate, item, resource, None)
-        if obstacle := obstacle or unreserved_volume(candidate, self.lookup.neighbours):
+        if candidate.is_copy and resource.kind == "PersistentVolumeClaim":
+            obstacle = obstacle or self._unreserved_volume()
+        if obstacle:
             return result_of(item, "failed", obstacle.reason, obstacle.code)
         if reason := self._owner_rejection(candidate):
             return result_of(item, "failed", reason, "object_rejected")

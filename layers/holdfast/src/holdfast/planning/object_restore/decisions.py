@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from copy import deepcopy
+from functools import cached_property
 from typing import Any, Protocol
 
 from holdfast.errors import PermanentError
@@ -139,8 +140,12 @@ class _Decider:
         reason = item.reason if item.code == "dependency_missing" else "left out by --no-dependencies"
         return self._item(candidate, "missing", "skip", code="dependency_missing", reason=reason)
 
+    @cached_property
+    def _unreserved_volume(self) -> Obstacle | None:
+        return unreserved_volume(self._selected.values(), self._cluster.neighbours)
+
     def _decide_missing(self, candidate: Candidate) -> PlannedObject:
-        if obstacle := unreserved_volume(candidate, self._cluster.neighbours):
+        if candidate.is_copy and candidate.key.resource == _CLAIMS and (obstacle := self._unreserved_volume):
             return self._item(candidate, "missing", "blocked", **obstacle._asdict())
         safe = self._safeguard(candidate, None)
         if candidate.needed_by and drop_default_marker(deepcopy(candidate.manifest)):

@@ -42,9 +42,9 @@ def move_release(record: Object, old: str, new: str, namespaced_kinds: Collectio
         release = json.loads(zlib.decompressobj(_GZIP).decompress(packed, _MAX_RELEASE_BYTES) if is_packed else packed)
         release["namespace"] = new
         for part in (release, *(release.get("hooks") or ())):
-            documents = re.split(r"(?m)^(?=---(?:\s|$))", part.get("manifest", ""))
-            kept = (each for each in documents if namespaced_kinds is None or _is_in(each, old, namespaced_kinds))
-            part["manifest"] = _rename("".join(kept), old, new)
+            documents = re.split(r"(?m)^(?=---(?:\s|$))", _rename(part.get("manifest", ""), old, new))
+            kept = (each for each in documents if namespaced_kinds is None or _is_in(each, new, namespaced_kinds))
+            part["manifest"] = "".join(kept)
     except (AttributeError, RecursionError, TypeError, yaml.YAMLError, zlib.error) as error:
         raise ValueError("not a Helm release") from error
     if release.get("hooks"):
@@ -69,5 +69,5 @@ def _is_in(document: str, namespace: str, namespaced_kinds: Collection[str]) -> 
 
 def _rename(manifests: str, old: str, new: str) -> str:
     """Replace the namespace as text, because YAML libraries disagree about the types of other values."""
-    field = rf"""(?<![\w.-])(["']?namespace["']?\s*:\s*)(["']?){re.escape(old)}\2(?![\w.-])"""
+    field = rf"""(?<![\w.-])(["']?namespace["']?\s*:\s*(?:[&!]\S+\s+)*)(["']?){re.escape(old)}\2(?![\w.-])"""
     return re.sub(field, rf'\1"{new}"', manifests)

@@ -12,7 +12,8 @@ from holdfast.planning.object_restore.manifest import Object, dig, group_kind, m
 from holdfast.planning.object_restore.workloads import STATEFUL_SET, entries, ordinals, replicas
 from holdfast.planning.text.name_lists import join_first
 
-# Returns the live objects of an API version and kind in a namespace: all of them, or the one with the given name.
+# Returns the live objects of an API version and kind in a namespace: all of them, or the one with the given name. The
+# list of autoscalers includes those that are about to be restored.
 type Neighbours = Callable[[str, str, str, str], Iterable[Object]]
 
 _POLICY = ("spec", "persistentVolumeReclaimPolicy")
@@ -37,11 +38,11 @@ def safeguard(manifest: Object, live: Object | None, neighbours: Neighbours) -> 
     return SafeWrite(manifest, obstacle=Obstacle("object_unsafe", hazard) if hazard else None)
 
 
-def unreserved_volume(claim: Candidate, neighbours: Neighbours) -> Obstacle | None:
-    """Return an obstacle if the copy of a claim could bind to the original's volume."""
-    name = claim.original_volume
-    if name and any(not dig(each, "spec", "claimRef") for each in neighbours("v1", "PersistentVolume", "", name)):
-        return Obstacle("object_unsafe", f"could take the original's volume {name}, which is not reserved")
+def unreserved_volume(selected: Iterable[Candidate], neighbours: Neighbours) -> Obstacle | None:
+    """Return the obstacle for every copy of a claim, if one could bind to the volume of any original."""
+    for name in filter(None, (each.original_volume for each in selected)):
+        if any(not dig(each, "spec", "claimRef") for each in neighbours("v1", "PersistentVolume", "", name)):
+            return Obstacle("object_unsafe", f"could take the original's volume {name}, which is not reserved")
     return None
 
 
@@ -146,6 +147,8 @@ def _cron_job(write: _Write) -> Iterator[str]:
         if write.live and limits[0] < limits[1]:
             write.keep_live("spec", name)
             yield f"keeps its {name}, because what its Jobs own is deleted with them"
+    if dig(write.manifest, "spec", "concurrencyPolicy") == "Replace" and write.keep_live("spec", "concurrencyPolicy"):
+        yield "keeps its concurrencyPolicy, because Replace would delete a running Job"
 
 
 def _pod_hazard(write: _Write) -> str:
@@ -162,12 +165,13 @@ def _pod_hazard(write: _Write) -> str:
 
 
 def _autoscaler_hazard(write: _Write) -> str:
-    target, most = dig(write.manifest, "spec", "scaleTargetRef"), dig(write.manifest, "spec", "maxReplicas")
-    if dig(target, "kind") != "StatefulSet" or not isinstance(most, int):
+    spec = write.manifest.get("spec")
+    target, fewest = dig(spec, "scaleTargetRef"), dig(spec, "minReplicas")
+    if dig(target, "kind") != "StatefulSet":
         return ""
     for each in write.neighbours("apps/v1", "StatefulSet", write.manifest["metadata"]["namespace"], target.get("name")):
-        if dig(each, *_RETENTION, "whenScaled") == "Delete" and replicas(each) > most:
-            return f"would scale StatefulSet/{target['name']} down to {most}, which deletes claims"
+        if dig(each, *_RETENTION, "whenScaled") == "Delete" and replicas(each) > (1 if fewest is None else fewest):
+            return f"could scale StatefulSet/{target['name']} down, which deletes claims; set its whenScaled to Retain"
     return ""
 
 
@@ -196,11 +200,14 @@ def _schema(version: Object) -> Any:
 
 def _dropped(current: Any, older: Any, path: str) -> Iterator[str]:
     """Yield the paths at which the `current` schema keeps values that the `older` one prunes."""
-    if dig(current, _PRESERVES):
-        # Below such a node, only what is declared is pruned.
+    if any(dig(current, each) and not dig(older, each) for each in (_PRESERVES, "x-kubernetes-embedded-resource")):
+        yield path
+    elif dig(current, _PRESERVES) or dig(current, "additionalProperties"):
+        # Such a node accepts any field, but one that the older schema declares is pruned by its own rules.
         declared = (dig(older, "properties") or {}).items()
-        narrowed = (name for name, each in declared if dig(current, "properties", name) is None and _prunes(each))
-        yield from (f"{path}.{name}" for name in narrowed) if dig(older, _PRESERVES) else [path]
+        yield from (
+            f"{path}.{name}" for name, each in declared if dig(current, "properties", name) is None and _prunes(each)
+        )
     children: list[tuple[str, tuple[str, ...]]] = [
         (f"{path}.{name}", ("properties", name)) for name in dig(current, "properties") or ()
     ]
