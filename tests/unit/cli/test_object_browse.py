@@ -25,8 +25,10 @@ from builders.services import MemoryServices, services_with
 from builders.single_backup import convert_to_gzip, tamper_with_manifest
 from builders.stored_objects import DATA, api_objects
 from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.engine.catalogue.damage import load_damage
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
-from holdfast.errors import RefusedError
+from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.errors import DamagedError, RefusedError
 from holdfast.planning.naming import bundle_key
 from holdfast.transports.cluster_api import ApiResponse, Body, Method
 
@@ -72,6 +74,7 @@ def test_damaged_and_foreign_values_are_reported_and_stop_nothing() -> None:
     assert (found["counts"], found["other_keys"]) == ({"ConfigMap": 1}, ["/bootstrap/1"])
     assert [each["key"] for each in found["unreadable"]] == ["/registry/pods/shop/cut"]
     assert run(services, "get", backup, "pod/cut") == "object_damaged"
+    assert load_damage(services.reader, "prod-1", backup) is None
 
 
 def test_a_forged_manifest_is_refused() -> None:
@@ -145,12 +148,13 @@ def test_the_running_cluster_compares_like_a_backup_of_it() -> None:
         (),
         ("-n", "lighthouse", "--kind", "secret"),
         ("-l", "tier"),
+        ("-n", "ferry", "--kind", "ns"),
         ("-n", "lighthouse", "-n", "harbour", "--kind", "all,secret"),
         ("-n", "*r*", "--exclude-namespace", "ferry", "--exclude-kind", "pod"),
     ):
         found = run(services, "diff", other, "live", *selection)
         assert found["changes"]
-        assert found == run(services, "diff", other, same, *selection)
+        assert found == run(services, "diff", other, same, *selection) | {"identical": 0}
 
 
 class WithoutSecrets(MemoryApiServer):
@@ -203,3 +207,53 @@ def test_a_secret_with_a_damaged_kind_stays_masked() -> None:
     services, value = services_with(), json.dumps(SECRET | {"kind": "Secrdt"}).encode()
     backup = back_up(services, snapshot_of(put(2, b"/registry/secrets/harbour/door-code", value)))
     assert set(run(services, "get", backup, "secret/door-code")["data"].values()) == {"***"}
+
+
+def test_list_reports_a_namespace_that_the_backup_lacks() -> None:
+    services = services_with()
+    backup = back_up(services, snapshot_of(config_map(2, "web")))
+    assert run(services, "list", backup, "-n", "shop,shpo")["missing_namespaces"] == ["shpo"]
+    shown = holdfast("object", "list", "prod-1", backup, "-n", "shop,shpo", services=services).stdout
+    assert "warning: no namespace matches shpo" in shown
+
+
+def test_a_corrupt_frame_marks_its_backup_and_later_commands_warn() -> None:
+    services = services_with()
+    old, new = (back_up(services, snapshot_of(config_map(2, "web"))) for _ in range(2))
+    key = load_manifest(services.reader, "prod-1", new)[0].snapshot.key
+    stored = bytearray(services.bucket.read(key))
+    stored[len(stored) // 2] ^= 1
+    services.bucket.put(key, bytes(stored))
+    assert holdfast("object", "list", "prod-1", new, services=services).code
+    assert [bool(load_damage(services.reader, "prod-1", each)) for each in (old, new)] == [False, True]
+    found = run(services, "diff", old, new)
+    assert (found["complete"], found["damaged_backups"]) == (False, [new])
+    for command in (("diff", "prod-1", old, new), ("list", "prod-1", new), ("get", "prod-1", new, "cm/web")):
+        assert f"backup {new} is marked as damaged" in holdfast("object", *command, services=services).stderr
+
+
+def test_a_wrong_position_in_the_index_does_not_mark_the_backup() -> None:
+    services = services_with()
+    backup = back_up(services, snapshot_of(config_map(2, "web")))
+    with open_backup(services, "prod-1", backup, report_frames=True) as snapshot, pytest.raises(DamagedError):
+        snapshot.source.read(snapshot.source.size, 1)
+    assert load_damage(services.reader, "prod-1", backup) is None
+
+
+class Failing(MemoryApiServer):
+    paths: tuple[str, ...] = ("/configmaps",)
+
+    def request(self, method: Method, path: str, body: Body | None = None) -> ApiResponse:
+        return ApiResponse(500, {}) if any(each in path for each in self.paths) else super().request(method, path, body)
+
+
+def test_a_kind_that_the_server_fails_to_list_is_unreadable_unless_the_server_is_down() -> None:
+    services = services_with()
+    backup = back_up(services, snapshot_of(config_map(2, "web")))
+    live_cluster(services, api_objects().values())
+    services.api_server = server = Failing(api_objects().values())
+    arguments = (backup, "live", "-n", "shop", "--kind", "cm")
+    found = run(services, "diff", *arguments)
+    assert (found["changes"], [each["key"] for each in found["unreadable"]]) == ([], ["/api/v1/configmaps"])
+    server.paths = ("/namespaces",)
+    assert run(services, "diff", *arguments) == "kubernetes_unreachable"

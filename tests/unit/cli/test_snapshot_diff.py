@@ -52,7 +52,7 @@ def test_namespace_and_kind_select() -> None:
 
 
 def test_a_snapshot_does_not_differ_from_itself() -> None:
-    assert holdfast("snapshot", "diff", OLD, OLD, "--all").stdout == "no differences found\n"
+    assert holdfast("snapshot", "diff", OLD, OLD, "--all").stdout.startswith("no differences found\nnote: compared ")
 
 
 def snapshot(file: Path, first: int, values: dict[str, bytes]) -> str:
@@ -144,3 +144,35 @@ def test_a_wrong_encryption_configuration_is_reported(tmp_path: Path) -> None:
         shown = holdfast("snapshot", *command, "--encryption-config", str(ENCRYPTION_CONFIG)).stdout
         assert "warning: 1 object could not be decrypted" in shown
         assert "lost" in shown
+
+
+def test_a_kind_that_is_named_is_compared() -> None:
+    assert {each["kind"] for each in changes(OLD, NEW, "--kind", "events,leases")} == {"Event", "Lease"}
+
+
+def test_a_namespace_includes_its_namespace_object() -> None:
+    removed = ("removed", "Namespace", "-", "ferry")
+    assert rows(changes(OLD, NEW, "-n", "ferry", "--kind", "ns")) == {removed}
+    assert removed in rows(changes(OLD, NEW, "-n", "fer*"))
+
+
+@pytest.mark.parametrize("selection", [("-l", "teir=web"), ("-n", "harbour", "--kind", "pv")])
+def test_a_selection_that_matches_nothing_is_inconclusive(selection: tuple[str, ...]) -> None:
+    shown = holdfast("snapshot", "diff", OLD, NEW, *selection).stdout
+    assert shown == "inconclusive: not everything could be compared\nwarning: no object matches the selection\n"
+
+
+def test_a_selector_that_matches_only_unchanged_objects_is_conclusive() -> None:
+    assert holdfast("snapshot", "diff", OLD, OLD, "-l", "tier", "-o", "json").value["complete"]
+
+
+def test_identical_values_are_said_not_to_be_decoded(tmp_path: Path) -> None:
+    file = snapshot(tmp_path / "a.db", 2, {"secrets/shop/a": b"\xffjunk", "events/shop/a": b""})
+    shown = holdfast("snapshot", "diff", file, file).stdout
+    assert shown == "no differences found\nnote: compared 1 stored value, 1 by bytes alone, without decoding\n"
+
+
+def test_a_wrong_encryption_configuration_is_reported_without_changes(tmp_path: Path) -> None:
+    file = snapshot(tmp_path / "a.db", 2, {"secrets/shop/a": b"k8s:enc:aescbc:v1:lost:" + bytes(32)})
+    shown = holdfast("snapshot", "diff", file, file, "--encryption-config", str(ENCRYPTION_CONFIG)).stdout
+    assert "warning: an unchanged object could not be decrypted" in shown

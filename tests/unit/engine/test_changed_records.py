@@ -34,4 +34,7 @@ def test_the_changed_entries_are_those_of_two_full_scans(seed: int) -> None:
         before, after = ({entry.key: entry for entry in scan(each)} for each in (old, new))
         pairs = {(before.get(key), after.get(key)) for key in KEYS}
         expected = {pair for pair in pairs if len({each and (each.revision, each.digest) for each in pair}) == 2}
-        assert set(changed_entries(old, new)) == expected
+        identical: list[bytes] = []
+        assert set(changed_entries(old, new, identical.extend)) == expected
+        changed = {entry.key for pair in expected for entry in pair if entry}
+        assert sorted(identical) == sorted(entry.key for entry in scan(old) if entry.key not in changed)

@@ -34,6 +34,8 @@ _BACKUP_PATH = "/clusters/<cluster>/backups/<backup>"
 _MAX_EXTRACT_BYTES = 2_000_000
 # A version takes about 250 bytes of JSON.
 _MAX_VERSIONS = 8_000
+# How many values a diff reads at most to find one that matches its label selector.
+_MAX_PROBES = 10_000
 
 _Items = list[Annotated[str, Field(max_length=1000)]] | None
 _LIST = "The parameter may be repeated or comma-separated."
@@ -97,6 +99,8 @@ class ObjectPage(Page):
     hidden: int = Field(description="Number of objects skipped because their labels are encrypted.")
     other_keys: tuple[str, ...] = Field(description="The etcd keys that hold no Kubernetes object.")
     undecrypted: UndecryptedCount
+    missing_namespaces: tuple[str, ...] = Field(description="The selected namespaces that the backup lacks.")
+    damaged_backups: tuple[str, ...] = Field(description="The backup, if it is marked as damaged.")
 
 
 class ChangePage(Page):
@@ -105,6 +109,10 @@ class ChangePage(Page):
     other_keys: tuple[str, ...] = Field(description="The etcd keys that differ but hold no Kubernetes object.")
     undecrypted: UndecryptedCount
     missing_namespaces: tuple[str, ...] = Field(description="The selected namespaces that neither backup has.")
+    damaged_backups: tuple[str, ...] = Field(description="Those of the two backups that are marked as damaged.")
+    compared: int = Field(description="Number of values compared for this page, whatever their labels.")
+    identical: int = Field(description="Number of those that have the same bytes, all counted on the last page.")
+    matched: bool = Field(description="False on the last page if no object was found that matches the selection.")
     complete: bool = Field(description="Whether everything on this page could be compared.")
 
 
@@ -115,6 +123,7 @@ class ObjectSearch(SearchResult, Page):
 class ObjectResponse(Model):
     object: dict[str, Any]
     unknown_fields: tuple[str, ...]
+    damaged_backups: tuple[str, ...] = Field(default=(), description="The backup, if it is marked as damaged.")
 
 
 class Manifests(Model):
@@ -196,15 +205,16 @@ def compare_objects(
     exclude_kind: ExcludedKinds = None,
 ) -> ChangePage:
     """Each request examines `limit` changed keys, so it may return fewer changes. Continue until `next` is empty."""
-    from holdfast.engine.objects.diff import changed_keys, compare
+    from holdfast.engine.objects.diff import SnapshotDiff
     from holdfast.engine.objects.snapshot import kind_resolver
 
     current_request().require("view")
     with _open(cluster, backup) as old, _open(cluster, other) as new:
         wanted = _filter(kind_resolver(old, new), namespace, exclude_namespace, kind, exclude_kind, selector)
-        keys, next_cursor = _page(changed_keys(old, new, wanted, everything=everything), cursor, limit)
-        diff = compare(old, new, wanted, everything=everything, only_keys=keys)
-    return ChangePage.model_validate(diff, from_attributes=True).model_copy(update={"next": next_cursor})
+        diff = SnapshotDiff(old, new, wanted, everything=everything)
+        keys, next_cursor = _page(diff.changed_keys(), cursor, limit)
+        result = diff.compare(keys, is_last=not next_cursor, max_probes=_MAX_PROBES)
+    return ChangePage.model_validate(result, from_attributes=True).model_copy(update={"next": next_cursor})
 
 
 @router.get(f"{_BACKUP_PATH}/object", summary="Show an object from a backup, with secrets masked", tags=_TAGS)
@@ -215,7 +225,11 @@ def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespa
     with _open(cluster, backup) as snapshot:
         stored = snapshot.get(kind, name, split_list([namespace]))
     content, unknown_fields = stored.decoded()
-    return ObjectResponse(object=masked(content, stored.resource), unknown_fields=tuple(unknown_fields))
+    return ObjectResponse(
+        object=masked(content, stored.resource),
+        unknown_fields=tuple(unknown_fields),
+        damaged_backups=snapshot.damaged_backups,
+    )
 
 
 @router.get(f"{_BACKUP_PATH}/manifests", summary="Extract objects as manifests, without Secrets", tags=_TAGS)
@@ -269,7 +283,9 @@ def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealReques
     record_reveal(
         current_request().services, cluster, backup, stored.key, caller=format_caller(current_request().caller)
     )
-    return ObjectResponse(object=content, unknown_fields=tuple(unknown_fields))
+    return ObjectResponse(
+        object=content, unknown_fields=tuple(unknown_fields), damaged_backups=snapshot.damaged_backups
+    )
 
 
 def _filter(

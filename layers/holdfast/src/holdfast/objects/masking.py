@@ -15,7 +15,7 @@ from typing import Any
 from holdfast.errors import DamagedError
 from holdfast.objects.decoder import read_json
 from holdfast.objects.kinds import built_in_kind
-from holdfast.objects.secret_text import has_private_key, has_secret_manifest, has_secret_values
+from holdfast.objects.secret_text import has_private_key, has_secret_manifest
 
 MASK = "***"
 
@@ -161,7 +161,7 @@ def _masked_value(value: Any, fields: re.Pattern[str] | None) -> Any:
         case {"kind": str(), "metadata": dict()}:
             shown = _masked_object(value)
             return value if shown == value else _with_masked_metadata(shown)
-        case dict() if has_secret_values(value):
+        case {"kind": "SecretList"}:
             return _masked_object(value)
         case dict():
             # A Secret may be embedded without metadata, as in a Kyverno rule that generates one.

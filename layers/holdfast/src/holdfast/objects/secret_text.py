@@ -28,7 +28,7 @@ def has_private_key(text: str, encodings: int = 2) -> bool:
     return any(has_private_key(base64.b64decode(each).decode("latin-1"), encodings - 1) for each in aligned)
 
 
-def has_secret_values(obj: dict[Any, Any]) -> bool:
+def _has_secret_values(obj: dict[Any, Any]) -> bool:
     """Return whether a mapping is a Secret or SecretList with content, as opposed to a reference to one."""
     match obj:
         case {"apiVersion": version} if version != "v1":
@@ -68,7 +68,7 @@ def _parses_to_secret(text: str, quotings: int) -> bool:
         elif isinstance(event, yaml.CollectionEndEvent):
             children = open_nodes.pop()
             pairs = zip(children[::2], children[1::2], strict=False)
-            if isinstance(event, yaml.MappingEndEvent) and has_secret_values(dict(pairs)):
+            if isinstance(event, yaml.MappingEndEvent) and _has_secret_values(dict(pairs)):
                 return True
             open_nodes[-1].append("*" if children else "")
         elif isinstance(event, yaml.ScalarEvent):

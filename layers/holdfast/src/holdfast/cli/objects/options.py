@@ -1,7 +1,7 @@
 """Define the arguments and options of the commands that read objects, and open the selected backup."""
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -89,6 +89,7 @@ def load_keyring(encryption_config: Path | None) -> "Keyring | None":
     return keyring_from_file(encryption_config)
 
 
+@contextmanager
 def open_backup_snapshot(
     session: "Session",
     cluster: str,
@@ -96,7 +97,7 @@ def open_backup_snapshot(
     *,
     decrypt: bool = False,
     encryption_config: Path | None = None,
-) -> "AbstractContextManager[Snapshot]":
+) -> "Iterator[Snapshot]":
     """Open a backup by its full id. The first read of an encrypted value is recorded in the audit trail."""
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.engine.objects.stored_backup import open_backup
@@ -116,6 +117,17 @@ def open_backup_snapshot(
             f" To create it: holdfast backup index {cluster}",
         )
 
-    return open_backup(
-        session.services, cluster, backup, load_keys=keys if decrypt or file_keyring else None, on_unindexed=announce
-    )
+    with open_backup(
+        session.services,
+        cluster,
+        backup,
+        load_keys=keys if decrypt or file_keyring else None,
+        on_unindexed=announce,
+        report_frames=True,
+    ) as snapshot:
+        if snapshot.damaged_backups:
+            echo(
+                console(stderr=True),
+                f"warning: backup {backup} is marked as damaged. Check it: holdfast backup verify {cluster} {backup}",
+            )
+        yield snapshot

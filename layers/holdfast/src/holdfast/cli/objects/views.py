@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.engine.objects.diff import Change, Comparison
-    from holdfast.engine.objects.listing import Listing, Undecrypted, UnreadableObject
+    from holdfast.engine.objects.listing import Listing
     from holdfast.objects.stored import ListingEntry
 
 # A table measures all its cells before it prints a line, so a long list is split into several tables.
@@ -92,6 +92,8 @@ def print_listing(listing: "Listing", *, as_json: bool) -> None:
         "other_keys": listing.other_keys,
         "hidden": listing.hidden,
         "undecrypted": listing.undecrypted,
+        "missing_namespaces": listing.missing_namespaces,
+        "damaged_backups": listing.damaged_backups,
     }
     print_result(values, lambda: _listing(listing), as_json=as_json)
 
@@ -123,7 +125,7 @@ def _listing_notes(listing: "Listing") -> Iterator[str]:
     if listing.other_keys:
         count = plural(len(listing.other_keys), "etcd key")
         yield f"note: {count} without a Kubernetes object: {summarize(listing.other_keys)}"
-    yield from _warnings(listing.unreadable, listing.undecrypted)
+    yield from _warnings(listing)
 
 
 def _object_row(obj: "ListingEntry") -> tuple[str, ...]:
@@ -141,23 +143,34 @@ def print_comparison(comparison: "Comparison", *, as_json: bool) -> None:
 
 def _comparison(comparison: "Comparison") -> "Iterator[RenderableType]":
     if not comparison.changes:
-        yield "no differences found" if comparison.complete else "inconclusive: not everything could be compared"
+        yield from _verdict(comparison)
     for part in batched(comparison.changes, _MAX_TABLE_ROWS, strict=False):
         columns = ("CHANGE", "NAMESPACE", "KIND", "NAME", "DETAILS")
         yield table(columns, map(_change_row, part), drop=("DETAILS",))
     yield from _gaps(comparison)
 
 
+def _verdict(comparison: "Comparison") -> Iterator[str]:
+    """Describe a comparison without changes."""
+    if not comparison.complete:
+        reason = "a backup is marked as damaged" if comparison.damaged_backups else "not everything could be compared"
+        yield f"inconclusive: {reason}"
+        return
+    yield "no differences found"
+    undecoded = f", {comparison.identical:,} by bytes alone, without decoding" if comparison.identical else ""
+    yield f"note: compared {plural(comparison.compared, 'stored value')}{undecoded}"
+
+
 def _gaps(comparison: "Comparison") -> Iterator[str]:
     """Describe what was not compared."""
-    for namespace in comparison.missing_namespaces:
-        yield f"warning: no namespace matches {namespace}"
+    if not (comparison.matched or comparison.missing_namespaces or comparison.unreadable or comparison.other_keys):
+        yield "warning: no object matches the selection"
     if comparison.other_keys:
         count = plural(len(comparison.other_keys), "etcd key")
         yield f"warning: {count} may differ but cannot be compared as objects: {summarize(comparison.other_keys)}"
     if comparison.undecrypted.count and not comparison.undecrypted.error:
         yield f"note: the fields of {plural(comparison.undecrypted.count, 'encrypted object')} were not compared"
-    yield from _warnings(comparison.unreadable, comparison.undecrypted)
+    yield from _warnings(comparison)
 
 
 def _change_row(change: "Change") -> tuple[str, ...]:
@@ -175,7 +188,9 @@ def _shorten(path: str) -> str:
     return f"…{path[-_MAX_PATH_WIDTH:]}"
 
 
-def _warnings(unreadable: "Iterable[UnreadableObject]", undecrypted: "Undecrypted") -> Iterator[str]:
-    if undecrypted.error:
-        yield f"warning: {plural(undecrypted.count, 'object')} could not be decrypted: {undecrypted.error}"
-    yield from (f"warning: {each.key} cannot be read: {each.reason}" for each in unreadable)
+def _warnings(result: "Listing | Comparison") -> Iterator[str]:
+    yield from (f"warning: no namespace matches {each}" for each in result.missing_namespaces)
+    if error := result.undecrypted.error:
+        subject = plural(result.undecrypted.count, "object") if result.undecrypted.count else "an unchanged object"
+        yield f"warning: {subject} could not be decrypted: {error}"
+    yield from (f"warning: {each.key} cannot be read: {each.reason}" for each in result.unreadable)

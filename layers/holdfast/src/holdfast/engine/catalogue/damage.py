@@ -35,9 +35,14 @@ def record_damage(services: Services, cluster_id: str, backup: str, error: Damag
     _write(services, report)
 
 
+def has_damage_report(reader: ObjectReader, cluster_id: str, backup: str) -> bool:
+    """Return whether the backup is marked as damaged. This needs no permission to read the report."""
+    return any(info.size for info in reader.list(backup_key(cluster_id, backup, DAMAGED)))
+
+
 def report_damage(services: Services, cluster_id: str, backup: str, error: DamagedError, by: DamageFinder) -> None:
     """Record damage that no verification has confirmed yet. An existing report is kept."""
-    if any(info.size for info in services.reader.list(backup_key(cluster_id, backup, DAMAGED))):
+    if has_damage_report(services.reader, cluster_id, backup):
         mark_damaged(services, cluster_id, backup)
     else:
         _write(services, damage_report(services, cluster_id, backup, error, by))

@@ -5,13 +5,14 @@ compared: it is not parsed, hashed or sorted.
 """
 
 from array import array
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from holdfast.engine.objects.index import Entry, digest_of
 from holdfast.etcd.format.bolt import BoltFile
 from holdfast.etcd.format.page import HEADER, LeafElement
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES, main_revision, read_key_value
+from holdfast.etcd.format.seen import SeenKeys
 from holdfast.etcd.format.source import PageSource
 
 _PAGE_ID_BYTES = 8
@@ -62,8 +63,14 @@ class _Candidate:
             self.entries[side] = cursor.entry()
 
 
-def changed_entries(old: PageSource, new: PageSource) -> Iterator[tuple[Entry | None, Entry | None]]:
-    """Yield the old and new entry of each key whose revision or value differs, unsorted. Raises DamagedError."""
+def changed_entries(
+    old: PageSource, new: PageSource, on_identical: Callable[[list[bytes]], None] = lambda _: None
+) -> Iterator[tuple[Entry | None, Entry | None]]:
+    """Yield the old and new entry of each key whose revision or value differs, unsorted. Raises DamagedError.
+
+    `on_identical` receives the other live keys, in batches.
+    """
+    is_new = SeenKeys().add
     candidates: dict[bytes, _Candidate] = {}
     shared = array("q")  # the hashes of the shared records' keys; seen.py explains why hashes suffice
     before, after = _Cursor(old), _Cursor(new)
@@ -72,6 +79,7 @@ def changed_entries(old: PageSource, new: PageSource) -> Iterator[tuple[Entry | 
             keys = _keys(before.page, before.elements)
             if candidates.keys().isdisjoint(keys):
                 shared.extend(map(hash, keys))
+                on_identical(_live_keys(keys, before.elements, is_new))
                 before.next_leaf()
                 after.next_leaf()
                 continue
@@ -83,6 +91,8 @@ def changed_entries(old: PageSource, new: PageSource) -> Iterator[tuple[Entry | 
             if key in candidates:
                 candidates[key].add(_OLD, before)
                 candidates[key].add(_NEW, after)
+            else:
+                on_identical(_live_keys([key], cursor.elements[-1:], is_new))
             before.advance()
         else:
             candidates.setdefault(key, _Candidate(len(shared))).add(side, cursor)
@@ -97,6 +107,14 @@ def changed_entries(old: PageSource, new: PageSource) -> Iterator[tuple[Entry | 
         was, now = candidate.entries.get(_OLD), candidate.entries.get(_NEW)
         if (was and (was.revision, was.digest)) != (now and (now.revision, now.digest)):
             yield was, now
+        elif was:
+            on_identical([was.key])
+
+
+def _live_keys(keys: list[bytes], elements: list[LeafElement], is_new: Callable[[bytes], bool]) -> list[bytes]:
+    """Return the keys whose newest record is among `elements` and is not a deletion."""
+    records = zip(reversed(keys), reversed(elements), strict=True)
+    return [key for key, element in records if is_new(key) and key and len(element[0]) != TOMBSTONE_KEY_BYTES]
 
 
 def _keys(page: bytes, elements: list[LeafElement]) -> list[bytes]:

@@ -1,9 +1,10 @@
 """Compare the objects of two snapshots. Only values whose revision or hash differs are read."""
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from itertools import groupby
+from functools import lru_cache
+from itertools import groupby, islice
 from operator import itemgetter
 from tempfile import SpooledTemporaryFile
 from typing import Any
@@ -19,6 +20,7 @@ from holdfast.objects.masking import masked_name
 from holdfast.objects.stored import ListingEntry, StoredObject
 
 SPOOL_BYTES = 16 * 1024 * 1024
+_CACHED_FOLDERS = 50_000
 _BOOKKEEPING = ("masterleases", "peerserverleases", "rangeallocations", "ranges")
 
 
@@ -48,7 +50,8 @@ class Comparison:
     """The changes, and what could not be compared.
 
     `other_keys` may differ, but hold nothing that can be compared as a Kubernetes object. `missing_namespaces` were
-    selected, but are on neither side.
+    selected, but are on neither side. `compared` counts the selected keys, whatever their labels. The `identical` ones
+    among them have the same bytes in both snapshots, and were not decoded. `matched` is whether any object is selected.
     """
 
     changes: list[Change] = field(default_factory=list)
@@ -56,11 +59,16 @@ class Comparison:
     other_keys: list[str] = field(default_factory=list)
     undecrypted: Undecrypted = field(default_factory=Undecrypted)
     missing_namespaces: list[str] = field(default_factory=list)
+    damaged_backups: list[str] = field(default_factory=list)
+    compared: int = 0
+    identical: int = 0
+    matched: bool = False
 
     @property
     def complete(self) -> bool:
-        """Whether everything that was selected was compared."""
-        return not (self.unreadable or self.other_keys or self.undecrypted.count or self.missing_namespaces)
+        """Whether something was selected, and all of it was compared."""
+        skipped = self.unreadable or self.other_keys or self.undecrypted.count or self.missing_namespaces
+        return self.matched and not (skipped or self.damaged_backups)
 
     def add(self, change: Change, *, everything: bool) -> None:
         if everything or change.change not in ("status", "touched"):
@@ -84,31 +92,117 @@ class ChangedKey:
     new: Entry | None
 
 
+class SnapshotDiff:
+    """A comparison of two snapshots, as a whole or page by page."""
+
+    def __init__(self, old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bool) -> None:
+        self._old, self._new, self._wanted, self._everything = old, new, wanted.with_namespace_objects(), everything
+        self._identical = 0
+        self._is_folder_selected = lru_cache(_CACHED_FOLDERS)(self._selects_folder)
+
+    def changed_keys(self) -> Iterator[ChangedKey]:
+        """Yield the keys that differ, in the order of `sort_key`."""
+        old, new = self._old, self._new
+        if old.index or new.index:
+            pairs = _changed_pairs(old.entries(self._wanted), new.entries(self._wanted), self._count_identical)
+        else:
+            pairs = changed_entries(old.source, new.source, self._count_identical)
+        changed = (ChangedKey(entry.key, before, after) for before, after in pairs if (entry := before or after))
+        selected = (each for each in changed if self._selects(new if each.new else old, each.key))
+        return selected if old.index or new.index else iter(sorted(selected, key=lambda each: sort_key(each.key)))
+
+    def compare(self, keys: list[ChangedKey], *, is_last: bool = True, max_probes: int | None = None) -> Comparison:
+        """Compare a page of `changed_keys`. The last page also accounts for the identical keys.
+
+        To find out whether a label selector matches anything, it reads at most `max_probes` values of each snapshot.
+        """
+        old, new = self._old, self._new
+        result = Comparison(compared=len(keys), matched=not is_last)
+        for before, after in _read_pairs(old, new, keys):
+            self._compare_pair(before, after, result)
+        if is_last:
+            result.identical = self._identical
+            result.compared += self._identical
+            result.matched = result.matched or self._matches_anything(max_probes)
+            if self._identical and not result.undecrypted.error and (error := new.decryption_error(self._wanted)):
+                result.undecrypted.error = error.message
+        result.missing_namespaces = new.missing_namespaces(old.missing_namespaces(self._wanted.namespaces))
+        result.damaged_backups = sorted({*old.damaged_backups, *new.damaged_backups})
+        result.sort()
+        return result
+
+    def _compare_pair(self, before: StoredObject | None, after: StoredObject | None, result: Comparison) -> None:
+        versions = [(snapshot, stored) for snapshot, stored in ((self._old, before), (self._new, after)) if stored]
+        try:
+            listed = [found for snapshot, stored in versions if (found := describe(snapshot, stored))]
+            result.undecrypted.add(*(stored for _, stored in versions))
+            if not listed:
+                result.other_keys.append(versions[0][1].key)
+            elif any(map(self._wanted.matches, listed)):
+                result.matched = True
+                change = _change(listed[-1], before, after, everything=self._everything)
+                result.add(change, everything=self._everything)
+            elif any(map(self._wanted.is_hidden_by_encryption, listed)):
+                result.add_hidden(versions[0][1].key)
+        except DamagedError as error:
+            result.unreadable.append(UnreadableObject(versions[0][1].key, error.message))
+
+    def _matches_anything(self, max_probes: int | None) -> bool:
+        if self._identical and self._wanted.labels is None:
+            return True
+        return any(
+            self._selects(snapshot, stored.key.encode()) and self._matches(snapshot, stored)
+            for snapshot in (self._new, self._old)
+            for stored in islice(snapshot.objects(self._wanted), max_probes)
+        )
+
+    def _matches(self, snapshot: Snapshot, stored: StoredObject) -> bool:
+        try:
+            listed = describe(snapshot, stored)
+        except DamagedError:  # its labels are unknown
+            return False
+        return listed is not None and self._wanted.matches(listed)
+
+    def _selects(self, snapshot: Snapshot, key: bytes) -> bool:
+        key = snapshot.normalize(key)
+        return not is_ignored(key, self._wanted, everything=self._everything) and self._wanted.may_match_key(key)
+
+    def _selects_folder(self, folder: bytes) -> bool | None:
+        """Return whether the keys in this folder are selected, or None if that depends on their names."""
+        key = self._new.parse_key(folder + b"/name")
+        if key is None or key.resource == "namespaces" or self._wanted.name:
+            return None
+        return self._selects(self._new, folder + b"/name")
+
+    def _count_identical(self, keys: Iterable[bytes]) -> None:
+        for key in keys:
+            selected = self._is_folder_selected(key.rpartition(b"/")[0])
+            self._identical += self._selects(self._new, key) if selected is None else selected
+
+
 def changed_keys(old: Snapshot, new: Snapshot, wanted: Filter, *, everything: bool) -> Iterator[ChangedKey]:
     """Yield the keys that differ, in the order of `sort_key`."""
-    if old.index or new.index:
-        pairs = _changed_pairs(old.entries(wanted), new.entries(wanted))
-    else:
-        pairs = changed_entries(old.source, new.source)
-    changed = (ChangedKey(entry.key, before, after) for before, after in pairs if (entry := before or after))
-    keyed = (((new if each.new else old).normalize(each.key), each) for each in changed)
-    selected = (each for key, each in keyed if (everything or not _is_routine(key)) and wanted.may_match_key(key))
-    return selected if old.index or new.index else iter(sorted(selected, key=lambda each: sort_key(each.key)))
+    return SnapshotDiff(old, new, wanted, everything=everything).changed_keys()
 
 
-def _changed_pairs(old: Iterator[Entry], new: Iterator[Entry]) -> Iterator[tuple[Entry | None, Entry | None]]:
+def _changed_pairs(
+    old: Iterator[Entry], new: Iterator[Entry], on_identical: Callable[[list[bytes]], None]
+) -> Iterator[tuple[Entry | None, Entry | None]]:
     merged = heapq.merge(
         ((sort_key(entry.key), "old", entry) for entry in old), ((sort_key(entry.key), "new", entry) for entry in new)
     )
     for _, group in groupby(merged, itemgetter(0)):
         sides = {side: entry for _, side, entry in group}
         before, after = sides.get("old"), sides.get("new")
-        if not (before and after and (before.revision, before.digest) == (after.revision, after.digest)):
+        if before and after and (before.revision, before.digest) == (after.revision, after.digest):
+            on_identical([before.key])
+        else:
             yield before, after
 
 
-def _is_routine(key: bytes) -> bool:
-    return is_volatile(key) or is_bookkeeping(key)
+def is_ignored(key: bytes, wanted: Filter, *, everything: bool) -> bool:
+    """Return whether a diff skips this key. Events and Leases count if they are selected by kind."""
+    return not everything and (is_bookkeeping(key) or (is_volatile(key) and not (wanted.kind or wanted.kinds)))
 
 
 def is_bookkeeping(key: bytes) -> bool:
@@ -122,26 +216,10 @@ def compare(
 ) -> Comparison:
     """Return the changes, sorted by namespace, kind and name.
 
-    Events, Leases and status changes are ignored unless `everything` is set.
+    Status changes are ignored unless `everything` is set, and so are Events and Leases that are not selected by kind.
     """
-    keys = list(changed_keys(old, new, wanted, everything=everything)) if only_keys is None else only_keys
-    result = Comparison()
-    for before, after in _read_pairs(old, new, keys):
-        versions = [(snapshot, stored) for snapshot, stored in ((old, before), (new, after)) if stored]
-        try:
-            listed = [found for snapshot, stored in versions if (found := describe(snapshot, stored))]
-            result.undecrypted.add(*(stored for _, stored in versions))
-            if not listed:
-                result.other_keys.append(versions[0][1].key)
-            elif any(map(wanted.matches, listed)):
-                result.add(_change(listed[-1], before, after, everything=everything), everything=everything)
-            elif any(map(wanted.is_hidden_by_encryption, listed)):
-                result.add_hidden(versions[0][1].key)
-        except DamagedError as error:
-            result.unreadable.append(UnreadableObject(versions[0][1].key, error.message))
-    result.missing_namespaces = new.missing_namespaces(old.missing_namespaces(wanted.namespaces))
-    result.sort()
-    return result
+    diff = SnapshotDiff(old, new, wanted, everything=everything)
+    return diff.compare(list(diff.changed_keys())) if only_keys is None else diff.compare(only_keys, is_last=False)
 
 
 def _read_pairs(

@@ -35,7 +35,7 @@ class Listing:
     """The result of `list_objects`.
 
     `other_keys` are keys that do not hold objects. `hidden` counts the encrypted objects to which a label selector
-    could not be applied.
+    could not be applied. `missing_namespaces` were selected, but are not in the snapshot.
     """
 
     objects: list[ListingEntry] = field(default_factory=list)
@@ -44,6 +44,8 @@ class Listing:
     other_keys: list[str] = field(default_factory=list)
     hidden: int = 0
     undecrypted: Undecrypted = field(default_factory=Undecrypted)
+    missing_namespaces: list[str] = field(default_factory=list)
+    damaged_backups: list[str] = field(default_factory=list)
 
 
 def list_objects(
@@ -54,7 +56,8 @@ def list_objects(
     stored_objects: Iterable[StoredObject] | None = None,
 ) -> Listing:
     """List objects by namespace, kind and name. With `count_only`, memory does not grow with their number."""
-    listing = Listing()
+    listing = Listing(damaged_backups=list(snapshot.damaged_backups))
+    seen: set[str] = set()
     for stored in snapshot.objects(wanted) if stored_objects is None else stored_objects:
         try:
             listed = describe(snapshot, stored)
@@ -62,6 +65,7 @@ def list_objects(
             listing.unreadable.append(UnreadableObject(stored.key, error.message))
             continue
         listing.undecrypted.add(stored)
+        seen.add(listed.namespace if listed else "")
         if listed is None:
             listing.other_keys.append(stored.key)
         elif wanted.matches(listed):
@@ -73,6 +77,7 @@ def list_objects(
             listing.hidden += 1
     listing.objects.sort(key=lambda listed: (listed.namespace, listed.kind, listed.name))
     listing.other_keys.sort()
+    listing.missing_namespaces = snapshot.missing_namespaces([each for each in wanted.namespaces if each not in seen])
     return listing
 
 

@@ -8,13 +8,13 @@ from tempfile import SpooledTemporaryFile
 from typing import IO, Any, NamedTuple
 
 from holdfast.engine.live.cluster import LiveCluster, Resource
-from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between, is_bookkeeping
+from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between, is_bookkeeping, is_ignored
 from holdfast.engine.objects.index import Entry
 from holdfast.engine.objects.listing import UnreadableObject, describe
 from holdfast.engine.objects.snapshot import Filter, Snapshot
-from holdfast.errors import DamagedError, PermanentError
+from holdfast.errors import DamagedError, PermanentError, TransientError
 from holdfast.objects.difference import managers
-from holdfast.objects.etcd_key import ParsedKey, is_volatile
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KnownKind, is_built_in
 from holdfast.objects.stored import ListingEntry
 
@@ -34,7 +34,7 @@ class _SavedObject(NamedTuple):
 def compare_live(snapshot: Snapshot, cluster: LiveCluster, wanted: Filter, *, everything: bool = False) -> Comparison:
     """Return what changed since the backup. Kinds that cannot be listed are reported as unreadable, not as removed."""
     with SpooledTemporaryFile(SPOOL_BYTES) as spool:
-        return _LiveDiff(snapshot, cluster, wanted, spool, everything=everything).run()
+        return _LiveDiff(snapshot, cluster, wanted.with_namespace_objects(), spool, everything=everything).run()
 
 
 def served_kinds(cluster: LiveCluster) -> list[KnownKind]:
@@ -49,7 +49,7 @@ class _LiveDiff:
     ) -> None:
         self._snapshot, self._cluster, self._wanted, self._spool = snapshot, cluster, wanted, spool
         self._everything = everything
-        self._result = Comparison()
+        self._result = Comparison(damaged_backups=list(snapshot.damaged_backups))
         self._damaged: set[ParsedKey | None] = set()
         # Keyed by API group and kind, then by namespace and name. The group is None for an encrypted built-in object.
         self._saved: defaultdict[tuple[str | None, str], dict[tuple[str, str], _SavedObject]] = defaultdict(dict)
@@ -63,6 +63,10 @@ class _LiveDiff:
                 if error.code not in ("kubernetes_forbidden", "kubernetes_refused"):
                     raise
                 self._result.unreadable.append(UnreadableObject(resource.path(), error.message))
+            except TransientError as error:
+                # One corrupt value makes its whole kind fail with HTTP 500. If the server is down, this read raises.
+                self._cluster.uid()
+                self._result.unreadable.append(UnreadableObject(resource.path(), error.message))
         unavailable = {each.partition("/")[0] for each in self._cluster.unavailable}
         self._result.unreadable += (
             UnreadableObject(f"/apis/{each}", "the API is unavailable") for each in sorted(unavailable)
@@ -70,7 +74,7 @@ class _LiveDiff:
         for (group, _), objects in self._saved.items():
             if group not in unavailable:
                 self._report_unserved(objects)
-        changed = {each.namespace for each in self._result.changes}
+        changed = {each.name if each.kind == "Namespace" else each.namespace for each in self._result.changes}
         missing = self._snapshot.missing_namespaces(self._wanted.namespaces)
         self._result.missing_namespaces = [each for each in missing if not fnmatch.filter(changed, each)]
         self._result.sort()
@@ -80,7 +84,9 @@ class _LiveDiff:
         snapshot = self._snapshot
         keyed = ((snapshot.normalize(each.key), each) for each in snapshot.entries(self._wanted))
         entries = (
-            each for key, each in keyed if (self._everything or not is_volatile(key)) and not is_bookkeeping(key)
+            each
+            for key, each in keyed
+            if not (is_bookkeeping(key) or is_ignored(key, self._wanted, everything=self._everything))
         )
         for entry in sorted(entries, key=lambda each: each.offset):
             value = snapshot.value(entry)
@@ -100,11 +106,17 @@ class _LiveDiff:
 
     def _is_selected(self, resource: Resource) -> bool:
         namespace, kind = self._wanted.namespace, self._wanted.kind
+        is_in_scope = (namespace is None or resource.namespaced == bool(namespace)) and (
+            resource.namespaced or self._wanted.matches_namespace("")
+        )
         return (
             resource.group not in _ALIAS_GROUPS
-            and (self._everything or (resource.group, resource.plural) not in _VOLATILE)
-            and (namespace is None or resource.namespaced == bool(namespace))
-            and (resource.namespaced or self._wanted.matches_namespace(""))
+            and (
+                self._everything
+                or bool(kind or self._wanted.kinds)
+                or (resource.group, resource.plural) not in _VOLATILE
+            )
+            and (is_in_scope or (self._wanted.namespace_objects and _full_name(resource) == "namespaces"))
             and (kind is None or kind.matches(resource.kind, _full_name(resource), resource.api_version))
             and self._wanted.may_match_resource(_full_name(resource))
         )
@@ -112,10 +124,16 @@ class _LiveDiff:
     def _list(self, resource: Resource) -> Iterator[dict[str, Any]]:
         """Yield the selected objects. Namespaces that are given by name need no permission to list the others."""
         for namespace in self._wanted.literal_namespaces or ("",):
-            for live in self._cluster.list(resource, namespace):
+            for live in self._read(resource, namespace):
                 meta = live["metadata"]
                 if self._wanted.may_match(ParsedKey(_full_name(resource), meta.get("namespace", ""), meta["name"])):
                     yield live
+
+    def _read(self, resource: Resource, namespace: str) -> Iterator[dict[str, Any]]:
+        if resource.namespaced or not namespace:
+            yield from self._cluster.list(resource, namespace)
+        elif namespace_object := self._cluster.get(resource, "", namespace):
+            yield namespace_object
 
     def _compare_kind(self, resource: Resource) -> None:
         objects = self._saved.pop((resource.group, resource.kind), {})
@@ -133,11 +151,13 @@ class _LiveDiff:
                 continue
             if saved is None and self._is_damaged(resource, meta.get("namespace", ""), meta["name"]):
                 continue
+            self._result.compared += 1
             if (
                 labels is None
                 or labels.matches(meta.get("labels") or {})
                 or (saved and self._wanted.matches(saved.listed))
             ):
+                self._result.matched = True
                 self._compare_object(saved, live)
         self._report_removed(objects)
 
@@ -181,8 +201,10 @@ class _LiveDiff:
         self._report_removed(objects)
 
     def _report_removed(self, objects: dict[tuple[str, str], _SavedObject]) -> None:
+        self._result.compared += len(objects)
         for listed, entry, _ in objects.values():
             if self._wanted.matches(listed):
+                self._result.matched = True
                 self._result.changes.append(
                     Change("removed", listed.kind, listed.api_version, listed.namespace, listed.name)
                 )

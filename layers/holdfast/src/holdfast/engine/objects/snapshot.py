@@ -12,7 +12,7 @@ from holdfast.engine.objects.sorted_file import SortedFile, sort_lines
 from holdfast.errors import DamagedError, InvalidInputError, PermanentError
 from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
-from holdfast.objects.etcd_key import KeyNormalizer, ParsedKey, parse_etcd_key
+from holdfast.objects.etcd_key import KeyNormalizer, ParsedKey, parse_etcd_key, resource_folder
 from holdfast.objects.kinds import KindName, KnownKind, is_built_in, resolve_kind, split_list
 from holdfast.objects.selector import Selector
 from holdfast.objects.stored import ListingEntry, StoredObject, encryption_of
@@ -29,7 +29,8 @@ class Filter:
     """A selection of objects; None or an empty tuple matches anything. Encrypted objects match no label selector.
 
     `namespaces` and `exclude_namespaces` are shell patterns. The namespace "" stands for cluster-scoped objects, which
-    no other pattern matches. Excluding a namespace also excludes its Namespace object.
+    no other pattern matches. Excluding a namespace also excludes its Namespace object. Selecting one selects that
+    object only with `namespace_objects`.
     """
 
     namespace: str | None = None
@@ -40,6 +41,7 @@ class Filter:
     kinds: tuple[KindName, ...] = ()
     exclude_namespaces: tuple[str, ...] = ()
     exclude_kinds: tuple[KindName, ...] = ()
+    namespace_objects: bool = False
 
     @classmethod
     def parse(cls, namespace: str | None = None, kind: str | None = None, selector: str = "") -> "Filter":
@@ -75,6 +77,10 @@ class Filter:
         namespaces = self.namespaces if self.namespace is None else (self.namespace,)
         return namespaces if all(each and not set(each) & set("*?[") for each in namespaces) else ()
 
+    def with_namespace_objects(self) -> "Filter":
+        """Return a filter that also selects the Namespace object of each selected namespace."""
+        return replace(self, namespace_objects=bool(self.namespace or any(self.namespaces)))
+
     def matches_namespace(self, namespace: str) -> bool:
         return (
             self.namespace in (None, namespace)
@@ -96,9 +102,14 @@ class Filter:
         return (
             self.name in (None, key.name)
             and self.may_match_resource(key.resource)
-            and self.matches_namespace(key.namespace)
+            and (self.matches_namespace(key.namespace) or self._selects_namespace_object(key))
             and not (key.resource == "namespaces" and _matches_any(key.name, self.exclude_namespaces))
         )
+
+    def _selects_namespace_object(self, key: ParsedKey) -> bool:
+        """The name "" stands for any name."""
+        is_namespace = self.namespace_objects and key.resource == "namespaces"
+        return is_namespace and (not key.name or self.matches_namespace(key.name))
 
     def may_match_key(self, key: bytes) -> bool:
         """Like `may_match`, for any normalized etcd key.
@@ -131,13 +142,14 @@ class Snapshot:
     """A database with Kubernetes objects. Without `index`, every query scans all of `source`.
 
     `load_keys` loads the encryption keys. It is called once, when the first encrypted value is read. `list_command`
-    appears in hints.
+    appears in hints. `damaged_backups` names the backup if it is marked as damaged.
     """
 
     source: PageSource
     index: SortedFile | None = None
     load_keys: "Callable[[], Keyring] | None" = None
     list_command: str = "holdfast snapshot list FILE"
+    damaged_backups: tuple[str, ...] = ()
 
     def filter(
         self,
@@ -184,7 +196,10 @@ class Snapshot:
             key = self.parse_key(folder + b"name")
             return key is None or any_name.may_match(key._replace(name=""))
 
-        entries = read_entries(self.index, wanted.name, wanted.literal_namespaces, is_wanted)
+        folders = wanted.literal_namespaces
+        if folders and wanted.namespace_objects:
+            folders += ("namespaces",)
+        entries = read_entries(self.index, wanted.name, folders, is_wanted)
         return (entry for entry in entries if wanted.may_match_key(self.normalize(entry.key)))
 
     def objects(self, wanted: Filter) -> Iterator[StoredObject]:
@@ -246,6 +261,13 @@ class Snapshot:
             text = f"{len(places)} objects match {kind} {name}: {summarize(places)}"
             raise InvalidInputError("object_ambiguous", text, hint=hint)
         return first
+
+    def decryption_error(self, wanted: Filter) -> PermanentError | None:
+        """Try the encryption keys, if there are any, on one selected value of each resource."""
+        if self.load_keys is None:
+            return None
+        samples = {resource_folder(self.normalize(entry.key)): entry for entry in self.entries(wanted)}
+        return next((each.decryption_error for each in self.read(samples.values()) if each.decryption_error), None)
 
     def missing_namespaces(self, patterns: Sequence[str]) -> list[str]:
         """Return the patterns that match neither a Namespace nor the namespace of an object."""

@@ -1,14 +1,15 @@
 """Open a stored backup to read its objects."""
 
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from typing import TYPE_CHECKING
 
 from holdfast.engine.backups.readback import read_back, require_disk_space
 from holdfast.engine.backups.stored_head import check_size
-from holdfast.engine.catalogue.damage import reporting_damage
+from holdfast.engine.catalogue.damage import has_damage_report, reporting_damage
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.objects.index import open_index
 from holdfast.engine.objects.snapshot import Snapshot
@@ -34,29 +35,33 @@ def open_backup(
     full_download: bool = False,
     work_dir: Path | None = None,
     on_unindexed: Callable[[Manifest], None] = lambda _: None,
+    report_frames: bool = False,
 ) -> Iterator[Snapshot]:
     """Open a backup. The snapshot's compressed frames are fetched on demand.
 
     With `full_download`, the snapshot is downloaded to `work_dir` and compared with the signed manifest. Partial reads
     do not allow that comparison. A snapshot without a usable index is also downloaded in full, after a call to
-    `on_unindexed`.
+    `on_unindexed`. A download reports the damage that it finds. Partial reads do so with `report_frames`.
 
     Raises the same errors as `load_signed` and `read_back`.
     """
     manifest = load_signed(services, cluster_id, backup).manifest
     load_keyring = (lambda: load_keys(manifest)) if load_keys else None
     command = f"holdfast object list {cluster_id} {backup}"
+    damaged = (backup,) if has_damage_report(services.reader, cluster_id, backup) else ()
+    reporting = partial(reporting_damage, services, cluster_id, backup, "download")
     if not full_download:
         if index := none_on("object_index_invalid", lambda: open_index(services.reader, manifest)):
-            yield Snapshot(_frames(services.reader, manifest.snapshot), index, load_keyring, command)
+            frames = _ReportingFrames(services.reader, manifest.snapshot, reporting if report_frames else nullcontext)
+            yield Snapshot(frames, index, load_keyring, command, damaged)
             return
         on_unindexed(manifest)
     with ExitStack() as stack:
-        with reporting_damage(services, cluster_id, backup, "download"):
+        with reporting():
             source = stack.enter_context(
                 download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir()))
             )
-        yield Snapshot(source, None, load_keyring, command)
+        yield Snapshot(source, None, load_keyring, command, damaged)
 
 
 @contextmanager
@@ -68,6 +73,24 @@ def download_snapshot(
     with TemporaryFile(dir=work_dir) as file:
         read_back(reader, snapshot, file, progress=progress)
         yield FileSource(file.fileno(), snapshot.raw_size - TRAILER_BYTES)
+
+
+class _ReportingFrames:
+    """A snapshot's frames. Only their own damage is reported, not that of the index or of a value in them."""
+
+    def __init__(
+        self, reader: ObjectReader, snapshot: SnapshotObject, reporting: Callable[[], AbstractContextManager[None]]
+    ) -> None:
+        with reporting():
+            self._frames = _frames(reader, snapshot)
+        self._reporting = reporting
+        self.size = self._frames.size
+
+    def read(self, offset: int, length: int) -> bytes:
+        if not 0 <= offset <= offset + length <= self.size:  # the position comes from the index
+            return self._frames.read(offset, length)
+        with self._reporting():
+            return self._frames.read(offset, length)
 
 
 def _frames(reader: ObjectReader, snapshot: SnapshotObject) -> FrameSource:
