@@ -166,11 +166,10 @@ def test_newest_intact_backups_are_kept_when_many_newer_ones_are_missing() -> No
 def test_a_lost_catalogue_loses_no_backup(number: int) -> None:
     backups = days(number)
     services = services_with_backups(*backups, backup_entry(HISTORY_START - DAY, "unsealed"), keep_last=4)
-    before = planned_removals(services)
     for key in [key for key in services.bucket.objects if key.startswith(catalog_prefix(CLUSTER))]:
         del services.bucket.objects[key]
     assert listed_ids(services) == []
-    assert planned_removals(services) == before == [backup_entry(HISTORY_START - DAY).backup_id, *ids(backups[:-4])]
+    assert planned_removals(services) == [backup_entry(HISTORY_START - DAY).backup_id]
 
 
 @pytest.mark.parametrize("call", range(1, 21))

@@ -6,9 +6,11 @@ from datetime import timedelta
 
 import pytest
 
+from builders.backup_store import BackupStore, backup_store
 from builders.history import HISTORY_START, entry, every, ids
 from builders.machine import BackupMachine
 from builders.services import START, Clock, MemoryServices
+from builders.specs import cluster_spec
 from builders.stored_history import CLUSTER, after_each_removal, services_with_backups, store
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
 from holdfast.engine.catalogue.catalog_index import rebuild_catalog
@@ -16,10 +18,11 @@ from holdfast.engine.catalogue.holds import hold
 from holdfast.engine.catalogue.removal import MAX_LOCK_CHECKS, remove_if_still_eligible
 from holdfast.engine.catalogue.retention import CANDIDATES_PER_REMOVAL, MAX_REMOVALS, apply_retention, plan_retention
 from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS
+from holdfast.engine.catalogue.suspicion import accept_backup
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.retain import Applied
 from holdfast.models.retention import RetentionPlan
-from holdfast.planning.lifecycle.catalog_key import catalog_key
+from holdfast.planning.lifecycle.catalog_key import catalog_key, catalog_prefix
 from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key, bundle_key
 from holdfast.storage.base import LockState, ObjectInfo
 from holdfast.storage.memory import MemoryBucket
@@ -127,7 +130,7 @@ def test_backup_that_the_catalogue_lists_as_sealed_is_not_mistaken_for_empty() -
     store(services, many := every(timedelta(minutes=1), 60, start=HISTORY_START - 9 * DAY, cluster=CLUSTER))
     for each in many:
         del services.bucket.objects[catalog_key(each)]
-    assert current_plan(services).findings == ()
+    assert [finding.code for finding in current_plan(services).findings] == ["catalog_incomplete"]
 
 
 @pytest.mark.parametrize("kind", ["recurring", "manual"])
@@ -248,3 +251,34 @@ def test_large_floor_is_also_checked_before_each_removal() -> None:
         apply_plan(services, after_each_removal(remove_manifest))
     assert set(ids(backups[1:])) <= set(ids(scan_objects(services.bucket, CLUSTER)))
     assert list(apply_plan(services).removed) == ids(backups[1:8])
+
+
+def put_days(site: BackupStore, *days_ago: int, keys: int = 5000) -> list[str]:
+    backups = [site.put(CLUSTER, START - number * DAY, keys=keys) for number in days_ago]
+    site.services.clock.now = START
+    return backups
+
+
+def finding_codes(services: MemoryServices) -> list[str]:
+    return [finding.code for finding in current_plan(services).findings]
+
+
+@pytest.mark.parametrize("keys", [5000, 10])
+def test_lost_catalogue_pauses_retention_until_it_is_rebuilt(keys: int) -> None:
+    site = backup_store(cluster_spec(CLUSTER, retention={"keep_last": 3}))
+    services, old = site.services, put_days(site, 9, 8, 7)
+    services.bucket.remove([info.key for info in services.bucket.list(catalog_prefix(CLUSTER))])
+    put_days(site, 3, 2, 1, keys=keys)
+    assert (finding_codes(services), planned_removals(services)) == (["catalog_incomplete"], [])
+    rebuild_catalog(services, CLUSTER)
+    expected = (["backup_keys_fell"], []) if keys == 10 else ([], old)
+    assert (finding_codes(services), planned_removals(services)) == expected
+
+
+def test_accepting_a_newer_backup_ends_the_pause_for_uncatalogued_ones() -> None:
+    backups = days(4)
+    services = services_with_backups(*backups, keep_last=3)
+    del services.bucket.objects[catalog_key(backups[0])]
+    assert planned_removals(services) == []
+    accept_backup(services, CLUSTER, backups[-1].backup_id, accepted_by="operator")
+    assert planned_removals(services) == ids(backups[:1])

@@ -14,13 +14,21 @@ from holdfast.engine.backups.secrets import find_orphaned_secrets
 from holdfast.engine.catalogue.damage import damage_if_readable
 from holdfast.engine.catalogue.listing import with_failed_drills
 from holdfast.engine.catalogue.removal import locks_of, remove_if_still_eligible, remove_orphan, remove_superseded
-from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS, collect_facts, current_entries, removable_orphans
+from holdfast.engine.catalogue.retention_facts import (
+    MAX_SPOT_CHECKS,
+    RetentionFacts,
+    collect_facts,
+    current_entries,
+    removable_orphans,
+)
 from holdfast.engine.drills.history import drill_results
+from holdfast.engine.evidence import trail
 from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
+from holdfast.models.audit import Removal
 from holdfast.models.backup import BackupEntry
-from holdfast.models.plan import Finding, warn
+from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.retain import Applied, RetentionRequest, Spared
 from holdfast.models.retention import RetentionPlan, Verdict
 from holdfast.models.run import BackupRun
@@ -68,7 +76,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     spec = services.clusters.get(cluster_id).retention
     facts = collect_facts(services.reader, cluster_id, spec, current)
     now = services.clock()
-    findings = _suspicions(facts.entries, current, now)
+    findings = _suspicions(facts.entries, current, now) + _catalog_findings(services, cluster_id, facts)
     drills = drill_results(services.reader, cluster_id, now)
     if drills.newest_failure:
         findings += (failure_finding(drills.newest_failure),)
@@ -155,6 +163,22 @@ def _suspicions(entries: Sequence[BackupEntry], current: str, now: datetime) -> 
     """
     not_in_future = [each for each in entries if (each.backup_id <= current if current else each.taken_at <= now)]
     return tuple(dict.fromkeys((*suspicions(entries), *suspicions(not_in_future))))
+
+
+def _catalog_findings(services: Services, cluster_id: str, facts: RetentionFacts) -> tuple[Finding, ...]:
+    """Pause retention if the catalogue omits backups of the baseline: without their statistics, data loss is invisible.
+
+    An interrupted removal also leaves a backup without an entry, but the audit trail has a record of it.
+    """
+    accepted = {each.backup_id for each in facts.entries if each.accepted and each.state == "verified"}
+    baseline_start = max(accepted - facts.uncatalogued, default="")
+    omitted = {backup for backup in facts.uncatalogued if backup > baseline_start}
+    if omitted and hasattr(services, "audit_trail"):
+        omitted -= {each.label for each in trail.entries(services.audit_trail, Removal, cluster_id)}
+    if not omitted:
+        return ()
+    text = f"the catalogue omits {plural(len(omitted), 'verified backup')}, so data loss cannot be ruled out"
+    return (refuse("catalog_incomplete", text, f"Rebuild the catalogue: holdfast backup index {cluster_id}"),)
 
 
 def _orphan_findings(cluster_id: str, count: int) -> tuple[Finding, ...]:

@@ -30,13 +30,15 @@ class RetentionFacts:
 
     `folders` are the ids of the backups that have at least one object, even if Holdfast did not write it. The secrets
     of these backups do not count as orphaned. `superseded` are catalogue keys that can be removed.
-    `newly_damaged` are the ids of the damaged backups that the catalogue still lists as verified.
+    `newly_damaged` are the ids of the damaged backups that the catalogue still lists as verified. `uncatalogued`
+    are the ids of the verified backups that the catalogue omits.
     """
 
     entries: tuple[BackupEntry, ...]
     folders: frozenset[str]
     superseded: tuple[str, ...] = ()
     newly_damaged: frozenset[str] = frozenset()
+    uncatalogued: frozenset[str] = frozenset()
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -52,7 +54,8 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
         entries = _full_scan(reader, cluster_id, listed)
     verified = {entry.backup_id for entry in catalog.entries if entry.state == "verified"}
     damaged = frozenset(entry.backup_id for entry in entries if entry.state == "damaged")
-    return RetentionFacts(entries, folders, catalog.superseded, damaged & verified)
+    uncatalogued = unlisted & {entry.backup_id for entry in entries if entry.state == "verified"}
+    return RetentionFacts(entries, folders, catalog.superseded, damaged & verified, uncatalogued)
 
 
 def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[str, ...]:
