@@ -15,10 +15,10 @@ from builders.stored_history import CLUSTER, after_each_removal, services_with_b
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects
 from holdfast.engine.catalogue.catalog_index import rebuild_catalog
 from holdfast.engine.catalogue.holds import hold
-from holdfast.engine.catalogue.removal import MAX_LOCK_CHECKS, remove_if_still_eligible
+from holdfast.engine.catalogue.removal import MAX_LOCK_CHECKS, remove_backup, remove_if_still_eligible
 from holdfast.engine.catalogue.retention import CANDIDATES_PER_REMOVAL, MAX_REMOVALS, apply_retention, plan_retention
 from holdfast.engine.catalogue.retention_facts import MAX_SPOT_CHECKS
-from holdfast.engine.catalogue.suspicion import accept_backup
+from holdfast.engine.catalogue.suspicion import accept_backup, mark_restored
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.retain import Applied
 from holdfast.models.retention import RetentionPlan
@@ -282,3 +282,25 @@ def test_accepting_a_newer_backup_ends_the_pause_for_uncatalogued_ones() -> None
     assert planned_removals(services) == []
     accept_backup(services, CLUSTER, backups[-1].backup_id, accepted_by="operator")
     assert planned_removals(services) == ids(backups[:1])
+
+
+def test_undone_backups_are_the_baseline_if_the_restored_one_is_gone() -> None:
+    site = backup_store(cluster_spec(CLUSTER, retention={"keep_last": 3}))
+    services, (restored, *_) = site.services, put_days(site, 10, 9, 8, 7)
+    services.clock.now = START - 6 * DAY
+    mark_restored(services, CLUSTER, restored)
+    remove_backup(services, CLUSTER, restored)
+    put_days(site, 3, 2, 1, keys=10)
+    assert (finding_codes(services), planned_removals(services)) == (["backup_keys_fell"], [])
+
+
+def test_restored_backup_outlives_the_backups_that_the_restore_undid() -> None:
+    site = backup_store(cluster_spec(CLUSTER, retention={"keep_last": 3}))
+    services, (restored,) = site.services, put_days(site, 10, keys=1000)
+    undone = put_days(site, 9, 8, 7)
+    services.clock.now = START - 6 * DAY
+    mark_restored(services, CLUSTER, restored)
+    for days_ago, expired in zip((5, 4, 3), undone, strict=True):
+        put_days(site, days_ago, keys=1000)
+        assert (apply_plan(services).removed, finding_codes(services)) == ((expired,), [])
+    assert planned_removals(services) == [restored]

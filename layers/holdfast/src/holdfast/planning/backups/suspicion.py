@@ -112,14 +112,15 @@ def _nonempty_resources(summary: DatabaseSummary) -> set[str]:
 def _comparable(entries: Sequence[BackupEntry]) -> list[BackupEntry]:
     """Return the comparable entries, oldest first, starting with the newest accepted one.
 
-    Once a restored cluster has a new backup, the backups that the restore undid are left out.
+    Once a restored cluster has a new backup, the backups that the restore undid are left out, unless no older backup
+    remains to serve as the baseline.
     """
     verified = sorted(
         (entry for entry in entries if entry.state == "verified" and _has_statistics(entry)),
         key=lambda entry: entry.backup_id,
     )
-    newest_kept = max((entry.backup_id for entry in verified if not entry.undone), default="")
-    verified = [entry for entry in verified if not entry.undone or entry.backup_id > newest_kept]
+    kept = [entry.backup_id for entry in verified if not entry.undone] or [""]
+    verified = [entry for entry in verified if not (entry.undone and kept[0] < entry.backup_id < kept[-1])]
     accepted = [index for index, entry in enumerate(verified) if entry.accepted]
     return verified[accepted[-1] :] if accepted else verified
 

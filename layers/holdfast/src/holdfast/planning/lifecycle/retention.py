@@ -123,6 +123,7 @@ class _Policy:
     pause_reason: str
     floor: frozenset[str]
     newest_accepted: str
+    restore_baseline: str
     last_drilled: str
     rules: Mapping[str, tuple[RuleName, ...]]
     newest_verified: str
@@ -166,6 +167,8 @@ class _Policy:
             return "the newest that passed a restore drill"
         if entry.backup_id == self.newest_accepted:
             return "the newest accepted backup, which is the baseline for newer ones"
+        if entry.backup_id == self.restore_baseline:
+            return "the baseline for the backups after a restore"
         return ""
 
     def _unverified_keep_reason(self, entry: BackupEntry) -> str:
@@ -202,12 +205,15 @@ def _build_policy(
     for kind in _KINDS:
         of_kind = [entry for entry in verified if entry.kind == kind]
         rules |= kept_by(spec.rule_of(kind), of_kind, at_least=spec.keep_at_least)
+    # Without an older backup, those that a restore undid would become the baseline and raise a false alarm.
+    oldest_undone = min((entry.backup_id for entry in verified if entry.undone), default="")
     return _Policy(
         spec=spec,
         current=current,
         pause_reason=pause_reason,
         floor=frozenset(entry.backup_id for entry in floor(verified, spec)),
         newest_accepted=next((entry.backup_id for entry in verified if entry.accepted), ""),
+        restore_baseline=next((entry.backup_id for entry in verified if entry.backup_id < oldest_undone), ""),
         last_drilled=last_drilled,
         rules=rules,
         newest_verified=verified[0].backup_id if verified else "",
