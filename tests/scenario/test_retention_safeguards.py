@@ -23,7 +23,7 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.retain import Applied
 from holdfast.models.retention import RetentionPlan
 from holdfast.planning.lifecycle.catalog_key import catalog_key, catalog_prefix
-from holdfast.planning.naming import MANIFEST, SNAPSHOT, backup_key, bundle_key
+from holdfast.planning.naming import MANIFEST, SNAPSHOT, VERIFIED, backup_key, bundle_key
 from holdfast.storage.base import LockState, ObjectInfo
 from holdfast.storage.memory import MemoryBucket
 
@@ -304,3 +304,11 @@ def test_restored_backup_outlives_the_backups_that_the_restore_undid() -> None:
         put_days(site, days_ago, keys=1000)
         assert (apply_plan(services).removed, finding_codes(services)) == ((expired,), [])
     assert planned_removals(services) == [restored]
+
+
+def test_monthly_backup_is_kept_if_only_its_verification_report_is_missing() -> None:
+    site = backup_store(cluster_spec(CLUSTER, retention={"keep_last": 3, "keep_monthly": 12}))
+    monthly, *_ = put_days(site, 90, 2, 1)
+    site.services.bucket.remove([backup_key(CLUSTER, monthly, VERIFIED)])
+    verdict = current_plan(site.services).verdicts[-1]
+    assert (verdict.backup_id, verdict.state, verdict.keep) == (monthly, "damaged", True)

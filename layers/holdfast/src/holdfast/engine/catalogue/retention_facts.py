@@ -53,6 +53,11 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     if entries is None:
         entries = _full_scan(reader, cluster_id, listed)
     verified = {entry.backup_id for entry in catalog.entries if entry.state == "verified"}
+    # A backup that has lost its verification report is damaged, as in the freshness check.
+    entries = tuple(
+        each.model_copy(update={"state": "damaged"}) if each.state == "sealed" and each.backup_id in verified else each
+        for each in entries
+    )
     damaged = frozenset(entry.backup_id for entry in entries if entry.state == "damaged")
     uncatalogued = unlisted & {entry.backup_id for entry in entries if entry.state == "verified"}
     return RetentionFacts(entries, folders, catalog.superseded, damaged & verified, uncatalogued)
