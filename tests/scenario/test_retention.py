@@ -430,7 +430,8 @@ def test_retain_removes_one_batch_per_run() -> None:
     # With a raw size of 0 there is no baseline, so the small test database does not look suspicious.
     services = services_with_backups(*(each.model_copy(update={"raw_size": 0}) for each in old), keep_last=3)
     for hours, left in ((0, 21), (1, 3)):
-        outcome = BackupMachine(services).execute(CLUSTER, START + timedelta(hours=hours))
+        services.clock.now = START + timedelta(hours=hours)
+        outcome = BackupMachine(services).execute(CLUSTER, services.clock.now)
         assert outcome.status == "succeeded"
         assert len(listed_ids(services)) == left
 

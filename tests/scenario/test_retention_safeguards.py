@@ -312,3 +312,14 @@ def test_monthly_backup_is_kept_if_only_its_verification_report_is_missing() -> 
     site.services.bucket.remove([backup_key(CLUSTER, monthly, VERIFIED)])
     verdict = current_plan(site.services).verdicts[-1]
     assert (verdict.backup_id, verdict.state, verdict.keep) == (monthly, "damaged", True)
+
+
+@pytest.mark.parametrize("count", [3, MAX_SPOT_CHECKS + 10])
+@pytest.mark.parametrize(("in_run", "clock_error"), [(False, 0 * DAY), (True, 0 * DAY), (True, 400 * DAY)])
+def test_future_dated_backups_displace_no_others(count: int, clock_error: timedelta, *, in_run: bool) -> None:
+    site = backup_store(cluster_spec(CLUSTER, retention={"keep_last": 3}))
+    expired, *_ = put_days(site, 10, 9, 8, 7)
+    ahead = [site.put(CLUSTER, START + (300 + number) * DAY, stored_at=START, keys=5000) for number in range(count)]
+    site.services.clock.now = START + clock_error
+    plan = plan_retention(site.services, CLUSTER, current=ahead[-1] if in_run else "").plan
+    assert [verdict.backup_id for verdict in plan.removals] == [expired, *ahead[:-3]]

@@ -43,7 +43,6 @@ class Backup:
     taken_at: datetime
     covers: datetime | None  # the scheduled time for which it holds recent data
     verified_at: datetime | None
-    misdated: bool = False
     damaged: bool = False
     stored: bool = True
     drill: tuple[datetime, str] | None = None  # the time and result of its last conclusive drill
@@ -105,13 +104,13 @@ class History:
         elif event != "nothing":
             backup = self._back_up(event, due)
             self.model.backups.append(backup)
-            self.model.retain(backup, backup.taken_at if backup.misdated else self.now)
+            self.model.retain(backup, self.now)
 
     def _back_up(self, event: str, due: datetime) -> Backup:
         unique = timedelta(minutes=len(self.model.due))
         if event == "wrong clock":
             ahead = due + self.rng.choice((2, 5, 400)) * DAY + unique
-            return Backup(str(back_up(self.services, ahead).backup_id), ahead, None, self.now, misdated=True)
+            return Backup(str(back_up(self.services, ahead).backup_id), ahead, None, self.now)
         if event.startswith("adopts"):
             taken_at = due - unique - (5 * HOUR if event == "adopts" else self.rng.choice((1, 3, 40)) * DAY)
             name = f"prod/etcd-snapshot-s1-{int(taken_at.timestamp())}"

@@ -36,7 +36,7 @@ from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.suspicion import suspicions
 from holdfast.planning.drills.results import DrillResults, backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
-from holdfast.planning.naming import backup_prefix, retention_owner
+from holdfast.planning.naming import backup_prefix, backups_prefix, retention_owner, split_backup_key
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.planning.text.figures import plural
 from holdfast.storage.base import ObjectReader
@@ -121,10 +121,20 @@ def _last_restored(reader: ObjectReader, drills: DrillResults, entries: Sequence
 
 
 def _future_dated(reader: ObjectReader, entries: Sequence[BackupEntry], current: str, now: datetime) -> set[str]:
-    """Return the ids of the backups that are dated later than now, the current run and their own upload."""
-    latest = max([now, *(entry.taken_at for entry in entries if entry.backup_id == current)]) + CLOCK_SKEW
-    later = [entry for entry in entries if entry.taken_at > latest]
-    return {entry.backup_id for entry in later[:MAX_SPOT_CHECKS] if _is_future_dated(reader, entry)}
+    """Return the ids of the backups that are dated later than their own upload, and than the present.
+
+    The local clock may be ahead too, so the present is no later than the upload of the current run's backup.
+    """
+    prefixes = [backup_prefix(entry.cluster_id, current) for entry in entries if entry.backup_id == current]
+    present = min([now, *(info.modified for prefix in prefixes for info in reader.list(prefix))])
+    later = {entry.backup_id: entry for entry in entries if entry.taken_at > present + CLOCK_SKEW}
+    if len(later) <= MAX_SPOT_CHECKS:
+        return {backup for backup, entry in later.items() if _is_future_dated(reader, entry)}
+    for info in reader.list(backups_prefix(entries[0].cluster_id)):
+        parts = split_backup_key(info.key)
+        if parts and parts[1] in later and later[parts[1]].taken_at <= info.modified + CLOCK_SKEW:
+            del later[parts[1]]
+    return set(later)
 
 
 def _is_future_dated(reader: ObjectReader, entry: BackupEntry) -> bool:
