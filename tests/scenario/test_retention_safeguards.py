@@ -323,3 +323,11 @@ def test_future_dated_backups_displace_no_others(count: int, clock_error: timede
     site.services.clock.now = START + clock_error
     plan = plan_retention(site.services, CLUSTER, current=ahead[-1] if in_run else "").plan
     assert [verdict.backup_id for verdict in plan.removals] == [expired, *ahead[:-3]]
+
+
+@pytest.mark.parametrize("count", [1, MAX_SPOT_CHECKS + 10])
+def test_last_intact_backup_of_a_day_is_kept_if_its_successors_have_no_snapshot(count: int) -> None:
+    expired, intact, *broken = every(timedelta(minutes=1), count + 2, start=HISTORY_START, cluster=CLUSTER)
+    services = services_with_backups(expired, intact, *broken, *days(3, start=HISTORY_START + DAY), keep_daily=14)
+    services.bucket.remove(backup_key(CLUSTER, each.backup_id, SNAPSHOT) for each in broken)
+    assert planned_removals(services) == [expired.backup_id]

@@ -17,7 +17,7 @@ from holdfast.engine.catalogue.catalog import (
 )
 from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import RetentionSpec
-from holdfast.planning.lifecycle.retention import floor
+from holdfast.planning.lifecycle.retention import floor, successors
 from holdfast.storage.base import ObjectReader
 
 # The maximum number of backups to check individually. Beyond that, all objects are listed.
@@ -112,9 +112,9 @@ def _spot_check(
     checked |= {*sealed[:MAX_SPOT_CHECKS]}
     limit = len(checked) + MAX_SPOT_CHECKS + 2 * spec.keep_at_least
     while unchecked := _ids_to_check(entries_by_id, spec, current) - checked:
-        # If a backup in the floor (the newest verified backups) turns out to be unverified, an older backup takes its
-        # place and is checked next.
-        if len(checked) > limit:
+        # If a backup in the floor (the newest verified backups) or a successor turns out to be unverified, an older
+        # backup takes its place and is checked next.
+        if len(checked | unchecked) > limit:
             return None
         entries_by_id |= {backup: inspect_backup(reader, entries_by_id[backup]) for backup in unchecked}
         checked |= unchecked
@@ -122,7 +122,9 @@ def _spot_check(
 
 
 def _ids_to_check(entries_by_id: Mapping[str, BackupEntry], spec: RetentionSpec, current: str) -> set[str]:
-    return {entry.backup_id for entry in floor([*entries_by_id.values()], spec)} | ({current} & entries_by_id.keys())
+    entries = [*entries_by_id.values()]
+    newest = {entry.backup_id for entry in floor(entries, spec)}
+    return newest | successors(entries, spec) | ({current} & entries_by_id.keys())
 
 
 def _as_missing(entry: BackupEntry) -> BackupEntry:

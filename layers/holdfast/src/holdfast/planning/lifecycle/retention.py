@@ -101,6 +101,18 @@ def floor(entries: Sequence[BackupEntry], spec: RetentionSpec) -> tuple[BackupEn
     )
 
 
+def successors(entries: Sequence[BackupEntry], spec: RetentionSpec) -> set[str]:
+    """Return the ids of the backups that a rule keeps while the verified backup just before them expires."""
+    ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
+    found: set[str] = set()
+    for kind in _KINDS:
+        verified = [entry for entry in ordered if entry.state == "verified" and entry.kind == kind]
+        kept = kept_by(spec.rule_of(kind), verified, at_least=spec.keep_at_least)
+        pairs = pairwise(entry.backup_id for entry in verified)
+        found.update(newer for newer, older in pairs if newer in kept and older not in kept)
+    return found
+
+
 def lock_reason(lock: Lock | None, now: datetime) -> str:
     """Return why the store would refuse a removal, or "". A lock that lasts until exactly `now` has expired."""
     if lock is None:
