@@ -211,14 +211,15 @@ def test_api_server_accepts_the_sample_kinds_and_a_quota_blocks_only_affected_ob
 
         outcome = sample.restore(namespace="harbour", ready_timeout_s=0)  # its images are not here
         assert outcome.status == "succeeded", outcome.error
+        assert "field managers" not in str(outcome.warnings)
         owner = kubectl("get", "-n", "harbour", "secret/east-1-rope-lock", "-o=jsonpath={..ownerReferences[0].uid}")
         assert owner == kubectl("get", "-n", "harbour", "mooring/east-1", "-o=jsonpath={.metadata.uid}")
         template = json.loads(kubectl("get", "-n", "harbour", "resourceclaimtemplate/sonar", "-o=json"))
         assert template["spec"] == sample.api.objects["ResourceClaimTemplate", "harbour", "sonar"]["spec"]
 
-        kubectl("create", "quota", "no-secrets", "-n", "ferry", "--hard=secrets=0")
+        kubectl("create", "quota", "no-secrets", "-n", "ferry", "--hard=secrets=0,services=0")
         kubectl("wait", "quota/no-secrets", "-n", "ferry", "--for=jsonpath={.status.used.secrets}=0")
-        assert sample.plan(namespace="ferry")["Secret/till"].dry_run == "rejected"
+        assert sample.plan(namespace="ferry")["Service/ticket-office"].dry_run == "rejected"
         results = sample.results(sample.restore(namespace="ferry", ready_timeout_s=0))
         assert (results["Secret/till"].result, results["Secret/till"].reason) == (
             "failed",

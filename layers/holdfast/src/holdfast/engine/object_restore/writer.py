@@ -16,7 +16,7 @@ from holdfast.planning.object_restore.decisions import desired_manifest, with_or
 from holdfast.planning.object_restore.field_managers import restored_managers
 from holdfast.planning.object_restore.generated import GeneratedObjects, is_empty_default_account
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, dig, manifest_of
-from holdfast.planning.object_restore.opaque import with_metadata
+from holdfast.planning.object_restore.opaque import is_wire_compatible, with_metadata
 from holdfast.planning.object_restore.rejections import rejection_reason
 from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard, unreserved_volume
 from holdfast.planning.object_restore.versions import convert
@@ -174,7 +174,8 @@ class LiveWriter:
         if reason := self._owner_rejection(candidate):
             return result_of(item, "failed", reason, "object_rejected")
         created = _with_note(result_of(item, "created"), *notes, *candidate.notes)
-        response = self._post(resource, self._labelled(candidate, manifest), candidate.opaque or candidate.verbatim)
+        verbatim = candidate.verbatim if is_wire_compatible(candidate.api_version, resource.api_version) else b""
+        response = self._post(resource, self._labelled(candidate, manifest), candidate.opaque or verbatim)
         if response.ok:
             return created
         # Admission control runs before the check for duplicates, so creating an object that already exists may fail

@@ -30,6 +30,8 @@ _ORDER = (
     _OTHER,
     *("resourcequotas", "mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
 )
+# These embed immutable JSON, which Kubernetes compares byte by byte. Encoding it again would make every patch fail.
+_VERBATIM = ("controllerrevisions", "resourceclaims", "resourceclaimtemplates")
 _OWNER_FIELDS = ("apiVersion", "kind", "name")
 
 
@@ -59,8 +61,7 @@ class Candidate:
     needed_by: str = ""  # for a cluster-wide dependency: what needs it, or what it grants
     is_copy: bool = False  # written into another namespace or cluster; for a volume: only its claim is
     original_volume: str = ""  # for the copy of a claim: the volume that stays with the original
-    # The raw value of a ControllerRevision. Kubernetes compares revisions byte by byte, so JSON cannot carry them.
-    verbatim: bytes = field(default=b"", repr=False)
+    verbatim: bytes = field(default=b"", repr=False)  # the raw value, if it is one of `_VERBATIM`
     notes: tuple[str, ...] = ()  # how `manifest` differs from the backup
 
     @property
@@ -115,7 +116,7 @@ def _decode(value: StoredObject, key: ParsedKey, allow_unknown_fields: bool) -> 
         obstacle = Obstacle("object_fields_unknown", reason)
     references = stored["metadata"].get("ownerReferences") or ()
     owners = tuple(each | {name: str(each[name]) for name in _OWNER_FIELDS} for each in references)
-    verbatim = value.value if key.resource == "controllerrevisions" and is_protobuf(value.value) else b""
+    verbatim = value.value if key.resource in _VERBATIM and is_protobuf(value.value) else b""
     head = key, stored["kind"], stored["apiVersion"]
     return Candidate(*head, stored, manifest_of(stored), owners, opaque, obstacle=obstacle, verbatim=verbatim)
 
