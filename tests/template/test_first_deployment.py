@@ -13,8 +13,21 @@ NEW_ACCOUNT_MEMORY_MB = 3008
 RESOURCES: dict[str, dict[str, Any]] = stack()["Resources"]
 # These resources have only constants and references to existing resources, so no account can make them fail.
 CANNOT_FAIL = ("AWS::CloudWatch::", "AWS::IAM::ManagedPolicy", "AWS::KMS::Alias", "AWS::SNS::")
-# The maximum length of values that can exceed 80 characters, such as an ARN with the longest stack name.
-MAX_LENGTHS = {"HOLDFAST_TOPIC_ARN": 120, "HOLDFAST_STATE_MACHINE_ARN": 130, "HOLDFAST_EVENT_BUS": 256}
+# The maximum length of values, such as an ARN with the longest stack name. Other values count as 80 characters.
+MAX_LENGTHS = {
+    "HOLDFAST_TOPIC_ARN": 120,
+    "HOLDFAST_STATE_MACHINE_ARN": 130,
+    "HOLDFAST_EVENT_BUS": 256,
+    "HOLDFAST_STACK_NAME": 47,
+    "HOLDFAST_SNAPSHOTS_BUCKET": 63,
+    "HOLDFAST_COPY_BUCKET": 63,
+    "HOLDFAST_COPY_REGION": 25,
+    "HOLDFAST_COPY_ACCOUNT": 12,
+    "HOLDFAST_FOUR_EYES": len("yes"),
+    "HOLDFAST_SCHEDULED_DRILLS": len("yes"),
+    "POWERTOOLS_LOG_LEVEL": len("WARNING"),
+    **dict.fromkeys(("HOLDFAST_SNAPSHOTS_KEY_ARN", "HOLDFAST_SECRETS_KEY_ARN", "HOLDFAST_SIGNING_KEY_ARN"), 90),
+}
 
 
 def default_of(value: Any) -> int:
