@@ -21,7 +21,11 @@ def script(name: str) -> str:
 @cache
 def step_runner() -> str:
     """Return step.sh without its comment lines. Every command includes it, and Systems Manager limits their size."""
-    return "".join(line for line in script("step").splitlines(keepends=True) if not line.lstrip().startswith("#"))
+    return _without_comments(script("step"))
+
+
+def _without_comments(text: str) -> str:
+    return "".join(line for line in text.splitlines(keepends=True) if not line.lstrip().startswith("#"))
 
 
 @cache
@@ -59,7 +63,8 @@ def survey(name: str, *functions: str) -> str:
 @cache
 def restore_script(name: str) -> str:
     """Return the complete script of a restore step. `name` is a file in restore/, or "<distribution>/<name>"."""
-    return script("common") + _functions(name.rpartition("/")[0]) + script("download") + step_script(name)
+    common = _without_comments(script("common"))  # Systems Manager limits the size of a command
+    return common + _functions(name.rpartition("/")[0]) + script("download") + step_script(name)
 
 
 @cache
