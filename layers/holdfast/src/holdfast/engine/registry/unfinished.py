@@ -10,6 +10,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 
+from pydantic import ValidationError
+
 from holdfast.engine.leases import REGISTRATION_OWNER_PREFIX, take_lease
 from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.runs import none_if_run_unknown
@@ -124,6 +126,9 @@ def _can_roll_back(services: Services, record: RunRecord) -> bool:
     except HoldfastError as error:
         # If the journal cannot be read, `restore abort` decides.
         return error.code != "past_no_return"
+    except ValidationError:
+        # A later release made the plan, so this one cannot roll it back.
+        return False
     return True
 
 
