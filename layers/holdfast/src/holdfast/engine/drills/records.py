@@ -15,7 +15,6 @@ from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.planning.drills.record_key import drills_prefix, parse_record_key, record_key, record_prefix
 from holdfast.signing.base import Signing
-from holdfast.signing.public_keys import is_trusted
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
 # The same key signs manifests and evidence. This keeps their signatures apart.
@@ -68,7 +67,7 @@ def load_record(reader: ObjectReader, entry: DrillEntry, signing: Signing | None
     if record_key(record) != record_key(entry):
         raise _unreadable(entry, "it does not match its object key")
     signature = base64.b64decode(record.signature)
-    if signing and signing.is_required and signature and not is_trusted(signing, _digest(body), signature):
+    if signing and signing.is_required and signature and not _is_trusted(signing, _digest(body), signature):
         raise _unreadable(entry, "it was changed after it was signed, or signed with a key that is not trusted")
     return record
 
@@ -109,3 +108,10 @@ def _unreadable(entry: DrillEntry, problem: str) -> PermanentError:
     return PermanentError(
         "drill_record_unreadable", text, hint=f"Run a new drill: holdfast drill run {entry.cluster_id}"
     )
+
+
+def _is_trusted(signing: Signing, digest: bytes, signature: bytes) -> bool:
+    # Imported here because `holdfast status` checks no signatures, and cryptography is slow to load.
+    from holdfast.signing.public_keys import is_trusted
+
+    return is_trusted(signing, digest, signature)
