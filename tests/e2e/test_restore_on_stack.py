@@ -221,7 +221,9 @@ def test_an_overwritten_object_with_a_secret_is_saved_and_put_back(
     replace(data or {})
 
 
-def test_restore_that_fails_before_the_point_of_no_return_is_rolled_back(restores: Restores) -> None:
+def test_restore_that_fails_before_the_point_of_no_return_is_rolled_back(
+    restores: Restores, callers: dict[str, HttpClient]
+) -> None:
     """The snapshot is missing from the bucket when the nodes fetch it."""
     restores.change()
     changed, members = restores.keys(), _members(restores)
@@ -242,6 +244,9 @@ def test_restore_that_fails_before_the_point_of_no_return_is_rolled_back(restore
     restores.assert_healthy()
     assert (restores.keys(), _members(restores)) == (changed, members)
     assert restores.lease_is_free()
+    # The restore marked the backup as damaged. Now that the snapshot is back, a verification clears the mark.
+    read = callers["lead"].post(f"/clusters/{CLUSTER}/backups/{restores.backup}/verification")
+    assert restores.end_of(restores.site.backup_arn(read.value["run_id"]))["status"] == "SUCCEEDED"
 
 
 def test_restore_aborted_while_stopping_the_cluster_is_rolled_back(

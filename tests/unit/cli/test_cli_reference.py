@@ -61,7 +61,7 @@ KEYS = {
     "backup show": {"manifest", "signature", "copy", "verification", "damage", "failed_drill", "hold", "locks"},
     "backup hold": {"held", "objects", "without_object_lock"},
     "backup unhold": {"released", "objects", "without_object_lock"},
-    "backup verify": {"verification"},
+    "backup verify": {"verification", "failed_drill", "lost_bundles", "unchecked_bundles"},
     "backup download": {"path", "manifest", "signature", "files", "commands"},
     "backup signing-key": {"signing_key"},
     "status": {"checked_at", "clusters"},

@@ -354,4 +354,4 @@ def test_unsupported_version_watch_is_an_error(old: str, new: str) -> None:
 
 @pytest.mark.parametrize("written", ["KUBEADM", "kubeadm.", "\uff4b\uff55\uff42\uff45\uff41\uff44\uff4d"])
 def test_keyword_in_another_case_or_width_gets_a_suggestion(written: str) -> None:
-    assert mistakes(changed("kubeadm", written))[0].endswith("rke2, k3s or rancher (did you mean kubeadm?)")
+    assert mistakes(changed("kubeadm", written))[0].endswith("k3s, rancher or other (did you mean kubeadm?)")
