@@ -137,8 +137,14 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant(
         "BackupRetainRole",
         "s3:(DeleteObjectVersion|GetObject(LegalHold|Retention))",
-        r".*/(damaged\.json|catalog/\*\.(accept|d\.\*))",
+        r".*/(damaged\.json|catalog/\*\.accept)",
         "no damaged or accepted backup is removed here (tests/scenario/test_retention.py)",
+    ),
+    UnusedGrant(
+        "BackupRetainRole",
+        "s3:GetObject(LegalHold|Retention)",
+        r".*/catalog/\*\.d\.\*",
+        "no damaged backup is removed here (tests/scenario/test_retention.py)",
     ),
     UnusedGrant(
         "BackupRetainRole",
@@ -185,7 +191,7 @@ UNUSED: tuple[UnusedGrant, ...] = (
         timing_dependent=True,
     ),
     UnusedGrant(
-        "(RestoreStarted|RestorePhase|BreakGlass)Role",
+        "(RestoreStarted|BreakGlass)Role",
         "s3:PutObject",
         r".*/damaged\.json|.*/catalog/\*\.d\.\*",
         "a restore or download that finds a damaged snapshot (tests/unit/engine/test_backup_state.py)",
