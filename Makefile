@@ -38,7 +38,7 @@ TESTS = $(BIN)/pytest --quiet --numprocesses $(PROCESSES) --no-loadscope-reorder
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system requirements proto iam-page openapi lint lint-quick lint-types lint-template check format test test-all suite slow-checks before-tests compile-tests programs page-test newest-etcd e2e demo recording picture local bench build clean
+.PHONY: help setup system requirements proto iam-page openapi commands-page lint lint-quick lint-types lint-template check format test test-all suite slow-checks before-tests compile-tests programs page-test newest-etcd e2e demo recording picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -84,6 +84,9 @@ iam-page: setup ## regenerate docs/reference/iam.md from the template (a test co
 
 openapi: setup ## regenerate docs/reference/openapi.json from the code (a test compares them)
 	$(BIN)/python -m holdfast.api.openapi > docs/reference/openapi.json
+
+commands-page: setup ## regenerate docs/reference/commands.md from the help (a test compares them)
+	$(BIN)/python -m holdfast.cli.usage.reference > docs/reference/commands.md
 
 lint: ## check formatting, lint rules, types, import layers, shell scripts and the template
 	@$(MAKE) $(PARALLEL) lint-quick lint-types lint-template

@@ -25,6 +25,7 @@ from holdfast.cli.commands import GROUPS, all_commands
 from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.cli.main import app
 from holdfast.cli.usage.examples import EXAMPLES
+from holdfast.cli.usage.reference import page
 from holdfast.engine.drills.records import write_record
 from holdfast.planning.naming import RUNBOOK, backup_key
 
@@ -183,6 +184,16 @@ def test_every_command_has_an_example_with_valid_options() -> None:
     for path, example in EXAMPLES.items():
         assert example.startswith(f"holdfast {path}")
         assert set(re.findall(r" (--[a-z-]+)", example)) <= options(COMMANDS[path].params) | GLOBAL, path
+
+
+def test_the_command_reference_is_up_to_date() -> None:
+    assert (ROOT / "docs" / "reference" / "commands.md").read_text() == page(), "run: make commands-page"
+
+
+def test_the_command_reference_has_every_command_with_its_options() -> None:
+    sections = dict(re.findall(r"^#+ holdfast ([a-z -]+)\n(.*?)(?=^#|\Z)", page(), re.MULTILINE | re.DOTALL))
+    for path, command in COMMANDS.items():
+        assert options(command.params) <= set(re.findall(r"--[a-z0-9-]+", sections[path])), path
 
 
 def test_the_summaries_of_help_name_every_command_once() -> None:

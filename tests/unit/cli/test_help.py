@@ -41,3 +41,10 @@ def test_root_help_is_not_cut_off_on_a_narrow_terminal(arguments: tuple[str, ...
     assert {"--install-completion", "--show-completion"} <= set(re.findall(r"--[a-z-]+", shown.stdout))
     assert all(entry.summary in " ".join(shown.stdout.split()) for group in GROUPS.values() for entry in group)
     assert not shown.stderr
+
+
+@pytest.mark.parametrize("columns", [60, 120])
+def test_root_help_shows_the_commands_before_the_options(columns: int) -> None:
+    text = holdfast("--help", columns=columns).stdout
+    assert text.index(" status ") < text.index(" local ") < text.index("--output")
+    assert " status " in "\n".join(text.splitlines()[:24])

@@ -93,23 +93,33 @@ class Root(TyperGroup):
         return command
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        listing = _Listing(
-            name=self.name, params=self.params, help=self.help, epilog=self.epilog, rich_markup_mode="rich"
-        )
-        _hide_flag_types(listing)
+        """Print the commands, then the global options. Typer always puts options first, so this prints two pages."""
+        options = _GlobalOptions(name=self.name, params=self.params, epilog=self.epilog, rich_markup_mode="rich")
+        listing = _Listing(name=self.name, help=self.help, add_help_option=False, rich_markup_mode="rich")
+        _hide_flag_types(options)
         if not _is_narrow_terminal():
             listing.format_help(ctx, formatter)
+            options.format_help(ctx, formatter)
             return
         # Print the help here, as Typer's rich help does. If no command was given, any text left in `formatter` would be
         # reported as an error.
         listing.rich_markup_mode = None
         plain = ctx.make_formatter()
         listing.format_help(ctx, plain)
+        options.format_options(ctx, plain)
+        options.format_epilog(ctx, plain)
         typer.echo(plain.getvalue(), nl=False)
 
 
+class _GlobalOptions(TyperCommand):
+    """The second part of `Root`'s help, with a heading in place of the usage line."""
+
+    def get_usage(self, _ctx: Any) -> str:
+        return "Global options go before or after the command."
+
+
 class _Listing(TyperGroup):
-    """The help of `Root`: a heading for each group, then its commands."""
+    """The first part of `Root`'s help: a heading for each group, then its commands."""
 
     def list_commands(self, _ctx: Any) -> list[str]:
         return [name for group, entries in GROUPS.items() for name in (group, *(entry.name for entry in entries))]

@@ -94,10 +94,6 @@ def main(arguments: Sequence[str], session: Session | None = None) -> int:
         from holdfast.cli.usage.completion import complete_ids
 
         complete_ids(command)
-    elif not arguments or {"--help", "-h"} & {*arguments}:
-        from holdfast.cli.usage.help_renderer import load_help_renderer
-
-        load_help_renderer()
     arguments = normalize_pasted(arguments)
     return run_guarded(
         lambda: command.main(args=arguments, prog_name="holdfast", standalone_mode=False, obj=session or Session()),

@@ -26,7 +26,10 @@ def progress_printer() -> Callable[[str], None]:
 def up(
     context: typer.Context,
     port: Annotated[
-        int | None, typer.Option(metavar="N", min=1, max=65535, help="Port on 127.0.0.1 (default: a free one).")
+        int | None,
+        typer.Option(
+            metavar="N", min=1, max=65535, help="Port on 127.0.0.1 (default: 4566, or a free port if it is taken)."
+        ),
     ] = None,
 ) -> None:
     """Start the embedded stack: a local AWS emulator with Holdfast deployed on it.
