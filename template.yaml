@@ -94,7 +94,7 @@ Parameters:
     AllowedPattern: stack|none|arn:[a-z-]+:kms:[a-z0-9-]+:[0-9]+:key/[a-zA-Z0-9-]+
     Description: >-
       Key that signs manifests: "stack" to create one, "none" to disable signing, or the ARN of your own key
-      (ECC_NIST_P256, SIGN_VERIFY). To change it, see docs/reference/signing.md.
+      in this region (ECC_NIST_P256, SIGN_VERIFY). To change it, see docs/reference/signing.md.
   TrustedKeys:
     Type: String
     Default: ""
@@ -228,8 +228,18 @@ Parameters:
     Description: >-
       ARN of the CloudFormation service role that deploys this stack. A role that is not named here can create the
       buckets, but cannot update them. Empty if you deploy with a user's or pipeline's own credentials.
+  PermissionsBoundary:
+    Type: String
+    Default: ""
+    AllowedPattern: ^$|^arn:[a-z-]+:iam::([0-9]{12}|aws):policy/.+$
+    Description: ARN of the managed policy to set as the permissions boundary of every role. Empty for none.
 
 Rules:
+  SubnetsNeedSecurityGroups:
+    RuleCondition: !Not [{"Fn::EachMemberEquals": [!Ref SubnetIds, ""]}]
+    Assertions:
+      - Assert: !Not [{"Fn::EachMemberEquals": [!Ref SecurityGroupIds, ""]}]
+        AssertDescription: SubnetIds needs SecurityGroupIds
   AStoreInTheVpcNeedsAVpc:
     RuleCondition: !Equals [!Ref StoreInVpc, "yes"]
     Assertions:
@@ -296,6 +306,7 @@ Conditions:
   NamesBreakGlass: !Not [!Equals [!Ref BreakGlassPrincipal, ""]]
   TrustsOneWithoutMfa: !Not [!Equals [!Ref BreakGlassWithoutMfa, ""]]
   HasDeploymentRole: !Not [!Equals [!Ref DeploymentRole, ""]]
+  HasBoundary: !Not [!Equals [!Ref PermissionsBoundary, ""]]
   CopiesSnapshots:
     !And [!Not [!Equals [!Ref ReplicaSnapshotsBucketArn, ""]], !Not [!Equals [!Ref ReplicaSnapshotsKeyArn, ""]]]
   CopiesSecrets:
@@ -504,9 +515,11 @@ Resources:
             ExpiredObjectDeleteMarker: true
             NoncurrentVersionExpiration: {NoncurrentDays: !Ref KeepReplacedVersionsDays}
 
-  # DependsOn cannot be conditional. A reference in a resource's metadata enforces the same order.
-  OptionalPartsMade:
-    Type: AWS::CloudFormation::WaitConditionHandle
+  # Created after the resources that a quota or a name conflict is likely to fail. A service role other than
+  # DeploymentRole cannot delete this policy, so a rollback would fail once the policy exists.
+  SnapshotsBucketPolicy:
+    Type: AWS::S3::BucketPolicy
+    # DependsOn cannot be conditional. A reference in a resource's metadata enforces the same order.
     Metadata:
       After:
         - !If [HasAmazonQInSlack, !Ref AmazonQSlackChannel, ""]
@@ -522,22 +535,19 @@ Resources:
         - !If [HasSlack, !Ref NotifySlackFunction, ""]
         - !If [HasWebhook, !Ref NotifyWebhookFunction, ""]
         - !If [SchedulesDrills, !Ref ScheduleDrillsFunction, ""]
-
-  # Created last, after everything that can fail. A service role other than DeploymentRole cannot delete this policy,
-  # so a rollback would fail once the policy exists.
-  SnapshotsBucketPolicy:
-    Type: AWS::S3::BucketPolicy
+        - !If [MakesSigningKey, !Ref SigningKeyAlias, ""]
     DependsOn:
       - BackupStoppedFunction
       - CheckFreshnessFunction
+      - Dashboard
       - EvidenceFunction
       - DrillStateMachine
       - FleetStateMachine
-      - OptionalPartsMade
-      - RestoreStateMachine
       - RestoreStoppedFunction
       - ScheduleGroup
       - ScheduleRole
+      - SecretsKeyAlias
+      - SnapshotsKeyAlias
       - StartBackupFunction
     Properties:
       Bucket: !Ref SnapshotsBucket
@@ -840,6 +850,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: CopiesSnapshots
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -886,9 +897,9 @@ Resources:
               StringEquals:
                 kms:ViaService: !Sub s3.${AWS::Region}.amazonaws.com
                 kms:EncryptionContext:aws:s3:arn: !GetAtt SnapshotsBucket.Arn
-          # The S3 user guide lists only Encrypt, but a bucket with a bucket key requests a data key.
+          # The S3 user guide lists only Encrypt, but a bucket with a bucket key requests a data key and may decrypt it.
           - Effect: Allow
-            Action: [kms:Encrypt, kms:GenerateDataKey]
+            Action: [kms:Decrypt, kms:Encrypt, kms:GenerateDataKey]
             Resource: !Ref ReplicaSnapshotsKeyArn
             Condition: {StringLike: {kms:ViaService: s3.*.amazonaws.com}}
 
@@ -896,6 +907,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: CopiesSecrets
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -942,9 +954,9 @@ Resources:
               StringEquals:
                 kms:ViaService: !Sub s3.${AWS::Region}.amazonaws.com
                 kms:EncryptionContext:aws:s3:arn: !GetAtt SecretsBucket.Arn
-          # The S3 user guide lists only Encrypt, but a bucket with a bucket key requests a data key.
+          # The S3 user guide lists only Encrypt, but a bucket with a bucket key requests a data key and may decrypt it.
           - Effect: Allow
-            Action: [kms:Encrypt, kms:GenerateDataKey]
+            Action: [kms:Decrypt, kms:Encrypt, kms:GenerateDataKey]
             Resource: !Ref ReplicaSecretsKeyArn
             Condition: {StringLike: {kms:ViaService: s3.*.amazonaws.com}}
 
@@ -1153,7 +1165,8 @@ Resources:
             Action: kms:GetPublicKey
             Resource: !If [MakesSigningKey, !GetAtt SigningKey.Arn, !Ref SigningKeyArn]
 
-  # For the functions that access a cluster: its credentials, and Run Command on nodes tagged holdfast=node.
+  # For the functions that access a cluster: its credentials, and Run Command on tagged nodes. Every stack in the
+  # region may use nodes tagged holdfast=node; only this one may use those tagged with its name.
   ClusterAccessPolicy:
     Type: AWS::IAM::ManagedPolicy
     Properties:
@@ -1179,7 +1192,7 @@ Resources:
             Resource:
               - !Sub arn:${AWS::Partition}:ec2:${AWS::Region}:${AWS::AccountId}:instance/*
               - !Sub arn:${AWS::Partition}:ssm:${AWS::Region}:${AWS::AccountId}:managed-instance/*
-            Condition: {StringEquals: {ssm:resourceTag/holdfast: node}}
+            Condition: {StringEquals: {ssm:resourceTag/holdfast: [node, !Ref AWS::StackName]}}
           - Effect: Allow
             Action: [ssm:CancelCommand, ssm:GetCommandInvocation]
             Resource: "*"
@@ -1265,6 +1278,7 @@ Resources:
   StartBackupRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1297,6 +1311,7 @@ Resources:
   BackupStartedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1348,6 +1363,7 @@ Resources:
   BackupSnapshotRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1409,6 +1425,7 @@ Resources:
   BackupSecretsRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1472,6 +1489,7 @@ Resources:
   BackupSealRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1530,6 +1548,7 @@ Resources:
   BackupVerifyRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1595,6 +1614,7 @@ Resources:
   BackupLockRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1647,6 +1667,7 @@ Resources:
   BackupRetainRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1747,6 +1768,7 @@ Resources:
   BackupCompareRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1793,6 +1815,7 @@ Resources:
   BackupFinishedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -1847,12 +1870,15 @@ Resources:
   BackupFailedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
       ManagedPolicyArns:
         - !Ref TelemetryPolicy
         - !Ref TellPolicy
+        # This role reads no objects, but S3 may need kms:Decrypt to write with a bucket key.
+        - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
@@ -1897,13 +1923,6 @@ Resources:
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
               - Effect: Allow
-                Action: kms:GenerateDataKey
-                Resource: !GetAtt SnapshotsKey.Arn
-                Condition:
-                  StringEquals:
-                    kms:ViaService: !Sub "s3.${AWS::Region}.amazonaws.com"
-                    kms:EncryptionContext:aws:s3:arn: !GetAtt SnapshotsBucket.Arn
-              - Effect: Allow
                 Action: [dynamodb:GetItem, dynamodb:UpdateItem, dynamodb:DeleteItem]
                 Resource: !GetAtt Table.Arn
 
@@ -1945,7 +1964,8 @@ Resources:
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
-      MemorySize: 1024
+      # One full vCPU, to scan the largest snapshot for an object restore within the timeout.
+      MemorySize: 1769
       # An object restore downloads the snapshot if the backup has no index.
       EphemeralStorage: {Size: 10240}
       VpcConfig:
@@ -1960,6 +1980,7 @@ Resources:
   RestoreStartedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2048,6 +2069,7 @@ Resources:
   RestoreApprovalRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2096,6 +2118,7 @@ Resources:
   RestorePhaseRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2181,6 +2204,7 @@ Resources:
   RestoreReportRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2239,6 +2263,7 @@ Resources:
   RestoreFailedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2282,6 +2307,7 @@ Resources:
   RestoreEndedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2346,6 +2372,7 @@ Resources:
   RestoreStoppedRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2410,6 +2437,7 @@ Resources:
   CheckFreshnessRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2500,6 +2528,7 @@ Resources:
   EvidenceRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2597,6 +2626,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasApi
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2709,6 +2739,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasApi
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2792,6 +2823,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasApi
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2852,6 +2884,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasSlack
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2898,6 +2931,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasWebhook
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -2957,6 +2991,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasChat
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -3019,6 +3054,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasChat
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -3215,6 +3251,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasAmazonQ
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -3264,6 +3301,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasAmazonQ
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -3360,6 +3398,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: HasAmazonQ
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -3414,6 +3453,7 @@ Resources:
   StateMachineRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -3467,6 +3507,7 @@ Resources:
   FleetStateMachineRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -3529,6 +3570,7 @@ Resources:
   RestoreStateMachineRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -3587,6 +3629,7 @@ Resources:
   PhaseStateMachineRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -3631,6 +3674,7 @@ Resources:
     Type: AWS::IAM::Role
     Condition: SchedulesDrills
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -3685,6 +3729,7 @@ Resources:
   DrillRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
@@ -3784,6 +3829,7 @@ Resources:
   DrillStateMachineRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -3810,6 +3856,7 @@ Resources:
   ScheduleRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -4082,6 +4129,7 @@ Resources:
     Properties:
       Description: "Holdfast: remove locks and holds, change bucket policies and restore manually"
       MaxSessionDuration: 3600
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
       AssumeRolePolicyDocument:
         Version: "2012-10-17"
         Statement:
@@ -4412,13 +4460,29 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  EvidenceFailedAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: The hourly update of the audit trail failed after all retries. See the log of the function evidence.
+      Namespace: AWS/Lambda
+      # Not the Errors metric, which also counts the failed requests of users.
+      MetricName: AsyncEventsDropped
+      Dimensions: [{Name: FunctionName, Value: !Ref EvidenceFunction}]
+      Statistic: Sum
+      Period: 3600
+      EvaluationPeriods: 1
+      Threshold: 1
+      ComparisonOperator: GreaterThanOrEqualToThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+
   # Uses the minimum, to ignore a store that is unreachable for only one check.
   FreshnessUnknownAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        Some clusters' backups could not be checked for 30 minutes, or the table has lost clusters. Run holdfast
-        freshness to see the cause.
+        Some clusters' backups or their copies could not be checked for 30 minutes, or the table has lost clusters. See
+        the cause in the last freshness notification, or run holdfast freshness.
       Namespace: Holdfast
       MetricName: FreshnessCheckFailed
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4530,7 +4594,8 @@ Resources:
   Dashboard:
     Type: AWS::CloudWatch::Dashboard
     Properties:
-      DashboardName: !Ref AWS::StackName
+      # Dashboards belong to the account, and another region may have a stack of the same name.
+      DashboardName: !Sub ${AWS::StackName}-${AWS::Region}
       DashboardBody: !Sub |
         {
           "widgets": [
@@ -4691,6 +4756,23 @@ Outputs:
   BreakGlassRoleArn:
     Description: Role to assume to remove locks and holds, delete manually, or change the buckets
     Value: !GetAtt BreakGlassRole.Arn
+  AuditorPolicyArn:
+    Value: !Ref AuditorPolicy
+  OperatorPolicyArn:
+    Value: !Ref OperatorPolicy
+  ApproverPolicyArn:
+    Value: !Ref ApproverPolicy
+  ReviewerPolicyArn:
+    Value: !Ref ReviewerPolicy
+  DrillPolicyArn:
+    Value: !Ref DrillPolicy
+  ApiCallerPolicyArn:
+    Condition: HasApi
+    Value: !Ref ApiCallerPolicy
+  ObjectReaderPolicyArn:
+    Value: !Ref ObjectReaderPolicy
+  SecretRevealPolicyArn:
+    Value: !Ref SecretRevealPolicy
   ChatUrl:
     Condition: HasChat
     Description: Request URL for the Slack app's manifest

@@ -11,8 +11,8 @@ from template.stack import functions, resources, stack
 # 3008".
 NEW_ACCOUNT_MEMORY_MB = 3008
 RESOURCES: dict[str, dict[str, Any]] = stack()["Resources"]
-# These resources have only constants and references to existing resources, so no account can make them fail.
-CANNOT_FAIL = ("AWS::CloudWatch::", "AWS::IAM::ManagedPolicy", "AWS::KMS::Alias", "AWS::SNS::")
+# These resources have no name that could be taken, and only constants and references to existing resources.
+CANNOT_FAIL = ("AWS::CloudWatch::Alarm", "AWS::IAM::ManagedPolicy", "AWS::SNS::")
 # The maximum length of values, such as an ARN with the longest stack name. Other values count as 80 characters.
 MAX_LENGTHS = {
     "HOLDFAST_TOPIC_ARN": 120,
@@ -81,6 +81,30 @@ def test_bucket_policies_are_created_after_everything_that_can_fail() -> None:
     assert "SnapshotsBucketPolicy" in created
     later = set(RESOURCES) - created - {"SecretsBucketPolicy"}
     assert sorted(name for name in later if not RESOURCES[name]["Type"].startswith(CANNOT_FAIL)) == []
+
+
+def test_every_resource_supports_updates() -> None:
+    """AWS documents that wait conditions and their handles do not."""
+    assert [name for name, each in RESOURCES.items() if "WaitCondition" in each["Type"]] == []
+
+
+def test_the_stack_name_can_be_reused_in_another_region() -> None:
+    """Dashboards, roles and policies belong to the account, not to a region."""
+    assert "${AWS::Region}" in RESOURCES["Dashboard"]["Properties"]["DashboardName"]["Fn::Sub"]
+    assert not any({"RoleName", "ManagedPolicyName"} & set(each["Properties"]) for each in RESOURCES.values())
+
+
+def test_subnets_without_security_groups_are_refused_before_anything_is_created() -> None:
+    def given(name: str) -> dict[str, Any]:
+        return {"Fn::Not": [{"Fn::EachMemberEquals": [{"Ref": name}, ""]}]}
+
+    rules = [(each["RuleCondition"], each["Assertions"][0]["Assert"]) for each in stack()["Rules"].values()]
+    assert (given("SubnetIds"), given("SecurityGroupIds")) in rules
+
+
+def test_object_restores_are_planned_with_a_full_vcpu() -> None:
+    """With less, scanning a snapshot of 8 GiB takes almost the whole timeout."""
+    assert functions()["restore_started"].properties["MemorySize"] >= 1769
 
 
 @for_each(sorted(RESOURCES))

@@ -562,7 +562,17 @@ def test_commands_run_only_on_tagged_nodes_and_with_one_document() -> None:
     assert [text_of(resource) for each in sending if not each.condition for resource in each.resources] == [
         "arn:${AWS::Partition}:ssm:${AWS::Region}::document/AWS-RunShellScript"
     ]
-    assert [each.condition for each in on_nodes] == [{"StringEquals": {"ssm:resourceTag/holdfast": "node"}}]
+    values = ["node", {"Ref": "AWS::StackName"}]
+    assert [each.condition for each in on_nodes] == [{"StringEquals": {"ssm:resourceTag/holdfast": values}}]
+
+
+def test_every_role_gets_the_permissions_boundary() -> None:
+    boundary = {"Fn::If": ["HasBoundary", {"Ref": "PermissionsBoundary"}, {"Ref": "AWS::NoValue"}]}
+    roles = resources("AWS::IAM::Role")
+    assert [name for name, role in roles.items() if role.get("PermissionsBoundary") != boundary] == []
+    # SAM would generate a role without the boundary for each of these.
+    assert all("Role" in each.properties for each in functions().values())
+    assert all("Role" in each and "Events" not in each for each in declared_machines().values())
 
 
 def test_only_restores_and_drills_read_a_secrets_bundle() -> None:
@@ -692,7 +702,7 @@ def test_roles_that_read_or_write_objects_can_use_the_key() -> None:
     for role in GRANTED:
         kms = {action for each in ALL if each.owner == role for action in each.actions if action.startswith("kms:")}
         if "s3:PutObject" in GRANTED[role]:
-            assert "kms:GenerateDataKey" in kms, role
+            assert {"kms:GenerateDataKey", "kms:Decrypt"} <= kms, role  # a bucket key may need both
         if "s3:GetObject" in GRANTED[role]:
             assert "kms:Decrypt" in kms, role
 

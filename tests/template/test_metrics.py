@@ -71,6 +71,13 @@ def test_a_start_that_succeeds_on_retry_raises_no_alarm() -> None:
     assert alarm["Dimensions"] == [{"Name": "FunctionName", "Value": {"Ref": "StartBackupFunction"}}]
 
 
+def test_every_function_on_a_timer_has_an_alarm() -> None:
+    watched = [each["Value"] for alarm in ALARMS.values() for each in alarm["Dimensions"]]
+    for function in functions().values():
+        if any(each["Type"].startswith("Schedule") for each in function.properties.get("Events", {}).values()):
+            assert {"Ref": function.logical_id} in watched, function.name
+
+
 def test_functions_that_write_metrics_know_the_stack_name() -> None:
     writing = {name for name in functions() if "write_metrics(" in (ROOT / "functions" / name / "app.py").read_text()}
     assert writing == {"backup_compare", "backup_finished", "check_freshness"}

@@ -92,7 +92,7 @@ def replication_references(kind: str) -> set[str]:
 
 
 def test_secrets_and_snapshots_are_replicated_separately() -> None:
-    shared = {"ReplicaAccount", "Region", "AWS::AccountId", "AWS::NoValue", "AWS"}
+    shared = {"ReplicaAccount", "Region", "AWS::AccountId", "AWS::NoValue", "AWS", "PermissionsBoundary"}
     snapshots, secrets = (replication_references(kind) - shared for kind in KINDS)
     own = ("ReplicationRole", "Bucket", "Key")
     assert {f"Snapshots{each}" for each in own} <= snapshots
@@ -115,6 +115,7 @@ def test_replication_can_only_read_the_source_and_write_the_replica(kind: str) -
     policy = resources("AWS::IAM::ManagedPolicy")[f"{kind}ReplicationPolicy"]["PolicyDocument"]["Statement"]
     at_replica = {action for each in policy if "Replica" in str(each["Resource"]) for action in each["Action"]}
     assert at_replica == {
+        "kms:Decrypt",
         "kms:Encrypt",
         "kms:GenerateDataKey",
         "s3:ObjectOwnerOverrideToBucketOwner",

@@ -13,10 +13,11 @@ from holdfast.engine.drills.records import write_record
 from holdfast.engine.overview.freshness import MAX_BACKUPS_CHECKED, check_freshness, report_changes
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, TransientError
-from holdfast.models.freshness import Freshness
+from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix
 from holdfast.planning.naming import DAMAGED, MANIFEST, SNAPSHOT, VERIFIED, backup_key
 from holdfast.planning.schedules.freshness import codes
+from holdfast.planning.text.metrics import freshness_metrics
 from holdfast.storage.base import Bucket, ObjectInfo
 from holdfast.storage.faulty import Fault, FaultyBucket, access_denied, slow_down
 from holdfast.storage.memory import MemoryBucket
@@ -322,7 +323,7 @@ def test_a_recent_backup_does_not_need_a_replica_yet(site: BackupStore) -> None:
     assert at(0).strftime("%Y%m%dT%H%M%SZ") in check_with_replicas(site).findings[0].text
 
 
-def test_an_unlistable_replica_is_only_a_warning(site: BackupStore) -> None:
+def test_an_unlistable_replica_is_a_warning_that_counts_towards_an_alarm(site: BackupStore) -> None:
     week(site)
     replicate(site)
 
@@ -333,6 +334,8 @@ def test_an_unlistable_replica_is_only_a_warning(site: BackupStore) -> None:
     site.services.copy_bucket = Denied()
     found = check_with_replicas(site)
     assert (found.state, codes(found), found.needs_attention) == ("fresh", ("copy_unknown",), False)
+    metrics = next(freshness_metrics("holdfast", FreshnessReport(checked_at=at(0), clusters=(found,))))
+    assert (metrics["FreshnessCheckFailed"], metrics["CopiesMissing"]) == (1, 0)
 
 
 def test_replicas_are_checked_only_if_they_exist_and_are_requested(site: BackupStore) -> None:

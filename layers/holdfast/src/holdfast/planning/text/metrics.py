@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from holdfast.models.comparison import Comparison
-from holdfast.models.freshness import FreshnessReport
+from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.models.run import Outcome
 
 NAMESPACE = "Holdfast"
@@ -61,7 +61,7 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
             "SuspiciousBackups": sum(each.suspicious for each in clusters),
             "BackupObjectsGone": _count_with(report, "backup_object_gone"),
             "CopiesMissing": _count_with(report, "copy_missing"),
-            "FreshnessCheckFailed": sum(each.state == "unknown" for each in clusters),
+            "FreshnessCheckFailed": sum(_is_unchecked(each) for each in clusters),
             "MissedSchedules": sum(each.missed for each in clusters),
             "DrillsFailed": _count_with(report, "drill_failed", "drill_older_failed"),
             "DrillsInconclusive": _count_with(report, "drill_inconclusive"),
@@ -77,6 +77,11 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
             values["RestoredBackupAgeHours"] = round((report.checked_at - restored.taken_at).total_seconds() / 3600, 3)
             values["DrillRestoreSeconds"] = restored.restore_seconds
         yield _document({STACK: stack, CLUSTER: each.cluster_id}, report.checked_at, values)
+
+
+def _is_unchecked(cluster: Freshness) -> bool:
+    """Return whether the cluster's backups or their copies could not be checked."""
+    return cluster.state == "unknown" or any(finding.code == "copy_unknown" for finding in cluster.findings)
 
 
 def _count_with(report: FreshnessReport, *codes: str) -> int:
