@@ -1,6 +1,10 @@
 """Compare backup time with `etcdctl snapshot save` and a typical backup script, alternating within one run.
 
 python -m bench.backup --mb 400 --s3 ceph -o json
+
+`holdfast_s` runs from choosing a member until the manifest is written; `holdfast_process_s` adds Python's startup.
+`peer_s` is the script: `etcdctl snapshot save`, `zstd` and `aws s3 cp` with their defaults. `verify_s` is the time to
+download, decompress, hash and parse the database. Load slows multithreaded Holdfast more than it slows etcdctl.
 """
 
 import json

@@ -2,7 +2,11 @@
 
 python -m bench.catalogue -o json
 
-Takes no backups, but writes the same S3 keys as the Seal and Verify phases. Requests are counted in botocore.
+Takes no backups, but writes the same S3 keys as the Seal and Verify phases. Requests are counted in botocore, so a call
+that it retries counts once. The cluster registry, locks and the secrets bucket are in memory.
+
+`list_…` is `holdfast backup list`, and `objects_look_…` the same with `--objects`. `retention_look_…` is `holdfast
+retention plan`, and `retention_plan_s` its decision alone. `freshness_…` is one check of all clusters.
 """
 
 import argparse
@@ -25,8 +29,11 @@ from rich.table import Table
 from bench.command import describe_machine
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
-from holdfast.engine.catalogue.catalog import list_backups, scan_objects
-from holdfast.engine.catalogue.retention_facts import collect_facts
+from builders.services import services_with
+from builders.specs import cluster_spec
+from holdfast.engine.catalogue.catalog import scan_objects
+from holdfast.engine.catalogue.listing import backups_of
+from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.overview.freshness import check_freshness
 from holdfast.engine.services import Services
 from holdfast.models.backup import BackupEntry
@@ -138,13 +145,15 @@ def measure_one_cluster(target: Target, count: int, console: Console) -> dict[st
     fill(target, (each for entry in entries[:100] for each in objects_of(entry)), console, "objects")
     client = target.client()
     bucket, calls = S3Bucket(client, target.bucket, checksums=target.checksums), RequestCounter(client)
-    listed, list_s, list_calls = calls.measure(lambda: list_backups(bucket, LARGE_CLUSTER))
+    services = services_with(cluster_spec().model_copy(update={"id": LARGE_CLUSTER, "retention": RULE}))
+    services.store, services.clock.now = bucket, datetime.now(UTC)
+    listed, list_s, list_calls = calls.measure(lambda: backups_of(services, LARGE_CLUSTER).entries)
     if len(listed) != count:
         raise BenchError(f"expected {count} backups in the listing, got {len(listed)}")
     started = time.perf_counter()
     verdicts = decide(listed, RULE, now=datetime.now(UTC), findings=suspicions(listed))
     decide_s = time.perf_counter() - started
-    facts, facts_s, facts_calls = calls.measure(lambda: collect_facts(bucket, LARGE_CLUSTER, RULE))
+    plan, plan_s, plan_calls = calls.measure(lambda: plan_retention(services, LARGE_CLUSTER).plan)
     _, objects_s, objects_calls = calls.measure(lambda: scan_objects(bucket, LARGE_CLUSTER))
     return {
         "backups": count,
@@ -152,9 +161,9 @@ def measure_one_cluster(target: Target, count: int, console: Console) -> dict[st
         "list_s": round(list_s, 3),
         "retention_plan_s": round(decide_s, 3),
         "retention_removes": sum(not verdict.keep for verdict in verdicts),
-        "retention_look_calls": facts_calls,
-        "retention_look_s": round(facts_s, 3),
-        "retention_sees": len(facts.entries),
+        "retention_look_calls": plan_calls,
+        "retention_look_s": round(plan_s, 3),
+        "retention_sees": len(plan.verdicts),
         "objects_look_calls": objects_calls,
         "objects_look_s": round(objects_s, 3),
     }
@@ -189,7 +198,7 @@ def measure_many_clusters(target: Target, count: int, backups_each: int, console
 
 
 def _spec(name: str) -> ClusterSpec:
-    transport = {"kind": "etcd", "endpoints": ["https://10.0.0.1:2379"], "credentials": "holdfast/bench/etcd"}
+    transport = {"kind": "etcd", "endpoints": ["https://192.0.2.10:2379"], "credentials": "holdfast/bench/etcd"}
     fields = {"id": name, "driver": "kubeadm", "transport": transport, "schedule": {"rate": "1 hour"}}
     return ClusterSpec.model_validate(fields)
 

@@ -1,6 +1,10 @@
 """Measure restore time by database size, and simulate a fleet's drills with the results.
 
 python -m bench.drill --mb 100 1000 4000 8000 -o json
+
+`restore_s` is the time to read, decompress, hash and restore the snapshot, until etcd is healthy. `drill_s` and
+`drill_cpu_s` cover the whole drill with its checks, including etcd's processes. `holdfast_mb` and `etcd_mb` are peaks
+of anonymous memory, so the mapped database does not count. HOLDFAST_LOCAL_ETCD selects the etcd binaries.
 """
 
 import argparse

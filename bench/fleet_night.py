@@ -24,7 +24,7 @@ class Database:
     verify_s: float
 
 
-# Measured with bench.backup on Ceph (see bench/README.md, "A backup directly from etcd").
+# Measured with bench.backup on Ceph and etcd 3.5.1, which sends its database more slowly than later releases.
 DATABASES = (Database(114, 0.7, 1.43, 0.62), Database(408, 0.25, 3.83, 2.83), Database(2016, 0.05, 15.56, 12.4))
 # The duration of a call other than Snapshot or Verify, on one CPU. bench.node_path measured 4.0 s for 5 calls.
 CALL_S = 0.8

@@ -1,6 +1,10 @@
 """Compare a node's backup time with a local `etcdctl snapshot save`, and measure the functions' time.
 
 python -m bench.node_path --mb 400 --s3 ceph -o json
+
+`step_s` is the node's save, check, compression and upload, and `beyond` is (step_s - etcdctl_save_s) / etcdctl_save_s.
+`node_peak_mb` is the proportional set size of each kind of step, including etcdctl but not etcd. `handler…` covers the
+functions from Started to Seal. `waited_s` is spent in the state machine's Wait states, which AWS does not bill.
 """
 
 import os
