@@ -7,7 +7,7 @@ import zstandard
 from holdfast.etcd.format.seekable import SeekTable
 from holdfast.models.backup import Compression
 
-# The empty gzip member that carries the table, as specified in docs/reference/snapshot-format.md.
+# The empty gzip member that carries the table, as specified in etcd/format/gzip_members.py.
 TABLE_START = bytes.fromhex("1f8b 0804 00000000 00ff")
 TABLE_END = bytes.fromhex("0300 00000000 00000000")
 

@@ -7,7 +7,13 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "layers/holdfast/src/holdfast"
-PAGES = ("docs/architecture.md", "docs/decisions.md", "docs/how-to/add-a-distribution.md", "tests/README.md")
+PAGES = (
+    "CONTRIBUTING.md",
+    "docs/architecture.md",
+    "docs/decisions.md",
+    "docs/how-to/add-a-distribution.md",
+    "tests/README.md",
+)
 # `engine/backups/backup.py`, `engine/backups/backup.py: seal`, `transports/`
 PATH = re.compile(r"`((?:[\w.-]+/)+(?:[\w.-]+\.(?:py|sh|json|md|yaml))?)(?:: (\w+))?`")
 # Keys in a bucket, and a folder inside each distribution

@@ -21,6 +21,7 @@ def test_every_error_code_is_explained_with_what_to_do() -> None:
 
 def test_pages_and_example_files_are_shown_as_they_are() -> None:
     assert holdfast("explain", "cluster").stdout == (DOCS / "reference" / "cluster.md").read_text()
+    assert "## Oldest supported releases" in holdfast("explain", "releases").stdout
     assert holdfast("explain", "cluster.yaml").stdout == (DOCS / "examples" / "cluster.yaml").read_text()
     pages = holdfast("explain", "-o", "json").value["explained"]["pages"]
     assert {"cluster", "restore", "install", "cluster.yaml"} <= set(pages)

@@ -1,6 +1,9 @@
 """Confirming that the objects of catalogued backups are still in the bucket, with a fixed number of LIST calls.
 
 This finds objects that were deleted or changed in size. Only a drill or a verification reads their content.
+
+Listing every backup at every check would cost more as backups accumulate, so older ones are checked in rounds. A loss
+is recorded in the backup's damage report, or the finding would come and go with the rounds.
 """
 
 from collections import defaultdict

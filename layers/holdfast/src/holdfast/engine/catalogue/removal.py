@@ -6,6 +6,9 @@
 
 3. Remove its secrets, then the other files. In the opposite order, an interruption would leave secrets without a
 snapshot, which is ambiguous: the snapshot might be behind a delete marker or in another bucket.
+
+Objects are deleted one by one, because DeleteObjects guarantees no order. After a lock has expired, `verified.json`
+goes first: if the store still enforces the lock, that deletion fails and nothing is lost.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -2,6 +2,10 @@
 
 A manifest has the hashes of the snapshot and all bundles, so its signature covers those files too. Only the
 installation's keys are trusted; the key named in a signature is informational.
+
+The signature is a separate file, which openssl can check. It is written before the manifest, so a crash cannot leave a
+sealed backup unsigned. KMS signs, so no function holds a private key. Signatures are verified locally, which works with
+a trusted key even while KMS is unavailable.
 """
 
 import base64

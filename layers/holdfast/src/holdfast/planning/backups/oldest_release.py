@@ -1,4 +1,4 @@
-"""Detect Kubernetes releases that are too old (docs/reference/releases.md)."""
+"""Detect Kubernetes releases that are too old (docs/tested.md)."""
 
 import re
 from collections.abc import Iterable, Iterator

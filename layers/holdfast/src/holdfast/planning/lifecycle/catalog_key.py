@@ -7,7 +7,18 @@
 
 Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
 backup was forced while the cluster was changing; such a backup is never verified. A backup that was sealed and later
-verified has two keys until the Retain phase removes the outdated one.
+verified has two keys until the Retain phase removes the outdated one: damaged overrides verified, which overrides
+sealed. A damaged key stays even if a later verification succeeds, so readers also check that backup's objects.
+
+A key is written after the backup's objects and removed before them. After a crash, the catalogue may omit a backup, but
+it never lists one that is gone. Nothing is rewritten, so there are no conflicts and writers need no read permission.
+Each role may write only the keys of the state that it sets. Manual deletions make the catalogue wrong, so restores
+never use it.
+
+The alternatives fall short. The manifest is written before the verification, so its name cannot hold these figures.
+One index object needs conditional puts, which some stores lack, and Object Lock would keep every version of it. LIST
+returns no tags or metadata. S3 Inventory is a day late and exists only on AWS. DynamoDB may be lost, and a copied
+bucket would have no catalogue.
 """
 
 import re

@@ -4,7 +4,11 @@ Only verified backups count, and the newest are never removed. Ages are relative
 nothing expires while a schedule is stopped. The current time is used only to check whether a lock has expired.
 
 A backup that failed its drill or is dated in the future never displaces another: a backup is removed only if the rules
-would also remove it without them.
+would also remove it without them. After a long gap, old backups stay until several new ones exist, so that one wrong
+date cannot expire them all.
+
+Scheduled and manual backups count separately, or manual ones would displace the others while a schedule is paused. Each
+period keeps its last backup, so that running retention again gives the same result.
 """
 
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
