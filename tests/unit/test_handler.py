@@ -104,15 +104,11 @@ def test_result_is_plain_json() -> None:
     assert json.loads(json.dumps(result))["cluster"] == "prod-1"
 
 
-def test_only_aws_requests_are_traced() -> None:
-    """X-Ray's patch of http.client records URLs, and webhook and presigned URLs are secrets."""
-    code = (
-        "import http.client, botocore.client, holdfast.handler\n"
-        "print(hasattr(http.client.HTTPConnection._send_request, '__wrapped__'),"
-        " hasattr(botocore.client.BaseClient._make_api_call, '__wrapped__'))"
-    )
-    environment = dict(os.environ) | {"LAMBDA_TASK_ROOT": "/var/task", "AWS_XRAY_CONTEXT_MISSING": "IGNORE_ERROR"}
+def test_handlers_need_no_x_ray_sdk() -> None:
+    """Lambda traces each invocation itself. The SDK would also record URLs, and webhook URLs are secrets."""
+    code = "import sys; sys.modules['aws_xray_sdk'] = None; import holdfast.handler, holdfast.api.app"
+    environment = dict(os.environ) | {"LAMBDA_TASK_ROOT": "/var/task"}
     process = subprocess.run(
-        [sys.executable, "-c", code], check=True, capture_output=True, text=True, timeout=60, env=environment
+        [sys.executable, "-c", code], check=False, capture_output=True, text=True, timeout=60, env=environment
     )
-    assert process.stdout.split() == ["False", "True"]
+    assert process.returncode == 0, process.stderr

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from functools import cache, wraps
 from typing import Any
 
-from aws_lambda_powertools import Logger, Metrics, Tracer
+from aws_lambda_powertools import Logger, Metrics
 from aws_lambda_powertools.metrics import MetricUnit
 from aws_lambda_powertools.utilities.typing import LambdaContext
 from pydantic import BaseModel, ValidationError
@@ -29,8 +29,6 @@ from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
 logger = Logger(service="holdfast")
-# Trace only AWS calls: traces record URLs, and webhook and presigned URLs are secret.
-tracer = Tracer(service="holdfast", patch_modules=("botocore",))
 metrics = Metrics(namespace="Holdfast", service="holdfast")
 
 type Work[E: BaseModel] = Callable[[E, Services], BaseModel | None]
@@ -72,7 +70,6 @@ def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], 
 
     def decorate(work: Work[E]) -> Handler:
         @logger.inject_lambda_context(clear_state=True)
-        @tracer.capture_lambda_handler(capture_response=False)
         @metrics.log_metrics
         @wraps(work)
         def handle(event: dict[str, Any], _context: LambdaContext) -> Any:

@@ -23,7 +23,7 @@ from holdfast.api.request_context import (
 from holdfast.api.time_limit import OutOfTimeError
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
-from holdfast.handler import logger, metrics, services, tracer
+from holdfast.handler import logger, metrics, services
 from holdfast.planning.access import format_caller
 
 app = APIGatewayRestResolver(enable_validation=True, serializer=as_json)
@@ -90,7 +90,6 @@ def respond(
 
 
 @logger.inject_lambda_context(clear_state=True)
-@tracer.capture_lambda_handler(capture_response=False)
 @metrics.log_metrics
 def handler(event: dict[str, Any], context: LambdaContext) -> dict[str, Any]:
     return respond(event, context, services())

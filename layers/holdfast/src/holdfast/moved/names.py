@@ -6,6 +6,7 @@ from collections.abc import Mapping
 NAMES: Mapping[str, str] = {
     "holdfast.drivers.kubeadm.restart_steps:report": "holdfast.planning.restores.restore_task:report_step",
     "holdfast.drivers.openshift.shared_steps:report": "holdfast.planning.restores.restore_task:report_step",
+    "holdfast.handler:tracer": "holdfast.moved.tracing:tracer",
     "holdfast.drivers.base:Driver": "holdfast.distributions.base:Distribution",
     "holdfast.drivers.etcdctl:access": "holdfast.moved.of_openshift:access",
     "holdfast.drivers.etcdctl:argv": "holdfast.moved.of_openshift:argv",
