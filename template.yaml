@@ -3966,7 +3966,11 @@ Resources:
             Resource: !Sub arn:${AWS::Partition}:cloudwatch:${AWS::Region}:${AWS::AccountId}:alarm:*
           # Account-wide listings and quotas do not support resource-level permissions.
           - Effect: Allow
-            Action: [cloudformation:ListStacks, lambda:GetAccountSettings, scheduler:ListSchedules]
+            Action:
+              - cloudformation:ListStacks
+              - lambda:GetAccountSettings
+              - scheduler:ListSchedules
+              - secretsmanager:ListSecrets
             Resource: "*"
           - !If
             - InVpc

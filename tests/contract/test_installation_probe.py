@@ -132,6 +132,13 @@ def test_stack_is_reported_with_all_its_resources(aws: Account) -> None:
     )
 
 
+def test_secrets_of_holdfast_are_reported_with_their_keys(aws: Account) -> None:
+    for name in ("holdfast/prod-1/ssh", "shop/database"):
+        aws.client("secretsmanager").create_secret(Name=name, SecretString="x", KmsKeyId=aws.key)
+    (secret,) = aws.look().secrets
+    assert (secret.name, secret.key, secret.changed_at is not None) == ("holdfast/prod-1/ssh", aws.key, True)
+
+
 def test_function_network_is_reported_with_its_routes_and_endpoints(aws: Account) -> None:
     network = aws.look().network
     assert network is not None

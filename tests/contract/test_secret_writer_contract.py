@@ -60,6 +60,12 @@ def test_new_secret_is_encrypted_with_the_key_that_the_functions_can_use(secrets
     assert secrets_manager.describe_secret(SecretId="holdfast/keyed")["KmsKeyId"] == KEY
 
 
+def test_replaced_secret_gets_the_key_of_the_new_stack(secrets_manager: Any) -> None:
+    secrets_manager.create_secret(Name="holdfast/kept", SecretString="old", KmsKeyId="alias/deleted-stack-secrets")
+    SecretsManagerWriter(secrets_manager, KEY).put("holdfast/kept", SecretStr("new"), replace=True)
+    assert secrets_manager.describe_secret(SecretId="holdfast/kept")["KmsKeyId"] == KEY
+
+
 def test_secret_scheduled_for_deletion_is_reported_with_the_restore_command(secrets_manager: Any) -> None:
     """The messages are those of AWS. moto would create or replace such a secret like any other."""
     creating = "You can't create this secret because a secret with this name is already scheduled for deletion."

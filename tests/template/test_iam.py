@@ -47,7 +47,7 @@ ANY_RESOURCE = {
     "TelemetryPolicy": ("xray:", "X-Ray's write calls have no resource (Service Authorization Reference)"),
     "ClusterAccessPolicy": ("ssm:(Get|Cancel)", "a command is not a resource (Service Authorization Reference)"),
     "AuditorPolicy": (
-        "cloudformation:ListStacks|ec2:Describe|lambda:GetAccountSettings|scheduler:ListSchedules",
+        "cloudformation:ListStacks|ec2:Describe|lambda:GetAccountSettings|scheduler:ListSchedules|secretsmanager:ListSecrets",
         "account-wide listings and quotas have no resource (Service Authorization Reference)",
     ),
     "ApiRole": ("states:SendTask", "a task token is not a resource (Service Authorization Reference)"),
@@ -261,6 +261,7 @@ PEOPLE: dict[str, set[str]] = {
         "cloudformation:DescribeStacks",
         "cloudformation:ListStackResources",
         "cloudformation:ListStacks",
+        "secretsmanager:ListSecrets",
         "cloudwatch:DescribeAlarms",
         "dynamodb:GetItem",
         "dynamodb:Query",

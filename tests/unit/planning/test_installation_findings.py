@@ -21,7 +21,7 @@ from builders.messages import mentions
 from builders.specs import cluster_spec
 from builders.stores import storage
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.installation import FiringAlarm, KeyState, QueueState, SkippedCheck, Subscription
+from holdfast.models.installation import FiringAlarm, KeyState, QueueState, SecretState, SkippedCheck, Subscription
 from holdfast.models.plan import Finding
 from holdfast.planning.installation.installation_findings import installation_findings
 from holdfast.planning.installation.stack_findings import REQUIRED_OUTPUTS
@@ -245,3 +245,33 @@ def test_unreadable_cluster_is_not_treated_as_unregistered() -> None:
     schedules = (schedule(), schedule("newer"))
     assert findings_for(schedules=schedules, unreadable=("newer",)) == []
     assert codes(schedules=schedules) == [("warn", "schedule_without_cluster")]
+
+
+OWN_KEY = "arn:aws:kms:eu-central-1:123456789012:key/own"
+
+
+@pytest.mark.parametrize(
+    ("key", "days_after_installing", "is_reported"),
+    [
+        (OWN_KEY, -1, False),
+        ("own", -1, False),
+        ("", -1, False),
+        ("alias/holdfast-secrets", 1, False),
+        ("alias/holdfast-secrets", -1, True),
+        ("alias/other-secrets", 1, True),
+        (OWN_KEY.replace("own", "earlier"), 1, True),
+    ],
+)
+def test_secret_under_the_key_of_another_stack_is_reported(
+    key: str, days_after_installing: int, *, is_reported: bool
+) -> None:
+    name = "holdfast/prod-1/etcd"
+    assert name in prod().model_dump_json()
+    state = stack_state(outputs=outputs(SecretsKeyArn=OWN_KEY), created_at=NOW)
+    secrets = (
+        SecretState(name=name, key=key, changed_at=NOW + timedelta(days=days_after_installing)),
+        SecretState(name="holdfast/of-another-stack/etcd", key="alias/other-secrets"),
+    )
+    found = [(each.code, each.hint.partition(": ")[2]) for each in findings_for(stack=state, secrets=secrets)]
+    command = f"aws secretsmanager update-secret --secret-id {name} --kms-key-id {OWN_KEY}"
+    assert found == ([("secret_key_foreign", command)] if is_reported else [])

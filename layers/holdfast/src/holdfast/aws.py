@@ -110,6 +110,15 @@ def outputs_of(stack: Mapping[str, Any]) -> dict[str, str]:
     return {output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())}
 
 
+def tags_of(stack: Mapping[str, Any]) -> dict[str, str]:
+    """Return the stack's tags, except those that only AWS may set."""
+    return {tag["Key"]: tag["Value"] for tag in stack.get("Tags", ()) if not tag["Key"].startswith("aws:")}
+
+
+def tag_list(tags: Mapping[str, str]) -> list[dict[str, str]]:
+    return [{"Key": key, "Value": value} for key, value in tags.items()]
+
+
 def clock_skew_s(response: Mapping[str, Any]) -> float | None:
     """Return this machine's time minus the response's Date header, in seconds, or None without a valid header."""
     stamp = response.get("ResponseMetadata", {}).get("HTTPHeaders", {}).get("date", "")

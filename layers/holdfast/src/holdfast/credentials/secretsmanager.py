@@ -32,7 +32,10 @@ from holdfast.errors import PermanentError
 from holdfast.models.credentials import EtcdTls, KubernetesAccess, RancherKey, SshKey, Webhook
 from holdfast.models.storage import StoreKeys
 
-_DECRYPT_HINT = "grant the role secretsmanager:GetSecretValue on the secret and kms:Decrypt on its key"
+_DECRYPT_HINT = (
+    "grant the role secretsmanager:GetSecretValue on the secret and kms:Decrypt on its key; "
+    "holdfast doctor finds secrets that still use the key of another stack"
+)
 _ERRORS = AwsErrors(
     unavailable="secrets_unavailable",
     denied="secret_access_denied",

@@ -1,11 +1,12 @@
 """Store secrets in AWS Secrets Manager. Secret values never appear in messages, exception causes or logs."""
 
+from collections.abc import Mapping
 from typing import Any
 
 from botocore.exceptions import ClientError
 from pydantic import SecretStr
 
-from holdfast.aws import AwsErrors, error_text
+from holdfast.aws import AwsErrors, error_text, tag_list
 from holdfast.credentials.writer import secret_deleted, secret_exists
 from holdfast.errors import PermanentError
 
@@ -13,17 +14,19 @@ _ERRORS = AwsErrors(
     unavailable="secrets_unavailable",
     denied="secret_access_denied",
     refused="secrets_refused",
-    denied_hint="you need secretsmanager:CreateSecret (secretsmanager:PutSecretValue for --replace), and "
-    "kms:GenerateDataKey and kms:Decrypt on the stack's secrets key",
+    denied_hint="you need secretsmanager:CreateSecret (secretsmanager:UpdateSecret for --replace), "
+    "secretsmanager:TagResource if the stack has tags, and kms:GenerateDataKey, kms:Encrypt and kms:Decrypt on the "
+    "stack's secrets key",
 )
 
 
 class SecretsManagerWriter:
-    """The SecretWriter for Secrets Manager. `key` is the ARN or alias of the KMS key for new secrets."""
+    """The SecretWriter for Secrets Manager. `key` is the ARN or alias of a KMS key; `tags` are for new secrets."""
 
-    def __init__(self, client: Any, key: str) -> None:
+    def __init__(self, client: Any, key: str, tags: Mapping[str, str] | None = None) -> None:
         self._client = client
         self._key = key
+        self._tags = {"Tags": tag_list(tags)} if tags else {}
 
     def exists(self, name: str) -> bool:
         try:
@@ -46,10 +49,10 @@ class SecretsManagerWriter:
         return True
 
     def _replace(self, name: str, text: SecretStr) -> bool:
-        """Replace the secret's value; return False if it does not exist."""
+        """Replace the secret's value and its key, which may be an earlier stack's. Return False if it is missing."""
         exceptions = self._client.exceptions
         try:
-            self._client.put_secret_value(SecretId=name, SecretString=text.get_secret_value())
+            self._client.update_secret(SecretId=name, SecretString=text.get_secret_value(), KmsKeyId=self._key)
         except exceptions.ResourceNotFoundException:
             return False
         except exceptions.InvalidRequestException as error:
@@ -61,7 +64,11 @@ class SecretsManagerWriter:
         exceptions = self._client.exceptions
         try:
             self._client.create_secret(
-                Name=name, Description="Holdfast", SecretString=text.get_secret_value(), KmsKeyId=self._key
+                Name=name,
+                Description="Holdfast",
+                SecretString=text.get_secret_value(),
+                KmsKeyId=self._key,
+                **self._tags,
             )
         except exceptions.ResourceExistsException:
             raise secret_exists(name) from None

@@ -19,6 +19,7 @@ from holdfast.models.installation import (
     KeyState,
     QueueState,
     ScheduleState,
+    SecretState,
     SkippedCheck,
     StackState,
     Subscription,
@@ -166,6 +167,7 @@ class _Inspection:
         }
         alarms = resources.get("AWS::CloudWatch::Alarm", {})
         facts["alarms"] = self._try("alarms", "cloudwatch:DescribeAlarms", lambda: self._firing_alarms(alarms)) or ()
+        facts["secrets"] = self._try("secrets' keys", "secretsmanager:ListSecrets", self._secrets) or ()
         if group := stack.outputs.get("ScheduleGroup"):
             facts["schedules"] = self._try("schedules", "scheduler:ListSchedules", lambda: self._schedules(group))
         if topic := stack.outputs.get("TopicArn"):
@@ -204,6 +206,17 @@ class _Inspection:
             return KeyState(name=name, key=key, state="missing")
         return KeyState(
             name=name, key=key, state=response["KeyState"], deleted_at=_in_utc(response.get("DeletionDate"))
+        )
+
+    def _secrets(self) -> tuple[SecretState, ...]:
+        prefix = [{"Key": "name", "Values": ["holdfast"]}]
+        pages = self._client("secretsmanager").get_paginator("list_secrets").paginate(Filters=prefix)
+        return tuple(
+            SecretState(
+                name=secret["Name"], key=secret.get("KmsKeyId", ""), changed_at=_in_utc(secret.get("LastChangedDate"))
+            )
+            for page in pages
+            for secret in page["SecretList"]
         )
 
     def _bucket(self, name: str, bucket: str) -> BucketState:

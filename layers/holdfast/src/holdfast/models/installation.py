@@ -41,6 +41,14 @@ class KeyState(Model):
     deleted_at: Utc | None = None  # the scheduled deletion date
 
 
+class SecretState(Model):
+    """A secret. `key` is the id, ARN or alias of its KMS key, or "" for the AWS managed key."""
+
+    name: str
+    key: str = ""
+    changed_at: Utc | None = None
+
+
 class BucketState(Model):
     """A bucket. `name` is its logical id (SnapshotsBucket).
 
@@ -126,6 +134,7 @@ class InstallationFacts(Model):
     deleted_at: Utc | None = None
     concurrency: int | None = None
     keys: tuple[KeyState, ...] = ()
+    secrets: tuple[SecretState, ...] = ()
     buckets: tuple[BucketState, ...] = ()
     network: Network | None = None
     schedules: tuple[ScheduleState, ...] | None = None

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from holdfast.aws import AwsSession
     from holdfast.credentials.writer import SecretWriter
     from holdfast.installation.base import InstallationProbe
@@ -39,10 +41,30 @@ class Account:
         return S3Bucket(client, name, checksums="none")
 
     def secrets(self, stack: str) -> SecretWriter:
-        """Return a writer that encrypts new secrets with the stack's secrets key.
+        """Return a writer that encrypts secrets with the stack's secrets key, and gives new ones the stack's tags.
 
         The Lambda functions can decrypt secrets only with that key.
         """
+        from holdfast.aws import outputs_of, tags_of
         from holdfast.credentials.secretsmanager_writer import SecretsManagerWriter
 
-        return SecretsManagerWriter(self._client("secretsmanager"), f"alias/{stack}-secrets")
+        described = self._describe(stack)
+        # Prefer the ARN: a later stack of the same name takes over the alias, which then hides the secret's real key.
+        key = outputs_of(described).get("SecretsKeyArn", f"alias/{stack}-secrets")
+        return SecretsManagerWriter(self._client("secretsmanager"), key, tags_of(described))
+
+    def _describe(self, stack: str) -> Mapping[str, Any]:
+        """Describe the stack. The result is empty if it is missing, or if the caller may only write secrets."""
+        from holdfast.aws import AwsErrors, find_stack
+        from holdfast.errors import PermanentError
+
+        errors = AwsErrors(
+            unavailable="aws_unavailable", denied="aws_access_denied", refused="aws_refused", denied_hint=""
+        )
+        try:
+            with errors.translate(f"describe the stack {stack}"):
+                return find_stack(self._client("cloudformation"), stack) or {}
+        except PermanentError as error:
+            if error.code != errors.denied:
+                raise
+            return {}

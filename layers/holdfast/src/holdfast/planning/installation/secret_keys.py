@@ -1,0 +1,37 @@
+"""Check that the stack's functions can decrypt the secrets that its clusters and parameters name."""
+
+import json
+from collections.abc import Iterator, Sequence
+
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.installation import InstallationFacts, SecretState, StackState
+from holdfast.models.plan import Finding, warn
+from holdfast.planning.text.name_lists import summarize
+
+
+def secret_key_findings(facts: InstallationFacts, specs: Sequence[ClusterSpec]) -> Iterator[Finding]:
+    """Report secrets under another key, such as an earlier stack's. That key's policy may still admit the functions."""
+    stack = facts.stack
+    if stack is None or not (key := stack.outputs.get("SecretsKeyArn")):
+        return
+    settings = "\n".join([*(spec.model_dump_json() for spec in specs), *stack.parameters.values()])
+    names = sorted(
+        secret.name
+        for secret in facts.secrets
+        if (json.dumps(secret.name) in settings or secret.name in stack.parameters.values())
+        and not _is_readable(secret, facts.stack_name, stack, key)
+    )
+    if names:
+        yield warn(
+            "secret_key_foreign",
+            f"the functions may be unable to decrypt secrets that do not use this stack's key: {summarize(names)}",
+            f"Re-encrypt each one: aws secretsmanager update-secret --secret-id {names[0]} --kms-key-id {key}",
+        )
+
+
+def _is_readable(secret: SecretState, stack_name: str, stack: StackState, key_arn: str) -> bool:
+    if secret.key.endswith(f"alias/{stack_name}-secrets"):
+        # Before this stack existed, the alias belonged to the key of an earlier stack of the same name.
+        return not (secret.changed_at and stack.created_at and secret.changed_at < stack.created_at)
+    is_aws_managed = not secret.key or secret.key.endswith("alias/aws/secretsmanager")
+    return is_aws_managed or secret.key in (key_arn, key_arn.rpartition("/")[2])
