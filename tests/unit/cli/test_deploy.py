@@ -5,10 +5,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from pydantic import SecretStr
 
 from builders.clones import clone_in
 from builders.command_line import holdfast
 from builders.moto_aws import ACCOUNT, REGION, moto_aws
+from holdfast.cli.connection import account_of
+from holdfast.cli.options import GlobalOptions
 
 TEMPLATE = """
 Parameters:
@@ -88,6 +91,20 @@ def test_update_keeps_parameters_that_are_not_given(aws: Callable[[str], Any], t
     value = holdfast("deploy", "--yes", "--stack", "mine", "-o", "json").value
     assert [(each["action"], each["resource"]) for each in value["changes"]] == [("Add", "Another")]
     assert levels(aws) == {"mine": "DEBUG"}
+
+
+def test_tags_reach_the_stack_the_artifact_bucket_and_new_secrets(aws: Callable[[str], Any], tmp_path: Path) -> None:
+    key = f"arn:aws:kms:{REGION}:{ACCOUNT}:key/1234abcd"
+    (tmp_path / "template.yaml").write_text(f"{TEMPLATE}  SecretsKeyArn: {{Value: '{key}'}}\n")
+    result = holdfast("deploy", "--yes", "--tag", "team=ops")
+    assert result.code == 0, result.stderr
+    tags = [{"Key": "team", "Value": "ops"}]
+    assert aws("cloudformation").describe_stacks()["Stacks"][0]["Tags"] == tags
+    assert aws("s3").get_bucket_tagging(Bucket=f"holdfast-artifacts-{ACCOUNT}-{REGION}")["TagSet"] == tags
+
+    account_of(GlobalOptions()).secrets("holdfast").put("holdfast/prod-1/ssh", SecretStr("x"), replace=False)
+    secret = aws("secretsmanager").describe_secret(SecretId="holdfast/prod-1/ssh")
+    assert (secret["Tags"], secret["KmsKeyId"]) == (tags, key)
 
 
 def test_yes_is_required_without_a_terminal(aws: Callable[[str], Any]) -> None:

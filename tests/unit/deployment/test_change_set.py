@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from botocore.stub import ANY, Stubber
 
+from builders.messages import mentions
 from builders.moto_aws import SESSION
 from holdfast.deployment.change_set import ChangeSet, change_set
 from holdfast.deployment.target import Target
@@ -73,11 +74,33 @@ def test_rejected_change_reports_the_reason_and_is_deleted(stubber: Stubber) -> 
     expect_change_set(
         stubber, Status="FAILED", StatusReason="Transform AWS::Serverless-2016-10-31 failed with: no such key"
     )
+    stubber.add_client_error("describe_events", "AccessDenied")
     stubber.add_response("delete_change_set", {}, SET_IDS)
     with pytest.raises(PermanentError) as refused, change_set(TARGET, "UPDATE", "https://example.com/t.json", []):
         pytest.fail("a rejected change set must not be yielded")
     assert refused.value.code == "deploy_refused"
-    assert "no such key" in refused.value.message
+    assert mentions(refused.value.message, "no such key", "cloudformation:DescribeEvents", "AccessDenied")
+
+
+def test_failed_validations_are_read_before_the_change_set_is_deleted(stubber: Stubber) -> None:
+    reason = "The following hook(s)/validation failed: [AWS::EarlyValidation::ResourceExistenceCheck]."
+    conflict = {
+        "EventType": "VALIDATION_ERROR",
+        "LogicalResourceId": "SnapshotsBucket",
+        "ValidationFailureMode": "FAIL",
+        "ValidationStatusReason": "Resource of type 'AWS::S3::Bucket' with identifier 'kept' already exists.",
+        "ValidationPath": "/Resources/SnapshotsBucket",
+    }
+    others = [{"EventType": "STACK_EVENT"}, conflict | {"ValidationFailureMode": "WARN"}]
+    expect_change_set(stubber, Status="FAILED", StatusReason=reason)
+    stubber.add_response("describe_events", {"OperationEvents": others, "NextToken": "more"}, SET_IDS)
+    stubber.add_response("describe_events", {"OperationEvents": [conflict]}, NEXT_PAGE)
+    stubber.add_response("delete_change_set", {}, SET_IDS)
+    with pytest.raises(PermanentError) as refused, change_set(TARGET, "UPDATE", "https://example.com/t.json", []):
+        pytest.fail("a rejected change set must not be yielded")
+    assert refused.value.message.splitlines()[1:] == [
+        f"  SnapshotsBucket: {conflict['ValidationStatusReason']} (at /Resources/SnapshotsBucket)"
+    ]
 
 
 def test_all_pages_of_changes_are_read_and_replacements_are_flagged(stubber: Stubber) -> None:
@@ -119,7 +142,8 @@ def test_execution_polls_until_the_stack_reaches_a_final_state(stubber: Stubber)
 def test_failed_creation_names_the_resource_and_the_next_step(stubber: Stubber) -> None:
     reason = "'MemorySize' value failed to satisfy constraint: Member must have value less than or equal to 3008"
     begun = [event(2, "Topic", "CREATE_COMPLETE"), event(1, "holdfast", "CREATE_IN_PROGRESS")]
-    failed = [event(4, "holdfast", "ROLLBACK_COMPLETE"), event(3, "Verify", "CREATE_FAILED", reason), *begun]
+    cancelled = event(4, "Table", "CREATE_FAILED", "Resource creation cancelled")
+    failed = [event(5, "holdfast", "ROLLBACK_COMPLETE"), cancelled, event(3, "Verify", "CREATE_FAILED", reason), *begun]
     with pytest.raises(PermanentError) as caught:
         execute(stubber, [begun, failed], "ROLLBACK_COMPLETE")
     assert caught.value.code == "deploy_failed"

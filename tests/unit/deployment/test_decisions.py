@@ -4,7 +4,16 @@ from typing import Any
 
 import pytest
 
-from holdfast.deployment.decisions import MAX_NAME_LENGTH, check_name, kind_of_change, parameters_for, read_parameters
+from holdfast.deployment.decisions import (
+    MAX_NAME_LENGTH,
+    check_combination,
+    check_name,
+    check_partition,
+    kind_of_change,
+    parameters_for,
+    read_parameters,
+    read_tags,
+)
 from holdfast.errors import InvalidInputError, RefusedError
 from template.stack import resources
 
@@ -100,3 +109,36 @@ def test_omitted_parameters_keep_their_value_and_new_ones_get_the_default() -> N
         {"ParameterKey": "SubnetIds", "UsePreviousValue": True},
     ]
     assert parameters_for({}, DECLARED, None) == []
+
+
+@pytest.mark.parametrize(("partition", "region"), [("aws-us-gov", "us-gov-west-1"), ("aws-cn", "cn-north-1")])
+def test_other_partitions_are_refused(partition: str, region: str) -> None:
+    with pytest.raises(RefusedError, match=f"region_unsupported.*{region}"):
+        check_partition(f"arn:{partition}:iam::123456789012:user/me", region)
+
+
+def test_storage_and_trusted_keys_must_fit_together_even_if_one_is_kept() -> None:
+    kept = {"Storage": "s" * 2000}
+    check_combination({"TrustedKeys": "k" * 1000}, kept, "eu-west-1")
+    check_combination({"LogLevel": "INFO"}, kept | {"TrustedKeys": "k" * 1001}, "eu-west-1")  # Lambda accepted these
+    with pytest.raises(InvalidInputError, match="3001 characters"):
+        check_combination({"TrustedKeys": "k" * 1001}, kept, "eu-west-1")
+
+
+def test_signing_key_must_be_in_the_region_of_the_stack() -> None:
+    key = {"SigningKeyArn": "arn:aws:kms:eu-west-1:111111111111:key/1234abcd"}
+    check_combination(key, {}, "eu-west-1")
+    with pytest.raises(InvalidInputError, match="eu-west-1, but the stack is in eu-north-1"):
+        check_combination(key, {}, "eu-north-1")
+
+
+def test_tags_are_added_changed_kept_and_removed() -> None:
+    previous = {"team": "ops", "stage": "test", "old": "x"}
+    tags = read_tags(["Cost Center=a=b", "stage=prod", "old="], previous)
+    assert tags == {"team": "ops", "stage": "prod", "Cost Center": "a=b"}
+
+
+@pytest.mark.parametrize("text", ["team", "=ops", "AWS:team=ops", "a=1,b=2", f"team={'x' * 257}"])
+def test_invalid_tags_are_refused(text: str) -> None:
+    with pytest.raises(InvalidInputError, match="tag_invalid"):
+        read_tags([text], {})

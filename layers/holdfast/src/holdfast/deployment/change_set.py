@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from botocore.exceptions import WaiterError
+from botocore.exceptions import ClientError, WaiterError
 
-from holdfast.aws import outputs_of
+from holdfast.aws import error_code, outputs_of, tag_list
 from holdfast.deployment.decisions import ChangeKind
 from holdfast.deployment.target import ERRORS, Target
 from holdfast.errors import PermanentError
@@ -108,9 +108,10 @@ def change_set(
     parameters: Sequence[Mapping[str, Any]],
     *,
     role: str = "",
+    tags: Mapping[str, str] | None = None,
     sleep: Callable[[float], None] = time.sleep,
 ) -> Iterator[ChangeSet]:
-    """Yield a change set, and discard it on exit unless it was executed.
+    """Yield a change set, and discard it on exit unless it was executed. `tags` replace the stack's tags.
 
     Raises PermanentError `deploy_refused` with CloudFormation's reason.
     """
@@ -125,6 +126,7 @@ def change_set(
             Parameters=parameters,
             Capabilities=CAPABILITIES,
             **({"RoleARN": role} if role else {}),
+            **({} if tags is None else {"Tags": tag_list(tags)}),
         )
     pending = ChangeSet(target, kind, created["Id"], created["StackId"], sleep=sleep)
     try:
@@ -149,11 +151,30 @@ def _load_changes(client: Any, pending: ChangeSet) -> None:
             if any(marker in reason for marker in _NO_CHANGES):
                 pending.needs_update = False
                 return
-            raise PermanentError("deploy_refused", f"CloudFormation rejected the change: {reason}")
+            raise PermanentError(
+                "deploy_refused",
+                "\n  ".join([f"CloudFormation rejected the change: {reason}", *_validation_errors(client, pending)]),
+                hint="fix the cause and deploy again; if a deleted stack left a bucket of that name, choose another",
+            )
         pages = [response]
         while "NextToken" in pages[-1]:
             pages.append(client.describe_change_set(**change_set_id, NextToken=pages[-1]["NextToken"]))
     pending.changes = tuple(_change(each["ResourceChange"]) for page in pages for each in page["Changes"])
+
+
+def _validation_errors(client: Any, pending: ChangeSet) -> list[str]:
+    """Describe each failed validation. CloudFormation reports them only as events of the change set."""
+    pages = client.get_paginator("describe_events").paginate(ChangeSetName=pending.name, StackName=pending.stack_id)
+    try:
+        events = [event for page in pages for event in page.get("OperationEvents", ())]
+    except ClientError as error:
+        return [f"no details, because cloudformation:DescribeEvents failed: {error_code(error)}"]
+    return [
+        f"{event.get('LogicalResourceId', 'template')}: {event['ValidationStatusReason']}"
+        + (f" (at {event['ValidationPath']})" if event.get("ValidationPath") else "")
+        for event in events
+        if event.get("ValidationStatusReason") and event.get("ValidationFailureMode") != "WARN"
+    ]
 
 
 def _change(change: Mapping[str, Any]) -> Change:

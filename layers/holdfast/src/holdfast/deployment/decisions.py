@@ -16,6 +16,8 @@ FAILED_STATES = frozenset({"CREATE_FAILED", "ROLLBACK_COMPLETE", "ROLLBACK_FAILE
 
 # Lambda limits function names to 64 characters. The longest name that Holdfast uses adds 17 to the stack name.
 MAX_NAME_LENGTH = 47
+# Both parameters go into the environment of some functions, which Lambda limits to 4 KiB.
+_ENVIRONMENT_PARAMETERS, _MAX_ENVIRONMENT_CHARACTERS = ("Storage", "TrustedKeys"), 3000
 
 
 def check_name(name: str) -> None:
@@ -25,6 +27,16 @@ def check_name(name: str) -> None:
             "stack_name_invalid",
             f"{name[:100]!r} is not a valid stack name",
             hint=f"use at most {MAX_NAME_LENGTH} letters, digits and hyphens, starting with a letter",
+        )
+
+
+def check_partition(caller: str, region: str) -> None:
+    """Raise RefusedError `region_unsupported` unless the caller's ARN belongs to AWS's commercial regions."""
+    if (partition := caller.split(":")[1]) != "aws":
+        raise RefusedError(
+            "region_unsupported",
+            f"{region} is in the partition {partition}, and Holdfast runs only in AWS's commercial regions",
+            hint="choose a commercial account and region with --profile and --region",
         )
 
 
@@ -100,6 +112,42 @@ def _violation(value: str, rules: Mapping[str, Any]) -> str:
     if not re.fullmatch(rules.get("AllowedPattern", r"(?s:.*)"), value):
         return f"does not match {rules['AllowedPattern']}"
     return ""
+
+
+def check_combination(overrides: Mapping[str, str], previous: Mapping[str, str], region: str) -> None:
+    """Raise InvalidInputError `parameter_invalid` for new values that the template's own rules cannot check."""
+    values = {**previous, **overrides}
+    length = sum(len(values.get(name, "")) for name in _ENVIRONMENT_PARAMETERS)
+    if length > _MAX_ENVIRONMENT_CHARACTERS and not overrides.keys().isdisjoint(_ENVIRONMENT_PARAMETERS):
+        raise InvalidInputError(
+            "parameter_invalid",
+            f"Storage and TrustedKeys total {length} characters, but at most {_MAX_ENVIRONMENT_CHARACTERS} fit",
+            hint="remove keys that signed no retained backup, or move storage settings into the cluster files",
+        )
+    key = re.match(r"arn:[^:]+:kms:([^:]+):", overrides.get("SigningKeyArn", ""))
+    if key and key[1] != region:
+        raise InvalidInputError(
+            "parameter_invalid",
+            f"SigningKeyArn names a key in {key[1]}, but the stack is in {region}",
+            hint=f"use a key in {region}, or a replica of a multi-Region key there",
+        )
+
+
+def read_tags(texts: Iterable[str], previous: Mapping[str, str]) -> dict[str, str]:
+    """Apply `KEY=VALUE` arguments to the stack's tags; `KEY=` removes one. Raises InvalidInputError `tag_invalid`."""
+    tags = dict(previous)
+    for text in texts:
+        # The characters and lengths that IAM, Lambda and S3 all accept.
+        match = re.fullmatch(r"(?!(?i:aws):)([\w .:/+@-]{1,128})=([\w .:/=+@-]{0,256})", text)
+        if match is None:
+            raise InvalidInputError(
+                "tag_invalid",
+                f"{text[:100]!r} is not a valid tag",
+                hint="write KEY=VALUE with up to 128 and 256 letters, digits, spaces and _.:/+@-; "
+                "keys that start with aws: are reserved",
+            )
+        tags[match[1]] = match[2]
+    return {key: value for key, value in tags.items() if value}
 
 
 def parameters_for(

@@ -5,13 +5,17 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from holdfast.aws import tags_of
 from holdfast.deployment.change_set import ChangeSet, change_set, delete_stack
 from holdfast.deployment.decisions import (
     FAILED_STATES,
+    check_combination,
     check_name,
+    check_partition,
     kind_of_change,
     parameters_for,
     read_parameters,
+    read_tags,
     require_holdfast_stack,
 )
 from holdfast.deployment.legacy_log_groups import log_groups_to_retain
@@ -28,14 +32,15 @@ ROLE_PARAMETER = "DeploymentRole"
 class DeployRequest:
     """The options of `holdfast deploy`.
 
-    `parameters` are `NAME=VALUE` strings. `bucket` defaults to Holdfast's own artifact bucket. A dry run uploads only
-    the template, because CloudFormation must read it from S3, and removes the upload afterwards.
+    `parameters` and `tags` are `NAME=VALUE` strings. `bucket` defaults to Holdfast's own artifact bucket. A dry run
+    uploads only the template, because CloudFormation must read it from S3, and removes the upload afterwards.
     """
 
     parameters: Sequence[str] = ()
     bucket: str | None = None
     delete_failed: bool = False
     dry_run: bool = False
+    tags: Sequence[str] = ()
 
 
 @contextmanager
@@ -48,14 +53,17 @@ def plan_deployment(
     change_set.py.
     """
     check_name(target.stack)
+    check_partition(target.caller, target.region)
     project.ensure_copied(home.root)
     declared = template.read(home.template)["Parameters"]
     overrides = read_parameters(request.parameters, declared)
     stack = target.find_stack()
+    previous = {each["ParameterKey"]: each["ParameterValue"] for each in (stack or {}).get("Parameters", ())}
+    check_combination(overrides, previous, target.region)
+    tags = read_tags(request.tags, tags_of(stack or {}))
     if request.delete_failed and stack and stack["StackStatus"] in FAILED_STATES:
         require_holdfast_stack(target.stack, stack)
         # Reuse the failed stack's parameters, so the user need not repeat them.
-        previous = {each["ParameterKey"]: each["ParameterValue"] for each in stack.get("Parameters", ())}
         overrides = {name: value for name, value in previous.items() if name in declared} | overrides
         delete_stack(target, progress)
         stack = None
@@ -64,14 +72,17 @@ def plan_deployment(
     if kind == "UPDATE":
         content["Resources"] |= log_groups_to_retain(target, content["Resources"])
     uploads = Uploads(target, request.bucket)
-    uploads.prepare()
+    uploads.prepare(tags)
     locations = uploads.urls(files) if request.dry_run else uploads.send(files, progress)
     body = json.dumps(template.with_locations(content, locations)).encode()
     try:
         url = uploads.send_template(body)
         progress("creating the CloudFormation change set")
         parameters = parameters_for(overrides, declared, stack)
-        with change_set(target, kind, url, parameters, role=overrides.get(ROLE_PARAMETER, "")) as changes:
+        role = overrides.get(ROLE_PARAMETER, "")
+        with change_set(
+            target, kind, url, parameters, role=role, tags=tags if tags or request.tags else None
+        ) as changes:
             yield changes
     finally:
         if request.dry_run:

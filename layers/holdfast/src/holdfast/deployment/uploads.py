@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from holdfast.aws import error_code
+from holdfast.aws import error_code, tag_list
 from holdfast.deployment.target import ERRORS, Target
 from holdfast.errors import PermanentError
 
@@ -27,20 +27,22 @@ class Uploads:
         self._target = target
         self._s3 = target.client("s3")
 
-    def prepare(self) -> None:
-        """Create the default bucket if it is missing. A bucket named by the user must already exist."""
+    def prepare(self, tags: Mapping[str, str] | None = None) -> None:
+        """Create the default bucket with `tags` if it is missing. A bucket named by the user must already exist."""
         with ERRORS.translate(f"check the bucket {self.bucket}"):
             try:
                 self._s3.head_bucket(Bucket=self.bucket, ExpectedBucketOwner=self._target.account)
             except self._s3.exceptions.ClientError as error:
                 if error_code(error) not in ("404", "NoSuchBucket") or not self._is_default:
                     raise self._unusable(error_code(error)) from error
-                self._create()
+                self._create(tags or {})
 
-    def _create(self) -> None:
+    def _create(self, tags: Mapping[str, str]) -> None:
         region = self._target.region
-        location = {} if region == "us-east-1" else {"CreateBucketConfiguration": {"LocationConstraint": region}}
-        self._s3.create_bucket(Bucket=self.bucket, **location)
+        settings: dict[str, Any] = {} if region == "us-east-1" else {"LocationConstraint": region}
+        if tags:  # in the same request, because an organization may deny creating untagged buckets
+            settings["Tags"] = tag_list(tags)
+        self._s3.create_bucket(Bucket=self.bucket, **({"CreateBucketConfiguration": settings} if settings else {}))
         self._created = True
 
     def _unusable(self, code: str) -> PermanentError:

@@ -4,6 +4,7 @@ Always creates a new stack, because LocalStack 4.14.0 silently ignores updates t
 """
 
 import json
+import re
 import textwrap
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -117,10 +118,13 @@ def _outputs(cloudformation: Any, events: Sequence[Mapping[str, Any]]) -> dict[s
 
 
 def failure_reasons(stack: Mapping[str, Any], events: Sequence[Mapping[str, Any]]) -> str:
-    """Return one line per failed resource that has a reason."""
+    """Return one line per failed resource that has a reason, except those that another failure cancelled."""
+    failed = [
+        each for each in events if each["ResourceStatus"].endswith("_FAILED") and each.get("ResourceStatusReason")
+    ]
     lines = [
         f"  {event['LogicalResourceId']}: {textwrap.shorten(event['ResourceStatusReason'], MAX_REASON_CHARACTERS)}"
-        for event in events
-        if event["ResourceStatus"].endswith("_FAILED") and event.get("ResourceStatusReason")
+        for event in failed
+        if not re.fullmatch(r"Resource \w+ cancelled", event["ResourceStatusReason"])
     ]
     return "\n".join(lines) or f"  {stack.get('StackStatusReason', 'no reason given')}"

@@ -32,10 +32,14 @@ def deploy(
     delete_failed: Annotated[
         bool, typer.Option("--delete-failed", help="Delete and recreate a stack that is stuck in a failed state.")
     ] = False,
+    tag: Annotated[
+        list[str] | None,
+        typer.Option("--tag", metavar="KEY=VALUE", help="Tag for the stack's resources; repeatable. KEY= removes it."),
+    ] = None,
 ) -> None:
     """Deploy Holdfast on AWS, or update it.
 
-    Shows what CloudFormation would change, and asks for confirmation. Omitted parameters keep their current values.
+    Shows what CloudFormation would change, and asks for confirmation. Omitted parameters and tags keep their values.
     Requires make; Docker and SAM are not needed.
     """
     import boto3
@@ -53,7 +57,9 @@ def deploy(
         )
     options, progress, home = session.options, progress_printer(), find()
     # A dry run reports a failed stack instead of deleting it.
-    request = DeployRequest(parameter or (), bucket, delete_failed=delete_failed and not dry_run, dry_run=dry_run)
+    request = DeployRequest(
+        parameter or (), bucket, delete_failed=delete_failed and not dry_run, dry_run=dry_run, tags=tag or ()
+    )
     aws = boto3.Session(botocore_session=aws_session(options).botocore)  # only boto3 has upload_fileobj
     target = resolve_target(aws, options.endpoint_url, options.stack)
     screen = console(stderr=True)
