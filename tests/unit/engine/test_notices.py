@@ -108,3 +108,11 @@ def test_amazon_q_gets_alarms_and_outcomes_except_successful_scheduled_backups()
     assert [text.splitlines()[1] for text in descriptions[:2]] == ["outcome 1", "outcome 2"]
     assert len(descriptions) == 3
     assert json.loads(doubles.notifier.texts[2])["metadata"]["eventType"] == "alarm"
+
+
+def test_a_new_alarm_that_turns_ok_is_not_relayed() -> None:
+    changes = [("INSUFFICIENT_DATA", "OK"), ("INSUFFICIENT_DATA", "ALARM"), ("ALARM", "OK")]
+    texts = [json.dumps({"AlarmName": "a", "OldStateValue": old, "NewStateValue": new}) for old, new in changes]
+    doubles = MemoryServices()
+    relay_to_amazon_q(doubles, event(*texts))
+    assert [json.loads(each)["id"] for each in doubles.notifier.texts] == [f"id {text}" for text in texts[1:]]

@@ -11,6 +11,7 @@ from holdfast.models.notice import Notice, SnsEvent
 from holdfast.planning.text.notices import (
     SIGNATURE_HEADER,
     amazon_q_body,
+    is_first_ok,
     is_routine,
     notice_of,
     signature,
@@ -31,14 +32,18 @@ def relay_to_webhook(services: Services, event: SnsEvent, secret: str) -> None:
 
 def relay_to_amazon_q(services: Services, event: SnsEvent) -> None:
     """Republish messages in Amazon Q's format. Successful scheduled backups are skipped to reduce noise."""
-    for notice in (notice_of(record.Sns) for record in event.Records):
+    for notice in _notices(event):
         if not is_routine(notice):
             services.notifier.pass_on(amazon_q_body(notice))
 
 
 def _relay(services: Services, event: SnsEvent, secret: str, render: Callable[[Notice], bytes]) -> None:
     webhook = services.credentials.webhook(secret)
-    for record in event.Records:
-        body = render(notice_of(record.Sns))
+    for notice in _notices(event):
+        body = render(notice)
         signature_header = {SIGNATURE_HEADER: signature(webhook.key.get_secret_value(), body)} if webhook.key else {}
         webhook_sender(services).post(webhook, body, _HEADERS | signature_header)
+
+
+def _notices(event: SnsEvent) -> list[Notice]:
+    return [notice_of(record.Sns) for record in event.Records if not is_first_ok(record.Sns)]

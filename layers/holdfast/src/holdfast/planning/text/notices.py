@@ -39,6 +39,16 @@ def is_routine(notice: Notice) -> bool:
     return notice.outcome is not None and (notice.outcome.kind, notice.outcome.status) == ("recurring", "succeeded")
 
 
+def is_first_ok(message: SnsMessage) -> bool:
+    """Return whether the message only reports that a new alarm has left INSUFFICIENT_DATA for OK."""
+    alarm = _alarm(message.Message)
+    return (
+        alarm is not None
+        and alarm.state == "OK"
+        and json.loads(message.Message).get("OldStateValue") == "INSUFFICIENT_DATA"
+    )
+
+
 def webhook_body(notice: Notice) -> bytes:
     return json.dumps(notice.as_json(), ensure_ascii=False).encode()
 
