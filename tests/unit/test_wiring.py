@@ -1,7 +1,9 @@
 """The wiring routes each cluster's objects to its store, for functions and the command line alike."""
 
 import json
+import socket
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -110,3 +112,14 @@ def test_separate_roles_are_assumed_for_the_snapshots_and_secrets_buckets(
     ]
     assert len(set(signers)) == 2
     assert "test" not in signers
+
+
+def test_connection_to_the_evidence_function_is_probed_before_a_nat_gateway_drops_it() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        url = f"http://127.0.0.1:{server.getsockname()[1]}"
+        function: Any = AwsServices(Settings(stack_name="holdfast"), SESSION, url).evidence_function
+        pool = function._client._endpoint.http_session._manager.connection_from_url(url)
+        with closing(pool._new_conn()) as connection:
+            connection.connect()
+            assert connection.sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+            assert connection.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) < 350

@@ -1,6 +1,7 @@
 """Invoke one of the stack's functions synchronously."""
 
 import json
+import socket
 from typing import Any
 
 from holdfast.aws import AwsErrors
@@ -8,6 +9,19 @@ from holdfast.errors import FAMILIES
 from holdfast.planning.text.failure import error_of
 
 _FAMILIES = {each.family: each for each in FAMILIES}
+_KEEP_ALIVE_S = 60
+
+
+def keep_alive(client: Any) -> None:
+    """Make a new client probe its idle connections every minute. A NAT gateway drops them after 350 s.
+
+    botocore's `tcp_keepalive` keeps the system's idle time of two hours, and there is no public way to change it.
+    """
+    idle = getattr(socket, "TCP_KEEPIDLE", None) or vars(socket)["TCP_KEEPALIVE"]  # its name on macOS
+    client._endpoint.http_session._socket_options += [
+        (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
+        (socket.IPPROTO_TCP, idle, _KEEP_ALIVE_S),
+    ]
 
 
 class LambdaFunction:

@@ -301,14 +301,12 @@ class AwsServices:
 
     @cached_property
     def evidence_function(self) -> Function:
-        from botocore.config import Config
-
         from holdfast.aws import client_config
-        from holdfast.executions.function import LambdaFunction
+        from holdfast.executions.function import LambdaFunction, keep_alive
 
-        # Enable TCP keep-alive, because the connection is idle for as long as the function runs.
-        config = client_config(attempts=1, read_timeout=910).merge(Config(tcp_keepalive=True))
+        config = client_config(attempts=1, read_timeout=910)
         client = self._session.client("lambda", endpoint_url=self._endpoint_url, config=config)
+        keep_alive(client)  # the connection is idle for as long as the function runs
         return LambdaFunction(client, f"{self._settings.stack_name}-evidence")
 
     @cached_property
