@@ -154,7 +154,8 @@ def test_releases_are_downloaded_with_their_published_checksums(
         add = partial(drill, scene, "tools", "add", "--mirror", f"https://127.0.0.1:{port}/")
         assert add("etcd", "3.5.21").value["tool"]["sha256"] == sha256(archive)
         assert add("kube-apiserver", "v1.34.3+vendor1").value["tool"]["version"] == "1.34.3"
-        assert add("etcd", "3.5.99").error["code"] == "drill_tool_download_failed"
+        error = add("etcd", "3.5.99").error
+        assert (error["code"], "another patch release" in error["hint"]) == ("drill_tool_download_failed", True)
 
 
 @pytest.mark.parametrize(("failed_check", "result"), [("decryption", "inconclusive"), ("revision", "passed")])

@@ -25,5 +25,6 @@ def download(url: str, limit: int) -> bytes:
         raise PermanentError(
             "drill_tool_download_failed",
             sanitize(f"cannot download {url}: {reason}"),
-            hint="Check the version. Without internet access, pass --file FILE --sha256 CHECKSUM, or --mirror URL.",
+            hint="Check the version, or try another patch release: drills accept any of the same minor version. "
+            "Without internet access, pass --file FILE --sha256 CHECKSUM, or --mirror URL.",
         ) from error

@@ -75,7 +75,8 @@ def parse_checksum(text: str, file_name: str) -> str:
     raise InvalidInputError(
         "drill_tool_invalid",
         f"found no SHA-256 checksum for {file_name}",
-        hint="Pass the 64 hexadecimal digits from the release page with --sha256.",
+        hint="Pass the 64 hexadecimal digits from the release page with --sha256. If it has none, add another "
+        "patch release: drills accept any of the same minor version.",
     )
 
 
