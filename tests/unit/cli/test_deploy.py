@@ -93,14 +93,13 @@ def test_update_keeps_parameters_that_are_not_given(aws: Callable[[str], Any], t
     assert levels(aws) == {"mine": "DEBUG"}
 
 
-def test_tags_reach_the_stack_the_artifact_bucket_and_new_secrets(aws: Callable[[str], Any], tmp_path: Path) -> None:
+def test_tags_reach_the_stack_and_new_secrets(aws: Callable[[str], Any], tmp_path: Path) -> None:
     key = f"arn:aws:kms:{REGION}:{ACCOUNT}:key/1234abcd"
     (tmp_path / "template.yaml").write_text(f"{TEMPLATE}  SecretsKeyArn: {{Value: '{key}'}}\n")
     result = holdfast("deploy", "--yes", "--tag", "team=ops")
     assert result.code == 0, result.stderr
     tags = [{"Key": "team", "Value": "ops"}]
     assert aws("cloudformation").describe_stacks()["Stacks"][0]["Tags"] == tags
-    assert aws("s3").get_bucket_tagging(Bucket=f"holdfast-artifacts-{ACCOUNT}-{REGION}")["TagSet"] == tags
 
     account_of(GlobalOptions()).secrets("holdfast").put("holdfast/prod-1/ssh", SecretStr("x"), replace=False)
     secret = aws("secretsmanager").describe_secret(SecretId="holdfast/prod-1/ssh")

@@ -79,7 +79,8 @@ def test_rejected_change_reports_the_reason_and_is_deleted(stubber: Stubber) -> 
     with pytest.raises(PermanentError) as refused, change_set(TARGET, "UPDATE", "https://example.com/t.json", []):
         pytest.fail("a rejected change set must not be yielded")
     assert refused.value.code == "deploy_refused"
-    assert mentions(refused.value.message, "no such key", "cloudformation:DescribeEvents", "AccessDenied")
+    assert "no such key" in refused.value.message
+    assert mentions(refused.value.message, "cloudformation:DescribeEvents", "AccessDenied")
 
 
 def test_failed_validations_are_read_before_the_change_set_is_deleted(stubber: Stubber) -> None:

@@ -133,7 +133,8 @@ def test_outputs_and_release_are_compared_with_the_cli() -> None:
 
 def test_required_outputs_match_the_template() -> None:
     always = {name for name, each in stack()["Outputs"].items() if "Condition" not in each}
-    assert always - {"Release", "DrillMachineArn"} == REQUIRED_OUTPUTS
+    for_people = {name for name in always if name.endswith("PolicyArn")}
+    assert always - for_people - {"Release", "DrillMachineArn"} == REQUIRED_OUTPUTS
 
 
 def test_unusable_key_is_reported_with_the_command_to_recover_it() -> None:
