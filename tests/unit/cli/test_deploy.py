@@ -93,15 +93,17 @@ def test_update_keeps_parameters_that_are_not_given(aws: Callable[[str], Any], t
     assert levels(aws) == {"mine": "DEBUG"}
 
 
-def test_tags_reach_the_stack_and_new_secrets(aws: Callable[[str], Any], tmp_path: Path) -> None:
-    key = f"arn:aws:kms:{REGION}:{ACCOUNT}:key/1234abcd"
-    (tmp_path / "template.yaml").write_text(f"{TEMPLATE}  SecretsKeyArn: {{Value: '{key}'}}\n")
+def test_tags_are_set_on_the_stack(aws: Callable[[str], Any]) -> None:
     result = holdfast("deploy", "--yes", "--tag", "team=ops")
     assert result.code == 0, result.stderr
-    tags = [{"Key": "team", "Value": "ops"}]
-    assert aws("cloudformation").describe_stacks()["Stacks"][0]["Tags"] == tags
+    assert aws("cloudformation").describe_stacks()["Stacks"][0]["Tags"] == [{"Key": "team", "Value": "ops"}]
 
-    account_of(GlobalOptions()).secrets("holdfast").put("holdfast/prod-1/ssh", SecretStr("x"), replace=False)
+
+def test_new_secrets_get_the_tags_and_the_key_of_the_stack(aws: Callable[[str], Any]) -> None:
+    key, tags = f"arn:aws:kms:{REGION}:{ACCOUNT}:key/1234abcd", [{"Key": "team", "Value": "ops"}]
+    template = f"{TEMPLATE}  SecretsKeyArn: {{Value: '{key}'}}\n"
+    aws("cloudformation").create_stack(StackName="mine", TemplateBody=template, Tags=tags)
+    account_of(GlobalOptions()).secrets("mine").put("holdfast/prod-1/ssh", SecretStr("x"), replace=False)
     secret = aws("secretsmanager").describe_secret(SecretId="holdfast/prod-1/ssh")
     assert (secret["Tags"], secret["KmsKeyId"]) == (tags, key)
 
