@@ -29,7 +29,7 @@ This page is generated from `template.yaml` by `make iam-page`. Names such as `S
 PEOPLE = """\
 ## People
 
-Attach these managed policies to users, groups or permission sets:
+Attach these managed policies to users, groups or permission sets. Outputs such as `AuditorPolicyArn` name them.
 
 | policy | for |
 |---|---|
@@ -55,8 +55,8 @@ To register, move and remove clusters, add your own policy with:
 
 `BreakGlassRole` is for emergencies and requires MFA. It is the only way for a person to release holds, bypass
 governance locks, delete objects manually, read secrets bundles, and change the buckets' policies, lifecycle and lock
-configuration. The parameter `BreakGlassPrincipal` names who can assume the role. By default, that is any principal in
-the account whose own policies allow it. CloudTrail records each use (`AssumeRole`).
+configuration. `BreakGlassPrincipal` names who can assume it (default: anyone in the account whose own policies allow
+it). CloudTrail records each use.
 
 ### Break-glass through Identity Center or SAML
 
@@ -67,8 +67,8 @@ in your identity provider and set `BreakGlassWithoutMfa` to the role's ARN. For 
     arn:aws:iam::111111111111:role/aws-reserved/sso.amazonaws.com/eu-west-1/AWSReservedSSO_BreakGlass_*
 
 - Use the region of Identity Center. For us-east-1, omit `eu-west-1/`.
-- `*` matches the suffix that changes with each assignment. It also matches a permission set named `BreakGlass_Other`,
-  so choose a name that is not a prefix of another.
+- `*` matches the suffix that changes with each assignment. Choose a name that is not a prefix of another, such as
+  `BreakGlass_Other`.
 - The role that you allow needs `sts:AssumeRole` on `BreakGlassRole`.
 
 Test this before an emergency, with the stack's output `BreakGlassRoleArn`. IAM users must add `--serial-number` and
@@ -83,13 +83,11 @@ With `FourEyes=yes`, one person requests a restore and another approves it:
 - **The run records the requester** from STS. Holdfast refuses that person's approval, whichever role they use
   (`approval_own_request`), and checks again before the first step on a node. Runs from the AWS console have no
   requester and cannot be approved (`approval_requester_unknown`).
-- **The policies separate the permissions,** because Step Functions does not report who sent an input or an approval.
-  `OperatorPolicy` denies approvals and `ApproverPolicy` denies starting restores. A person with both policies can
-  neither start nor approve a restore.
+- **The policies separate the permissions,** because Step Functions does not report who sent an input or an approval. A
+  person with both `OperatorPolicy` and `ApproverPolicy` can neither start nor approve a restore.
 
-To deny approvals, `OperatorPolicy` denies `states:SendTaskSuccess`. That action has no resource-level permissions, so
-operators cannot complete the tasks of other applications in the account either. If that matters, give them a separate
-role for Holdfast.
+The denial of `states:SendTaskSuccess` cannot be limited to a resource. If operators complete the tasks of other
+applications in the account, give them a separate role for Holdfast.
 
 **Despite these policies,** the following people can act as someone else:
 
@@ -102,13 +100,19 @@ role for Holdfast.
   `OperatorPolicy`, or `restorer` to anyone with `ApproverPolicy`.
 
 This statement, in a service control policy or permissions boundary, limits invocations to the stack's roles and one
-administrator role:
+administrator role. It omits `holdfast-evidence`, which auditors invoke:
 
 ```json
 {
   "Effect": "Deny",
   "Action": "lambda:InvokeFunction",
-  "Resource": "arn:aws:lambda:*:*:function:holdfast-*",
+  "Resource": [
+    "arn:aws:lambda:*:*:function:holdfast-amazon-q-*", "arn:aws:lambda:*:*:function:holdfast-api*",
+    "arn:aws:lambda:*:*:function:holdfast-backup-*", "arn:aws:lambda:*:*:function:holdfast-chat-*",
+    "arn:aws:lambda:*:*:function:holdfast-check-*", "arn:aws:lambda:*:*:function:holdfast-drill",
+    "arn:aws:lambda:*:*:function:holdfast-notify-*", "arn:aws:lambda:*:*:function:holdfast-restore-*",
+    "arn:aws:lambda:*:*:function:holdfast-schedule-*", "arn:aws:lambda:*:*:function:holdfast-start-*"
+  ],
   "Condition": {
     "ArnNotLike": {"aws:PrincipalArn": ["arn:aws:iam::*:role/holdfast-*", "arn:aws:iam::*:role/ADMINISTRATOR"]}
   }
@@ -125,14 +129,12 @@ your own that can start restores.
 ROLES = """\
 ## Roles
 
-Each function and state machine has its own role, except that two cleanup functions share one. The roles' policy
-statements are in `template.yaml`. The tests run every scenario with these statements enforced, and fail on missing,
-unused and forbidden permissions.
+Each function and state machine has its own role, except that two cleanup functions share one. Their statements
+are in `template.yaml`.
 
-- Key policies delegate to IAM. A role may use a key only through one service and for one bucket or secret. Because of
-  S3 bucket keys, the encryption context is the bucket.
-- `s3:ListBucket` is not limited to a prefix, because the functions serve all clusters.
-- Only AWS's commercial regions are supported. In China, the `kms:ViaService` conditions may need `amazonaws.com.cn`.
+- Key policies delegate to IAM. A role may use a key only through one service and for one bucket or secret.
+- `s3:ListBucket` covers all clusters.
+- A `PermissionsBoundary` applies to every role, and must allow its statements.
 - `ChatWorkerRole` acts for [Slack](../how-to/slack.md) users. Its function accepts requests only from `chat-endpoint`,
   which checks Slack's signature.
 
@@ -142,13 +144,12 @@ These roles have the most sensitive permissions:
 BUCKETS = """\
 ## Buckets
 
-The bucket policies contain only denials, which also apply to administrators. Deleting the stack removes the policies
-but keeps the buckets: any administrator can then delete backups that Object Lock does not protect.
+The bucket policies contain only denials, which also apply to administrators. Without the stack, any administrator can
+delete backups that Object Lock does not protect.
 
-If CloudFormation deploys with a service role, set the parameter `DeploymentRole` to that role. Otherwise, the first
-deployment succeeds, but later changes to a bucket are refused. To recover, delete both policies with break-glass
-(`aws s3api delete-bucket-policy --bucket BUCKET`) and deploy again with the parameter set. The deployment restores the
-policies.
+If CloudFormation deploys with a service role, set `DeploymentRole` to it, or later changes to a bucket are refused. To
+recover, delete both policies with break-glass (`aws s3api delete-bucket-policy --bucket BUCKET`) and deploy with the
+parameter set, which restores them.
 """
 
 PEOPLE_POLICIES = re.findall(r"^\| `(\w+Policy)` \|", PEOPLE, re.MULTILINE)
@@ -271,7 +272,7 @@ def _code(names: Iterable[str]) -> str:
 
 def _condition(each: Statement) -> str:
     if each.condition == _THROUGH_S3:
-        return "called through S3 for `SnapshotsBucket`"
+        return "used for `SnapshotsBucket`"
     if each.condition or each.effect != "Deny":
         return condition_text(each.condition)
     return "`FourEyes` is `yes`" + (" and `HttpApi` is `yes`" if each.actions == ("execute-api:Invoke",) else "")

@@ -1,7 +1,11 @@
 """docs/reference/iam.md matches the template."""
 
+import json
+import re
+from fnmatch import fnmatchcase
+
 from template.iam_page import PAGE, PEOPLE_POLICIES, SENSITIVE, SIDS, page, policies_of, roles_that_may
-from template.stack import bucket_statements, resources
+from template.stack import bucket_statements, functions, resources
 
 
 def test_the_page_is_current() -> None:
@@ -21,3 +25,14 @@ def test_every_sensitive_permission_names_its_roles() -> None:
 
 def test_every_bucket_denial_has_a_description() -> None:
     assert {each.sid for each in bucket_statements()} == set(SIDS)
+
+
+def test_the_recommended_denial_covers_every_function_except_the_one_that_auditors_invoke() -> None:
+    (statement,) = re.findall(r"```json\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    arns = {
+        name: "arn:aws:lambda:eu-west-1:111111111111:function:"
+        + each.properties["FunctionName"]["Fn::Sub"].replace("${AWS::StackName}", "holdfast")
+        for name, each in functions().items()
+    }
+    denied = json.loads(statement)["Resource"]
+    assert [name for name, arn in arns.items() if not any(fnmatchcase(arn, each) for each in denied)] == ["evidence"]

@@ -49,7 +49,7 @@ _ERRORS = AwsErrors(
     denied="node_access_denied",
     refused="ssm_refused",
     denied_hint="Grant the role ssm:SendCommand (on the document and the node), ssm:GetCommandInvocation and "
-    "ssm:CancelCommand. Holdfast's own roles can reach only nodes tagged holdfast=node.",
+    "ssm:CancelCommand. Holdfast's own roles can reach only nodes tagged holdfast=node or holdfast=STACK.",
 )
 
 
