@@ -1,5 +1,6 @@
 """Parameters, fields and services that were renamed still work under the names that a release gave them."""
 
+import copy
 import dataclasses
 import inspect
 import pickle
@@ -7,7 +8,7 @@ from datetime import UTC, datetime
 from importlib import import_module
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -19,7 +20,9 @@ from holdfast.moved.parameters import PARAMETERS
 from holdfast.planning import naming
 from holdfast.planning.restores.members import member_report
 from holdfast.planning.schedules.firings import parse_expression
+from holdfast.settings import Settings
 from holdfast.transports.memory import MemoryTransport
+from holdfast.wiring import AwsServices
 
 MIDNIGHT = datetime(2026, 11, 20, tzinfo=UTC)
 
@@ -81,6 +84,49 @@ def test_named_tuple_field_keeps_its_former_name() -> None:
     assert button == Button("Abort", "abort", "run-1", confirmation="Abort the run?")
     with pytest.warns(DeprecationWarning, match="sure is confirmation now"):
         assert button._replace(sure="Really?").sure == "Really?"
+    with pytest.warns(DeprecationWarning, match="sure is confirmation now"):
+        assert copy.replace(button, sure="Really?").confirmation == "Really?"
+
+
+def test_pickle_with_a_former_field_keeps_its_value() -> None:
+    old = Command(script="true", timeout_s=5)
+    vars(old)["stay_s"] = vars(old).pop("poll_wait_s") + 3
+    assert pickle.loads(pickle.dumps(old)) == Command(script="true", timeout_s=5, poll_wait_s=3)  # noqa: S301
+
+
+def test_override_under_a_former_name_is_called_and_can_call_its_base() -> None:
+    calls = []
+
+    class Current(AwsServices):
+        def pin_storage(self, spec: Any) -> None:  # noqa: ARG002
+            calls.append("base")
+
+    with pytest.warns(DeprecationWarning, match="keep_to is pin_storage now"):
+
+        class Former(Current):
+            def keep_to(self, spec: Any) -> None:
+                calls.append("override")
+                untyped(super()).keep_to(spec)
+
+    class Unrelated(Former):
+        pass
+
+    with pytest.warns(DeprecationWarning, match="keep_to is pin_storage now"):
+        optional_services.pin_storage(Unrelated(Settings.from_outputs({}), Mock()), spec(Shape()))
+    assert calls == ["override", "base"]
+
+
+def test_override_of_a_former_field_is_refused() -> None:
+    with pytest.raises(TypeError, match="stay_s is poll_wait_s now"):
+        type("Patient", (Command,), {"stay_s": 30})
+
+
+def test_patch_of_an_instance_by_a_former_name_takes_effect_and_is_undone() -> None:
+    services = AwsServices(Settings.from_outputs({}), Mock())
+    with pytest.warns(DeprecationWarning, match="keep_to"), patch.object(services, "keep_to") as pin:
+        optional_services.pin_storage(services, spec(Shape()))
+    pin.assert_called_once()
+    assert services.pin_storage is not pin
 
 
 def test_assignment_to_a_former_attribute_sets_the_current_one() -> None:

@@ -6,7 +6,9 @@ import re
 import sys
 import warnings
 from pathlib import Path
+from pkgutil import resolve_name
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
@@ -74,3 +76,34 @@ def test_every_renamed_name_resolves_to_its_replacement() -> None:
                     assert vars(holder)[name].__get__(instance, holder) is getattr(instance, new), old
                 else:
                     assert getattr(holder, name) == getattr(holder, new), f"{location}:{old}"
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+@pytest.mark.parametrize(
+    ("former", "current"),
+    [
+        ("holdfast.engine.catalog.list_backups", "holdfast.engine.catalogue.catalog.list_backups"),
+        ("holdfast.api.pages.cursor_of", "holdfast.api.pages.encode_cursor"),
+        ("holdfast.api.asked.begin", "holdfast.api.request_context.set_current_request"),
+        ("holdfast.drivers.registry.driver_of", "holdfast.distributions.distribution_of"),
+    ],
+)
+def test_patch_by_a_former_name_takes_effect_and_is_undone(former: str, current: str) -> None:
+    original = resolve_name(current)
+    with patch(former) as replacement:
+        assert resolve_name(current) is resolve_name(former) is replacement
+    assert resolve_name(current) is resolve_name(former) is original
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_star_import_and_dir_of_a_moved_module_have_its_names() -> None:
+    for module, names in names_by_module().items():
+        if module in moved.MODULES and not hasattr(importlib.import_module(module), "__file__"):
+            imported: dict[str, object] = {}
+            exec(f"from {module} import *", imported)  # noqa: S102 - our own names
+            assert set(names) <= imported.keys() & dir(sys.modules[module]), module
+
+
+def test_former_submodule_does_not_replace_the_current_one() -> None:
+    importlib.import_module("holdfast.drivers.base")
+    assert resolve_name("holdfast.distributions:base").__name__ == "holdfast.distributions.base"

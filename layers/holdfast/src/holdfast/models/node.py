@@ -147,7 +147,7 @@ class NodeEtcd(Model):
     status: MemberStatus
     members: tuple[Member, ...] = ()  # empty if the query failed, for example without quorum
     alarms: tuple[Alarm, ...] = ()  # empty if the query failed
-    etcdctl_version: str = ""  # set by older releases only
+    etcdctl_version: str = Field(default="", deprecated="etcdctl_version is no longer collected; use status.version")
     notes: tuple[str, ...] = ()  # the tool's messages for failed queries
 
 

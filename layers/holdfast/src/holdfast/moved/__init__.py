@@ -14,12 +14,14 @@ from typing import Any
 
 from holdfast.moved.calls import CALLS, wrap_calls
 from holdfast.moved.keywords import wrap_keywords
+from holdfast.moved.members import add_former_members
 from holdfast.moved.modules import MODULES as MODULES
 from holdfast.moved.names import NAMES as NAMES
 from holdfast.moved.parameters import PARAMETERS
 from holdfast.moved.renamed import RENAMED as RENAMED
 
 _CHANGED = {*CALLS, *PARAMETERS, *RENAMED, *(name.partition(":")[0] for name in NAMES)}
+_TARGETS: dict[tuple[str, str], list[tuple[ModuleType, str]]] = {}
 
 
 def names_of(module: str) -> Callable[[str], Any]:
@@ -48,34 +50,60 @@ def _candidates(module: str, name: str) -> list[tuple[str, str]]:
     return [(location, RENAMED.get(location, {}).get(name, name)) for location in MODULES.get(module, ())]
 
 
-class _Alias:
-    """The former name of a method, property or field."""
+class _ForwardingModule(ModuleType):
+    """A module that forwards assignments to former names, so that `mock.patch` by such a name takes effect."""
 
-    def __init__(self, old: str, new: str) -> None:
-        self._old, self._new = old, new
+    def __setattr__(self, name: str, value: Any) -> None:
+        is_submodule = isinstance(value, ModuleType) and value.__name__ == f"{self.__name__}.{name}"
+        if is_submodule or not (targets := self._targets(name)):
+            super().__setattr__(name, value)
+            return
+        for module, new_name in targets:
+            setattr(module, new_name, value)
 
-    def __get__(self, instance: object, owner: type) -> Any:
-        if instance is None:  # no warning: pydantic and abc inspect every attribute of a class
-            return getattr(owner, self._new)
-        self._warn()
-        return getattr(instance, self._new)
+    def __delattr__(self, name: str) -> None:
+        if not (targets := self._targets(name)):
+            super().__delattr__(name)
+        for module, new_name in targets:
+            delattr(module, new_name)
 
-    def __set__(self, instance: object, value: Any) -> None:
-        self._warn()
-        setattr(instance, self._new, value)
+    def _targets(self, name: str) -> list[tuple[ModuleType, str]]:
+        """Return where a former name is now. Remembered, because `mock.patch` deletes a name before it restores it."""
+        if name in vars(self):
+            return []
+        key = (self.__name__, name)
+        if not _TARGETS.get(key):
+            found = ((importlib.import_module(location), new_name) for location, new_name in _candidates(*key))
+            _TARGETS[key] = [(module, new_name) for module, new_name in found if hasattr(module, new_name)]
+        return _TARGETS[key]
 
-    def _warn(self) -> None:
-        warnings.warn(f"{self._old} is {self._new} now", DeprecationWarning, stacklevel=3)
+
+class _MovedModule(_ForwardingModule):
+    """A module that no longer exists. It has the names of the modules that replace it, and their former names."""
+
+    @property
+    def __all__(self) -> list[str]:
+        names = {key.partition(":")[2] for key in NAMES if key.startswith(f"{self.__name__}:")}
+        for location in MODULES[self.__name__]:
+            names |= {*vars(importlib.import_module(location)), *RENAMED.get(location, ())}
+        return sorted(name for name in names if not name.startswith("_") and "." not in name)
+
+    def __dir__(self) -> list[str]:
+        return sorted({*super().__dir__(), *self.__all__})
 
 
 def _add_former_names(module: ModuleType) -> None:
     vars(module).setdefault("__getattr__", names_of(module.__name__))
     wrap_calls(module)
     wrap_keywords(module)  # outermost, so that calls.py deals only with current parameter names
+    members: dict[str, dict[str, str]] = {}
     for old, new in RENAMED.get(module.__name__, {}).items():
-        owner, _, method = old.rpartition(".")
+        owner, _, member = old.rpartition(".")
         if owner:
-            setattr(getattr(module, owner), method, _Alias(old, new))
+            members.setdefault(owner, {})[member] = new
+    for owner, renamed in members.items():
+        add_former_members(getattr(module, owner), renamed)
+    module.__class__ = _ForwardingModule
 
 
 # The finders do not inherit from `importlib.abc`, which takes longer to load than the rest of `import holdfast`.
@@ -112,8 +140,8 @@ class _MovedModuleFinder:
         has_submodules = any(each.startswith(f"{fullname}.") for each in MODULES)
         return ModuleSpec(fullname, self, is_package=has_submodules)  # type: ignore[arg-type] # implements the loader protocol
 
-    def create_module(self, spec: ModuleSpec) -> ModuleType | None:
-        """Use the default module creation."""
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        return _MovedModule(spec.name)
 
     def exec_module(self, module: ModuleType) -> None:
         module.__getattr__ = names_of(module.__name__)  # type: ignore[method-assign]

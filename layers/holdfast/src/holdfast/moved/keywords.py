@@ -48,6 +48,15 @@ class _FormerKeywords:
         return signature.replace(parameters=parameters)
 
 
+def _state_setter(renamed: Mapping[str, str]) -> Callable[[object, dict[str, Any]], None]:
+    """Return a `__setstate__` that loads the pickles of earlier releases, whose fields have the old names."""
+
+    def set_state(instance: object, state: dict[str, Any]) -> None:
+        vars(instance).update({renamed.get(name, name): value for name, value in state.items()})
+
+    return set_state
+
+
 def wrap_keywords(module: ModuleType) -> None:
     """Let the functions, methods and classes of a module accept their former keywords."""
     for name, renamed in PARAMETERS.get(module.__name__, {}).items():
@@ -55,7 +64,9 @@ def wrap_keywords(module: ModuleType) -> None:
         holder = getattr(module, owner) if owner else module
         target = vars(holder)[attribute]
         if isinstance(target, type):
-            for method in ("__new__", "_replace") if issubclass(target, tuple) else ("__init__",):
+            for method in ("__new__", "_replace", "__replace__") if issubclass(target, tuple) else ("__init__",):
                 setattr(target, method, _FormerKeywords(getattr(target, method), renamed))
+            if hasattr(target, "__dataclass_fields__") and not hasattr(target, "__slots__"):
+                target.__setstate__ = _state_setter(renamed)  # type: ignore[attr-defined]
         else:
             setattr(holder, attribute, _FormerKeywords(target, renamed))
