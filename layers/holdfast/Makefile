@@ -1,15 +1,17 @@
 # Build the package as a layer, omitting code that never runs in AWS: the CLI, the embedded stack, deployment and the
 # test doubles.
 UV ?= uv
+RUN_PYTHON = $(UV) run --quiet --no-project --python 3.13 python
 DOUBLES = doubles.py */memory.py storage/memory_grants.py storage/faulty.py
 
 # With bytecode, for the reasons that layers/dependencies/Makefile gives.
-COMPILE = PYTHONHASHSEED=0 $(UV) run --quiet --no-project --python 3.13 python -W ignore -m compileall -q \
+COMPILE = PYTHONHASHSEED=0 $(RUN_PYTHON) -W ignore -m compileall -q \
 	--invalidation-mode unchecked-hash -s "$(ARTIFACTS_DIR)" -p /opt
 
 .PHONY: build-HoldfastLayer
 build-HoldfastLayer:
 	mkdir -p "$(ARTIFACTS_DIR)/python"
 	cp -R src/holdfast "$(ARTIFACTS_DIR)/python/"
+	PYTHONPATH=src $(RUN_PYTHON) -B -c 'from holdfast.version import build_id; print(build_id())' >"$(ARTIFACTS_DIR)/python/holdfast/build-id"
 	cd "$(ARTIFACTS_DIR)/python/holdfast" && rm -rf cli deployment local $(DOUBLES) && find . -depth -type d -name __pycache__ -exec rm -rf {} +
 	$(COMPILE) "$(ARTIFACTS_DIR)/python"

@@ -32,7 +32,6 @@ from builders.runs import run_record
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.unused_grants import UNUSED, reason_for
 from builders.waiting import wait_for
-from holdfast import __version__
 from holdfast.engine.backups.start_backup import start_manual
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.holds import hold, hold_of, lock_statuses, unhold
@@ -57,6 +56,7 @@ from holdfast.models.restore import ChangeRequest
 from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.planning.drills.tools import Release
 from holdfast.planning.naming import MANIFEST, backup_id, backup_key, bundle_key, run_id
+from holdfast.version import release
 from holdfast.wiring import AwsServices
 
 CLUSTER = "people"
@@ -122,7 +122,7 @@ def test_auditor_is_permitted_to_run_every_doctor_check(product: Product, backup
     services = as_person(product, "person-doctor", "Auditor")
     session = session_as(product, "person-doctor", PERSON)
     probe = AwsInstallation(lambda service: session.client(service, endpoint_url=product.info.endpoint))
-    found = inspect_installation(probe, services.clusters, STACK, release=__version__, clock=lambda: datetime.now(UTC))
+    found = inspect_installation(probe, services.clusters, STACK, release=release(), clock=lambda: datetime.now(UTC))
     assert [each for each in found.findings if each.level == "refuse"] == []
     assert {"looks_denied", "look_failed", "release_differs"}.isdisjoint(each.code for each in found.findings)
 

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.local import artifacts
+from holdfast.version import release
 from template.stack import ROOT, functions, resources
 
 pytestmark = pytest.mark.builds
@@ -84,6 +85,10 @@ def run_isolated(unpacked: Path, code: str, timeout_s: int = 60) -> str:
     )
     assert result.returncode == 0, result.stderr
     return result.stdout
+
+
+def test_the_layer_reports_the_build_of_its_source(unpacked: Path) -> None:
+    assert run_isolated(unpacked, "from holdfast.version import release; print(release())").strip() == release()
 
 
 # Imports each function in a child process. Most of them load holdfast.handler, so the parent loads it once for those.

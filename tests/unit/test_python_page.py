@@ -2,11 +2,14 @@
 
 import json
 import re
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+import holdfast
 from builders.moto_aws import TABLE, create_table, moto_aws
 from builders.real_etcd import real_snapshot
 from builders.stored_v1 import BACKUP, STORED, body_of
@@ -45,6 +48,9 @@ def test_every_example_runs(
         installation(client)
         for example in EXAMPLES:
             exec(compile(example, str(PAGE), "exec"), {})  # noqa: S102 - our own page
+        monkeypatch.setenv("HOLDFAST_STACK", "other")
+        with pytest.raises(holdfast.HoldfastError, match=r"no stack other in .* region us-west-2"):
+            holdfast.connect(region="us-west-2")
 
     printed = capsys.readouterr().out
     assert "configmaps" in printed
@@ -53,3 +59,15 @@ def test_every_example_runs(
     assert "file_unreadable" in printed
     assert Path("restored/snapshot.db").stat().st_size > 0
     assert "description: Frankfurt, rack 7" in Path("cluster.yaml").read_text()
+
+
+def test_the_package_exports_exactly_the_documented_names() -> None:
+    names = "".join(re.findall(r"^\| (`.*?) \|", PAGE.read_text(), re.MULTILINE))
+    assert set(re.findall(r"`(\w+)[^`]*`", names)) == set(holdfast.__all__) <= set(dir(holdfast))
+    assert all(getattr(holdfast, name) for name in holdfast.__all__)
+
+
+def test_importing_the_package_loads_no_library() -> None:
+    code = "import sys, holdfast; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert {"pydantic", "botocore", "hashlib", "holdfast.errors"}.isdisjoint(loaded)

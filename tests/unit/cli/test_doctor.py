@@ -10,10 +10,10 @@ from builders.installations import FUNCTION, STACK, outputs
 from builders.messages import mentions
 from builders.moto_aws import ACCOUNT, REGION, TABLE, create_table, moto_aws
 from builders.specs import cluster_spec
-from holdfast import __version__
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.state.dynamodb import DynamoClusters
+from holdfast.version import release
 
 Clients = Callable[[str], Any]
 
@@ -24,7 +24,7 @@ def aws(monkeypatch: pytest.MonkeyPatch) -> Iterator[Clients]:
     monkeypatch.delenv("AWS_ENDPOINT_URL", raising=False)
     monkeypatch.delenv("AWS_PROFILE", raising=False)
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
-    reported = outputs(Release=__version__, Table=TABLE)
+    reported = outputs(Release=release(), Table=TABLE)
     template = {
         "Description": "Holdfast - for a test",
         "Resources": {"Topic": {"Type": "AWS::SNS::Topic", "Properties": {"TopicName": "holdfast-outcomes"}}},
@@ -54,7 +54,7 @@ def test_exits_with_0_if_healthy_and_otherwise_with_1_and_a_fix(
 ) -> None:
     assert doctor() == 0
     output = capsys.readouterr().out.splitlines()
-    assert output[0] == f"stack holdfast in {ACCOUNT}, {REGION}: CREATE_COMPLETE, release {__version__}, 1 cluster"
+    assert output[0] == f"stack holdfast in {ACCOUNT}, {REGION}: CREATE_COMPLETE, release {release()}, 1 cluster"
     assert any(line.startswith("note") and "looks_missing" in line for line in output), "moto has no quota of functions"
     assert output[-1] == "no problems found"
 

@@ -8,9 +8,9 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.services import services_with
-from holdfast import __version__
 from holdfast.cli.errors import run_guarded
 from holdfast.errors import DamagedError, HoldfastError, InvalidInputError, PermanentError, RefusedError, TransientError
+from holdfast.version import release
 
 PROGRAM = (sys.executable, "-c", "from holdfast.cli.main import run; run()")
 
@@ -83,7 +83,7 @@ def test_wrong_usage_exits_2(arguments: list[str]) -> None:
 
 
 def test_the_version_is_printed_and_nothing_else() -> None:
-    assert holdfast("--version").stdout == f"holdfast {__version__}\n"
+    assert holdfast("--version").stdout == f"holdfast {release()}\n"
 
 
 def test_missing_command_shows_the_commands_and_exits_as_a_usage_error() -> None:

@@ -13,7 +13,6 @@ from builders.history import entry
 from builders.services import MemoryServices
 from builders.single_backup import rewrite_manifest
 from builders.specs import cluster_spec
-from holdfast import __version__
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.drills.records import write_record
 from holdfast.engine.drills.scheduler import schedule_drills
@@ -23,6 +22,7 @@ from holdfast.models.drill import DrillRecord
 from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
 from holdfast.planning.lifecycle.catalog_key import catalog_key
 from holdfast.state.stored_spec import stored_text
+from holdfast.version import __version__, release
 
 CLUSTER = "prod-1"
 NOON = datetime(2026, 11, 21, 12, tzinfo=UTC)
@@ -46,7 +46,7 @@ def run_for(services: MemoryServices, hours: int, **outcome: Any) -> list[DrillR
             request = json.loads(services.drills.payloads[f"{CLUSTER}-{drill_id}"])
             source = load_manifest(services.reader, CLUSTER, request["backup"])[0].source
             fields = source.model_dump(include={"etcd_version", "platform_version"})
-            fields |= {"holdfast_version": __version__, "reason": request["reason"]} | outcome
+            fields |= {"holdfast_version": release(), "reason": request["reason"]} | outcome
             records.append(drill_record(CLUSTER, request["backup"], now, **fields))
             write_record(services.writer, records[-1])
         services.clock.advance(HOUR)
@@ -103,10 +103,13 @@ def test_a_clock_change_neither_skips_nor_repeats_a_night(eve: tuple[int, int], 
     assert [each.requested_at.hour for each in run_for(services, 72)[1:]] == hours
 
 
-@pytest.mark.parametrize("field", ["etcd_version", "platform_version", "holdfast_version"])
-def test_a_new_version_causes_exactly_one_extra_drill(field: str) -> None:
+@pytest.mark.parametrize(
+    ("field", "before"),
+    [("etcd_version", "0.0.1"), ("platform_version", "0.0.1"), ("holdfast_version", f"{__version__}+another.build")],
+)
+def test_a_new_version_causes_exactly_one_extra_drill(field: str, before: str) -> None:
     services = installation()
-    (first,) = run_for(services, 1, **{field: "0.0.1"})
+    (first,) = run_for(services, 1, **{field: before})
     assert first.backup_id
     source = load_manifest(services.reader, CLUSTER, first.backup_id)[0].source
     rewrite_manifest(services, first.backup_id, source=source.model_dump() | {"platform_version": "4.18.2"})

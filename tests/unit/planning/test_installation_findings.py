@@ -24,7 +24,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import FiringAlarm, KeyState, QueueState, SecretState, SkippedCheck, Subscription
 from holdfast.models.plan import Finding
 from holdfast.planning.installation.installation_findings import installation_findings
-from holdfast.planning.installation.stack_findings import REQUIRED_OUTPUTS
+from holdfast.planning.installation.stack_findings import REQUIRED_OUTPUTS, stack_findings
 from template.stack import stack
 
 NIGHTLY = {"cron": "0 0 * * *"}
@@ -129,6 +129,15 @@ def test_outputs_and_release_are_compared_with_the_cli() -> None:
         (other,) = findings_for(stack=stack_state(outputs=outputs(Release=release)))
         assert (other.level, other.code) == ("warn", "release_differs")
         assert fix in other.hint
+
+
+@pytest.mark.parametrize(
+    ("deployed", "codes"),
+    [("1.2.3+aaaa", []), ("1.2.3+bbbb", ["release_differs"]), ("1.2.3", []), ("1.2.2", ["release_differs"])],
+)
+def test_builds_are_compared_if_the_stack_reports_one(deployed: str, codes: list[str]) -> None:
+    facts = installation(stack=stack_state(outputs=outputs(Release=deployed)))
+    assert [each.code for each in stack_findings(facts, "1.2.3+aaaa")] == codes
 
 
 def test_required_outputs_match_the_template() -> None:

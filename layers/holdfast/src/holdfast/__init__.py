@@ -1,8 +1,81 @@
-"""Holdfast: backup and restore of Kubernetes control planes, from outside the clusters."""
+"""Holdfast: backup and restore of Kubernetes control planes, from outside the clusters.
+
+The public names (docs/reference/python.md) are loaded on first use, because every function and command imports this.
+"""
+
+import importlib
+import os
+from typing import TYPE_CHECKING
 
 from holdfast.moved import install
+from holdfast.version import __version__
 
-__version__ = "0.2.0"
+if TYPE_CHECKING:
+    from holdfast.engine.backups.download import download
+    from holdfast.engine.backups.inspect import inspect_file
+    from holdfast.engine.backups.verification import verify_backup
+    from holdfast.engine.catalogue.catalog import list_backups
+    from holdfast.engine.services import Services
+    from holdfast.errors import DamagedError, HoldfastError
+    from holdfast.models.cluster import ClusterSpec
+    from holdfast.settings import Settings
+    from holdfast.wiring import AwsServices
+
+__all__ = [
+    "AwsServices",
+    "ClusterSpec",
+    "DamagedError",
+    "HoldfastError",
+    "Settings",
+    "__version__",
+    "connect",
+    "download",
+    "inspect_file",
+    "list_backups",
+    "verify_backup",
+]
+
+_MODULE_OF = {
+    "AwsServices": "holdfast.wiring",
+    "ClusterSpec": "holdfast.models.cluster",
+    "DamagedError": "holdfast.errors",
+    "HoldfastError": "holdfast.errors",
+    "Settings": "holdfast.settings",
+    "download": "holdfast.engine.backups.download",
+    "inspect_file": "holdfast.engine.backups.inspect",
+    "list_backups": "holdfast.engine.catalogue.catalog",
+    "verify_backup": "holdfast.engine.backups.verification",
+}
+
+
+def connect(
+    stack: str | None = None, *, profile: str | None = None, region: str | None = None, endpoint_url: str | None = None
+) -> "Services":
+    """Connect to the installation in a CloudFormation stack (default: $HOLDFAST_STACK, or else "holdfast").
+
+    The other arguments default to the AWS configuration. Raises the same HoldfastErrors as the command line, such as
+    `aws_credentials_missing` and `stack_missing`.
+    """
+    from holdfast.cli import connection
+    from holdfast.cli.options import DEFAULT_STACK, GlobalOptions
+
+    stack = stack or os.environ.get("HOLDFAST_STACK") or DEFAULT_STACK
+    region = region or os.environ.get("AWS_REGION") or None  # botocore reads only AWS_DEFAULT_REGION
+    return connection.connect(GlobalOptions(stack=stack, profile=profile, region=region, endpoint_url=endpoint_url))
+
+
+if not TYPE_CHECKING:  # otherwise type checkers would accept any name
+
+    def __getattr__(name: str) -> object:
+        if name not in _MODULE_OF:
+            message = f"module {__name__!r} has no attribute {name!r}"
+            raise AttributeError(message)
+        return getattr(importlib.import_module(_MODULE_OF[name]), name)
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})
+
 
 install()
 del install

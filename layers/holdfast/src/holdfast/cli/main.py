@@ -9,13 +9,13 @@ from typing import Annotated
 
 import typer
 
-from holdfast import __version__
 from holdfast.cli.commands import COMPLETION_VARIABLE, Root
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import run_guarded
 from holdfast.cli.options import DEFAULT_STACK, OUTPUT, GlobalOptions, OutputFormat, wants_debug, wants_json
 from holdfast.cli.output.text import escape_unencodable_output
 from holdfast.cli.pasted import normalize_pasted
+from holdfast.version import release
 
 app = typer.Typer(
     cls=Root,
@@ -28,7 +28,7 @@ app = typer.Typer(
 
 def _print_version(requested: bool) -> None:
     if requested:
-        typer.echo(f"holdfast {__version__}")
+        typer.echo(f"holdfast {release()}")
         raise typer.Exit
 
 

@@ -43,7 +43,7 @@ def client(service: str, endpoint: str) -> Any:
 
 def build(path: Path, builds: Path, progress: Callable[[str], None]) -> tuple[dict[str, Any], dict[str, Path]]:
     """Return the parsed template and the built files, keyed by the logical id of the resource that uses each."""
-    content = template.read(path)
+    content = template.with_build_id(template.read(path), path.parent)
     files: dict[str, Path] = {}
     for local in template.local_paths(content, path.parent):
         if local.path.is_file():

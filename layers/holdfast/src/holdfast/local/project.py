@@ -11,12 +11,12 @@ import tempfile
 from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 
-import holdfast
+from holdfast import version
 from holdfast.errors import InvalidInputError
 
 TEMPLATE = "template.yaml"
 SOURCE = Path("layers", "holdfast", "src", "holdfast")
-PACKAGE = Path(holdfast.__file__).resolve().parent
+PACKAGE = Path(version.__file__).resolve().parent
 BUNDLED = PACKAGE / "project"
 
 
@@ -41,7 +41,7 @@ def bundled_project_folder(cache: Path) -> Path:
         content = distribution("holdfast").read_text("RECORD") or ""
     except PackageNotFoundError:
         content = ""
-    return cache / f"project-{holdfast.__version__}-{hashlib.sha256(content.encode()).hexdigest()[:12]}"
+    return cache / f"project-{version.__version__}-{hashlib.sha256(content.encode()).hexdigest()[:12]}"
 
 
 def ensure_copied(root: Path, *, bundled: Path = BUNDLED, package: Path = PACKAGE) -> None:

@@ -8,6 +8,8 @@ from typing import Any
 import yaml
 
 from holdfast.errors import InvalidInputError
+from holdfast.local.project import SOURCE
+from holdfast.version import build_id
 
 PATH_PROPERTIES = {
     "AWS::Serverless::Function": "CodeUri",
@@ -72,6 +74,15 @@ def local_paths(template: Mapping[str, Any], folder: Path) -> Iterator[LocalPath
             raise InvalidInputError("template_invalid", f"{logical_id}.{name}: {path} does not exist")
         method = resource.get("Metadata", {}).get("BuildMethod")
         yield LocalPath(logical_id, path, method)
+
+
+def with_build_id(template: Mapping[str, Any], folder: Path) -> dict[str, Any]:
+    """Return a copy of the template whose output `Release`, if any, also names the build of the project in `folder`."""
+    outputs = template.get("Outputs", {})
+    if "Release" not in outputs:
+        return dict(template)
+    release = outputs["Release"] | {"Value": f"{outputs['Release']['Value']}+{build_id(folder / SOURCE)}"}
+    return {**template, "Outputs": outputs | {"Release": release}}
 
 
 def with_locations(template: Mapping[str, Any], uris: Mapping[str, str]) -> dict[str, Any]:

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from holdfast import __version__
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import print_result, spinner, table
 from holdfast.errors import HoldfastError
 from holdfast.planning.text.figures import plural
+from holdfast.version import release
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -37,7 +37,7 @@ def doctor(context: typer.Context) -> None:
     clusters = _clusters(session)
     stack, probe = session.options.stack, account_of(session.options).installation
     with spinner(f"checking the stack {stack}"):
-        report = inspect_installation(probe, clusters, stack, release=__version__, clock=lambda: datetime.now(UTC))
+        report = inspect_installation(probe, clusters, stack, release=release(), clock=lambda: datetime.now(UTC))
     print_result({"doctor": report}, lambda: _view(report), as_json=session.as_json)
     if report.has_refusals:
         raise typer.Exit(FAILED)
@@ -57,9 +57,9 @@ def _view(report: "DoctorReport") -> "Iterator[RenderableType]":
     from holdfast.cli.clusters.check_view import finding_row
 
     if report.status:
-        release = f", release {report.release}" if report.release else ""
+        deployed = f", release {report.release}" if report.release else ""
         clusters = "" if report.clusters is None else f", {plural(report.clusters, 'cluster')}"
-        yield f"stack {report.stack} in {report.account}, {report.region}: {report.status}{release}{clusters}"
+        yield f"stack {report.stack} in {report.account}, {report.region}: {report.status}{deployed}{clusters}"
         yield ""
     if report.findings:
         yield table(("RESULT", "CODE", "WHAT"), (finding_row(each, refuse_label="problem") for each in report.findings))

@@ -8,7 +8,6 @@ from contextlib import closing
 from dataclasses import replace
 from datetime import datetime
 
-from holdfast import __version__
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.node_snapshot import poll_node_snapshot
 from holdfast.engine.backups.own_snapshots import fetch_own_snapshot
@@ -43,6 +42,7 @@ from holdfast.planning.naming import (
     cluster_prefix,
     run_key,
 )
+from holdfast.version import release
 
 PLAN = "plan.json"
 _POSSIBLY_DIRTY_WARNING = (
@@ -262,7 +262,7 @@ def put_manifest(
         kind=run.kind,
         # Do not use the current time: a retry must write the same bytes for the conditional put to succeed.
         sealed_at=snapshot.finished_at,
-        holdfast_version=__version__,
+        holdfast_version=release(),
         source=_source(plan, database, settled=not state.rolled_out),
         snapshot=snapshot,
         database=database,

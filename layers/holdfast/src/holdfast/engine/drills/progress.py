@@ -5,12 +5,12 @@ from contextlib import contextmanager
 from datetime import datetime
 from typing import Any
 
-from holdfast import __version__
 from holdfast.errors import DamagedError
 from holdfast.models.drill import DrillCheck, DrillRecord, DrillRequest, DrillStep
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.drills.record_key import drill_time
 from holdfast.planning.drills.verdict import next_step, result_of
+from holdfast.version import release
 
 
 class DrillProgress:
@@ -34,7 +34,7 @@ class DrillProgress:
             reason=request.effective_reason,
             result="inconclusive",
             level="none",
-            holdfast_version=__version__,
+            holdfast_version=release(),
         )
 
     def update(self, **fields: Any) -> None:

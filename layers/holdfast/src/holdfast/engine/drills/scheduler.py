@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from holdfast import __version__
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
 from holdfast.engine.drills.history import recent_drills, record_if_readable
 from holdfast.engine.drills.records import list_drills
@@ -23,6 +22,7 @@ from holdfast.planning.drills.schedule import SCHEDULER, WEEK, choose_older, due
 from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.planning.text.name_lists import summarize
 from holdfast.storage.base import ObjectReader
+from holdfast.version import release
 
 _THREADS = 8
 
@@ -94,4 +94,4 @@ def _has_new_version(reader: ObjectReader, cluster_id: str, newest: str, drills:
         if error.code not in UNUSABLE_MANIFEST:
             raise
         return False  # the nightly drill reports the unusable manifest
-    return version_changed(record, manifest.source, __version__)
+    return version_changed(record, manifest.source, release())

@@ -8,7 +8,6 @@ from itertools import islice
 
 from pydantic import ValidationError
 
-from holdfast import __version__
 from holdfast.engine.evidence.cluster_records import read_store, read_trail
 from holdfast.engine.evidence.trail import Loader, entries
 from holdfast.engine.optional_services import pin_storage
@@ -22,6 +21,7 @@ from holdfast.planning.evidence.history import History
 from holdfast.planning.evidence.period import elapsed
 from holdfast.planning.evidence.population import coverage, firings
 from holdfast.planning.evidence.report import AuditContext, StoreRecords, cluster_evidence, in_scope
+from holdfast.version import release
 
 # The maximum number of scheduled backups in one report. Each takes up to five requests, and the evidence function times
 # out after 15 minutes.
@@ -43,7 +43,7 @@ def build_report(services: Services, period: Period, clusters: Sequence[str] = (
         history = History(loader.load(trail, Configuration, [each.key for each in entries(trail, Configuration)]))
         installation = InstallationFacts.model_validate(history.last_settings(INSTALLATION, period.end))
         facts = _facts(services, loader, AuditContext(period, history, installation, now), sorted(set(clusters)))
-    return EvidenceReport(created_at=now, holdfast_version=__version__, facts_sha256=facts.sha256(), facts=facts)
+    return EvidenceReport(created_at=now, holdfast_version=release(), facts_sha256=facts.sha256(), facts=facts)
 
 
 def known_clusters(services: Services, selection: Sequence[str] = ()) -> Sequence[str]:

@@ -104,7 +104,7 @@ def _outputs(stack: StackState, release: str) -> Iterator[Finding]:
             f"the stack lacks the outputs {summarize(missing)}: it is from an older release, or not a Holdfast stack",
             f"Deploy this CLI's release ({release}), or choose another stack with --stack.",
         )
-    elif deployed != release:
+    elif deployed not in (release, release.partition("+")[0]):  # `sam deploy` does not record the build id
         yield warn(
             "release_differs",
             f"the stack is release {deployed or '(unknown)'}, but this CLI is {release}",
