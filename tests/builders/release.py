@@ -14,7 +14,7 @@ import pytest
 
 from builders.embedded import PROJECT
 
-LAST_RELEASE = "2c2b2a0f7014"
+LAST_RELEASE = "0b74cdb6eb1a"
 _RUN = "from holdfast.cli.main import run; run()"
 
 

@@ -12,6 +12,7 @@ from holdfast.local.plugin import (
     s3_defaults,
     scheduler,
     settings,
+    stack_conditions,
     stack_updates,
     tuning,
 )
@@ -34,6 +35,7 @@ def install() -> None:
     scheduler.start()
     s3_defaults.install()
     lambda_limits.install()
+    stack_conditions.install()
     stack_updates.install()
     iam_gate.install(config.iam_mode, config.iam_log, config.nodes)
     _serve_stack_id(config.stack_id)

@@ -1,8 +1,10 @@
-"""Update roles, managed policies and state machines in place, as CloudFormation does.
+"""Update resources in place, as CloudFormation does.
 
-This works around three bugs in LocalStack 4.14.0:
+This works around bugs in LocalStack 4.14.0:
 
-- It ignores changed policy documents.
+- It ignores changed policy documents, REST API definitions and stages.
+- It replaces a resource whose immutable property refers to a changed resource, even if the value stays the same.
+  Creating the replacement then fails (a stage), or deleting the original removes both (a bucket policy).
 - When a role's managed policies change, it recreates the role under a new name, but state machines still refer to the
   deleted role.
 - An updated state machine loses its `Name` attribute.
@@ -13,21 +15,38 @@ from typing import Any
 
 
 def install() -> None:
+    from localstack.services.apigateway.resource_providers.aws_apigateway_restapi import ApiGatewayRestApiProvider
+    from localstack.services.apigateway.resource_providers.aws_apigateway_stage import ApiGatewayStageProvider
+    from localstack.services.cloudformation.engine.v2.change_set_model_executor import ChangeSetModelExecutor
     from localstack.services.iam.resource_providers.aws_iam_managedpolicy import IAMManagedPolicyProvider
     from localstack.services.iam.resource_providers.aws_iam_role import IAMRoleProvider
+    from localstack.services.s3.resource_providers.aws_s3_bucketpolicy import S3BucketPolicyProvider
     from localstack.services.stepfunctions.resource_providers.aws_stepfunctions_statemachine import (
         StepFunctionsStateMachineProvider,
     )
 
     update_definition = StepFunctionsStateMachineProvider.update
+    execute_change = ChangeSetModelExecutor._execute_resource_change
 
     def update_state_machine(provider: Any, request: Any) -> Any:
         update_definition(provider, request)
         return _success(request)
 
+    def replace_only_if_needed(executor: Any, name: str, before: Any, after: Any) -> None:
+        if before and after and after.requires_replacement:
+            provider = executor.resource_provider_executor.try_load_resource_provider(after.resource_type)
+            immutable = [each.removeprefix("/properties/") for each in provider.SCHEMA["createOnlyProperties"]]
+            old, new = before.properties.properties, after.properties.properties
+            after.requires_replacement = any(old.get(each) != new.get(each) for each in immutable)
+        execute_change(executor, name, before, after)
+
+    ChangeSetModelExecutor._execute_resource_change = replace_only_if_needed
     StepFunctionsStateMachineProvider.update = update_state_machine
     IAMRoleProvider.update = _update_role
     IAMManagedPolicyProvider.update = _update_managed_policy
+    S3BucketPolicyProvider.update = _update_bucket_policy
+    ApiGatewayRestApiProvider.update = _update_rest_api
+    ApiGatewayStageProvider.update = _update_stage
 
 
 def _update_role(_provider: Any, request: Any) -> Any:
@@ -56,6 +75,34 @@ def _update_managed_policy(_provider: Any, request: Any) -> Any:
     document = _as_json(request.desired_state["PolicyDocument"])
     iam.create_policy_version(PolicyArn=arn, PolicyDocument=document, SetAsDefault=True)
     iam.delete_policy_version(PolicyArn=arn, VersionId=previous)  # IAM keeps at most five
+    return _success(request)
+
+
+def _update_bucket_policy(_provider: Any, request: Any) -> Any:
+    desired = request.desired_state
+    request.aws_client_factory.s3.put_bucket_policy(
+        Bucket=desired["Bucket"], Policy=_as_json(desired["PolicyDocument"])
+    )
+    return _success(request)
+
+
+def _update_rest_api(_provider: Any, request: Any) -> Any:
+    request.aws_client_factory.apigateway.put_rest_api(
+        restApiId=request.previous_state["RestApiId"],
+        mode="overwrite",
+        parameters={"basepath": "ignore"},
+        body=_as_json(request.desired_state["Body"]).encode(),
+    )
+    return _success(request)
+
+
+def _update_stage(_provider: Any, request: Any) -> Any:
+    desired = request.desired_state
+    request.aws_client_factory.apigateway.update_stage(
+        restApiId=desired["RestApiId"],
+        stageName=desired["StageName"],
+        patchOperations=[{"op": "replace", "path": "/deploymentId", "value": desired["DeploymentId"]}],
+    )
     return _success(request)
 
 
