@@ -9,6 +9,8 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 PROJECT_FILES = (
+    ".ci/debian.sh",
+    ".ci/newest_etcd.sh",
     "README.md",
     *(f"docs/{each}" for each in ("distributions", "examples", "how-to", "reference", "runbooks")),  # holdfast explain
     *(f"docs/{each}.md" for each in ("architecture", "decisions", "glossary", "guarantees", "install", "tested")),

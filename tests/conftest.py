@@ -14,11 +14,14 @@ from xdist.scheduler import LoadScopeScheduling
 from builders.disk_space import FixtureCleanup, StopWhenFull
 from builders.progress import Progress
 from builders.s3_server import client_of, new_bucket, s3_server
+from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
 
 # Keep the developer's own Holdfast contexts from affecting the tests.
 os.environ["XDG_CONFIG_HOME"] = str(Path(gettempdir()) / "holdfast-tests-without-contexts")
 # The test processes already use every core. With one thread, Go programs such as etcdctl start in half the CPU time.
 os.environ["GOMAXPROCS"] = "1"
+# No test downloads etcd. The default, 3.5.1, is the harder case: it cannot bump revisions, and backups warn about it.
+os.environ[ENV_VAR] = str(etcd_binary("etcd").parent)
 # Disable Hypothesis deadlines, which fail on a busy machine. Each test already has a timeout.
 settings.register_profile("no-deadline", deadline=None)
 settings.load_profile("no-deadline")

@@ -27,6 +27,7 @@ PHASES = ["Started", "Snapshot", "Secrets", "Seal", "Verify", "Retain", "Finishe
 NODES = {"n1", "n2", "n3"}
 # The demo takes about 90 s, and longer on a busy machine.
 DEADLINE_S = 500
+HAS_MAINTAINED_ETCD = (PROJECT / ".tools" / "etcd" / "etcd").exists()
 
 
 @pytest.fixture
@@ -40,7 +41,9 @@ def home(tmp_path: Path) -> Iterator[Path]:
 def environment(home: Path) -> dict[str, str]:
     """Keep state in the test's folder, but reuse the clone's Python environments, as `holdfast local up` does."""
     prefixes = ("AWS_", "HOLDFAST_")
-    kept = {name: value for name, value in os.environ.items() if name == ENV_VAR or not name.startswith(prefixes)}
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(prefixes)}
+    if not HAS_MAINTAINED_ETCD:  # do not download one
+        kept[ENV_VAR] = os.environ[ENV_VAR]
     return kept | {"HOLDFAST_LOCAL_HOME": str(home), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
 
 
@@ -82,7 +85,9 @@ def test_demo_restores_a_lost_cluster_and_cleans_up(home: Path) -> None:
     assert "follower" in demo["member_reason"]
     restore = demo["restore"]
     assert {each["hash"] for each in restore["hashes"].values()} == {restore["hash_backup"]["hash"]}
-    assert supports_revision_bump() or {restore["hash_backup"]["hash"]} == hashes
+    bumps = HAS_MAINTAINED_ETCD or supports_revision_bump()
+    assert bumps or {restore["hash_backup"]["hash"]} == hashes
+    assert ("revisions_repeat" in result.stderr) != bumps
     assert restore["hashes"].keys() == restore["keys"].keys() == NODES
     assert set(restore["keys"].values()) == {restore["keys_backup"]} == keys
     assert (restore["gone"], restore["back"]) == ("default/made-after-the-backup", "kube-system/kubeadm-config")

@@ -10,13 +10,14 @@ import sys
 import sysconfig
 import tarfile
 import zipfile
-from importlib.metadata import distribution
 from pathlib import Path
 
 import pytest
 from hatch_build import PROJECT_FILES
 
 from holdfast.local.commands import uv
+from holdfast.local.etcd_binaries import ENV_VAR
+from holdfast.version import release
 
 PROJECT = Path(__file__).resolve().parents[2]
 SNAPSHOT = PROJECT / "tests" / "data" / "kubeadm-b.db.zst"
@@ -59,7 +60,7 @@ def installed(built: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_the_command_line_works_in_an_empty_folder(installed: Path, tmp_path: Path) -> None:
-    assert run(installed / "holdfast", "--version", cwd=tmp_path) == f"holdfast {distribution('holdfast').version}\n"
+    assert run(installed / "holdfast", "--version", cwd=tmp_path) == f"holdfast {release()}\n", "the clone's build"
     found = json.loads(run(installed / "holdfast", "snapshot", "inspect", SNAPSHOT, "-o", "json", cwd=tmp_path))
     assert found["verdict"] == "sound"
     page = run(installed / "holdfast", "explain", "cluster", cwd=tmp_path)
@@ -76,8 +77,9 @@ folder = prepare(print)
 paths = list(template.local_paths(template.read(folder.home.template), folder.home.root))
 print(folder.home.root, folder.sample_snapshot.stat().st_size, len(paths))
 """
-    root, size, paths = run(installed / "python", "-c", code, cwd=tmp_path).split()
+    root, size, paths = run(installed / "python", "-c", code, cwd=tmp_path, **{ENV_VAR: os.environ[ENV_VAR]}).split()
     assert Path(root).is_relative_to(tmp_path / ".cache" / "holdfast")
+    assert {path.name for path in Path(root, ".ci").iterdir()} == {"debian.sh", "newest_etcd.sh"}
     assert int(size) == (PROJECT / "tests" / "data" / "kubeadm-a.db.zst").stat().st_size
     assert int(paths) > 20
 

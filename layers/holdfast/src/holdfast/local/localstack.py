@@ -13,7 +13,6 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.local import processes
 from holdfast.local.deploy import REGION
 from holdfast.local.environments import CATALOG, Environments
-from holdfast.local.etcd_binaries import etcd_folder
 from holdfast.local.home import Home
 
 DEFAULT_PORT = 4566  # LocalStack's default, so that a saved AWS_ENDPOINT_URL keeps working
@@ -130,7 +129,7 @@ def _environment(home: Home, environments: Environments, launch: Launch) -> dict
         "PROVIDER_OVERRIDE_DYNAMODB": "moto",
         "PROVIDER_OVERRIDE_SSM": "nodes",
         "HOLDFAST_LOCAL_LAMBDA_PYTHON": str(environments.lambda_python),
-        "HOLDFAST_LOCAL_ETCD": str(etcd_folder() or ""),  # on the PATH of functions, for drills
+        "HOLDFAST_LOCAL_ETCD": str(environments.etcd or ""),  # on the PATH of functions, for drills
         "HOLDFAST_LOCAL_CODE_CACHE": str(home.code_cache),
         "HOLDFAST_LOCAL_SCRATCH": str(home.scratch),
         "HOLDFAST_LOCAL_NODES": str(home.nodes),

@@ -52,8 +52,7 @@ def add_tool(bucket: ObjectWriter, release: Release, content: bytes, sha256: str
     """
     if len(content) > MAX_TOOL_BYTES:
         raise _invalid(release, f"it is larger than {MAX_TOOL_BYTES >> 20} MiB")
-    _verify_checksum(release, content, sha256)
-    for name, program in _unpack(release, content):
+    for name, program in verified_programs(release, content, sha256):
         if arch_of(program) != release.arch:
             raise _invalid(release, f"{name} is not a program for linux-{release.arch}")
     tool = StoredTool(name=release.name, version=release.version, arch=release.arch, sha256=sha256, size=len(content))
@@ -84,8 +83,7 @@ def install_tool(
             (programs for folder in search_path if (programs := _programs_in(testbed, folder, name, wanted))), []
         )
     release, content = Release(name, version, machine_arch()), bucket.read(tool_key(stored[version]))
-    _verify_checksum(release, content, stored[version].sha256)
-    for file_name, program in _unpack(release, content):
+    for file_name, program in verified_programs(release, content, stored[version].sha256):
         path = testbed.directory / file_name
         path.write_bytes(program)
         path.chmod(0o700)
@@ -110,6 +108,14 @@ def _programs_in(testbed: Testbed, folder: Path, name: ToolName, wanted: str) ->
     return programs
 
 
+def verified_programs(
+    release: Release, content: bytes, sha256: str, names: Sequence[str] = ()
+) -> Iterator[tuple[str, bytes]]:
+    """Check a release's checksum, then yield the name and content of its programs (default: those for a drill)."""
+    _verify_checksum(release, content, sha256)
+    return _unpack(release, content, names or programs_of(release.name, release.version))
+
+
 def _verify_checksum(release: Release, content: bytes, expected: str) -> None:
     actual = hashlib.sha256(content).hexdigest()
     if actual != expected:
@@ -120,13 +126,12 @@ def _verify_checksum(release: Release, content: bytes, expected: str) -> None:
         )
 
 
-def _unpack(release: Release, content: bytes) -> Iterator[tuple[str, bytes]]:
-    """Yield the name and content of each program that a drill needs from a release."""
+def _unpack(release: Release, content: bytes, names: Sequence[str]) -> Iterator[tuple[str, bytes]]:
     if release.name != "etcd":
         yield release.name, content
         return
     folder = release.file_name.removesuffix(".tar.gz")
-    missing = {f"{folder}/{name}": name for name in programs_of(release.name, release.version)}
+    missing = {f"{folder}/{name}": name for name in names}
     try:
         with tarfile.open(fileobj=io.BytesIO(content), mode="r:gz") as archive:
             for member in archive:
