@@ -18,12 +18,12 @@ from functools import cache
 from pathlib import Path
 from typing import Literal, Self
 
-import holdfast
 from holdfast.errors import PermanentError
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.etcd_member import free_port
 from holdfast.local.machines.keys import HostKey, host_key
 from holdfast.local.machines.waiting import wait_for
+from holdfast.local.project import PACKAGE
 
 Sudo = Literal["nopasswd", "password", "none", "requiretty"]
 
@@ -155,7 +155,7 @@ class Machine:
         (self.root / "run" / "booted").unlink(missing_ok=True)
         command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--uts", "--pid", "--fork"]
         command += ["--kill-child=KILL", str(_BOOT), str(self.root), self.name, str(etcd_binary("etcd").parent)]
-        command += [sys.base_prefix, str(Path(holdfast.__file__).parent)]
+        command += [sys.base_prefix, str(PACKAGE)]
         with (self.folder / "boot.log").open("ab") as log:
             self._process = subprocess.Popen(  # noqa: S603 - our own script and arguments
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
