@@ -22,6 +22,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.restore import ChangeRun, RestoreStep, StepRecord
 from holdfast.planning.naming import run_key
+from holdfast.planning.restores.rounds import ROUND_VARIABLES
 from holdfast.storage.base import ObjectReader
 
 Status = Literal["started", "again", "done", "failed"]
@@ -98,7 +99,8 @@ class Journal:
         if not last:
             return {}
         if (step, node, last) not in self._next_values:
-            self._next_values[step, node, last] = self._read(Mark(step, node, last, undo=False, status="again")).next
+            stored = self._read(Mark(step, node, last, undo=False, status="again")).next
+            self._next_values[step, node, last] = {name: stored[name] for name in stored if name in ROUND_VARIABLES}
         return self._next_values[step, node, last]
 
     def is_done(self, step: RestoreStep, node: str) -> bool:
