@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from builders import restore_shapes as shapes
+from builders.etcd_facts import etcd_facts
 from builders.node_queries import NodeShell
 from builders.shell import Shell
 from holdfast.distributions.kubeadm.distribution import Kubeadm
+from holdfast.distributions.kubeadm.survey import node_findings
 from holdfast.facts.sections import sections
 from holdfast.models.node import EtcdUnit, NodeSurvey
 from holdfast.models.restore import RestoreMode, RestorePlan
@@ -83,6 +85,28 @@ def test_api_server_decides_between_two_etcds(tmp_path: Path) -> None:
     found = survey(tmp_path, KUBESPRAY | EVENTS | {"/etc/kubernetes/manifests/api.yaml": manifest})
     assert found.etcd_unit
     assert found.etcd_unit.name == "etcd-events.service"
+
+
+@pytest.mark.parametrize(("resource", "warns"), [("/events", False), ("coordination.k8s.io/leases", True)])
+def test_resources_in_a_second_etcd_are_reported_unless_they_are_events(
+    tmp_path: Path, resource: str, *, warns: bool
+) -> None:
+    flags = f"'--etcd-servers=https://192.0.2.1:2379', '--etcd-servers-overrides={resource}#https://192.0.2.1:2383'"
+    manifest = f"spec:\n  containers:\n  - name: kube-apiserver\n    command: [x, {flags}]\n"
+    found = survey(tmp_path, KUBESPRAY | EVENTS | {"/etc/kubernetes/manifests/api.yaml": manifest})
+    assert any(resource in each.text for each in node_findings((found,), etcd_facts())) == warns
+
+
+@pytest.mark.parametrize(
+    ("command", "is_member"),
+    [
+        ("/bin/bash /opt/backup.sh etcd --password stays-on-the-node", False),
+        ("/bin/sh -c '/usr/bin/nice /usr/bin/etcd || /opt/alert --token stays-on-the-node'", True),
+    ],
+)
+def test_arguments_of_other_programs_stay_on_the_node(tmp_path: Path, command: str, *, is_member: bool) -> None:
+    unit = {f"{UNITS}/etcd.service": SERVICE.replace("/usr/local/bin/etcd", command)}
+    assert (survey(tmp_path, KUBESPRAY | unit).etcd is not None) == is_member
 
 
 def test_disabled_unit_and_unit_of_another_program_are_not_members(tmp_path: Path) -> None:

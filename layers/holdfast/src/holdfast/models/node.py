@@ -83,6 +83,8 @@ class ApiServerLayout(Model):
     client_key: NodePath | None = None
     encryption_config: NodePath | None = None  # the file named by --encryption-provider-config
     audit_policy: NodePath | None = None
+    # The resources that --etcd-servers-overrides stores in another etcd, as GROUP/RESOURCE.
+    stored_elsewhere: tuple[str, ...] = ()
     version: str = ""
 
 

@@ -70,7 +70,9 @@ read_unit() {
 			wrapped = words[1] ~ /(^|\/)(sh|bash|env|nice|ionice)$/
 			for (number = 1; number <= count; number++) { # the arguments of other programs may be secret
 				if ((number == 1 || wrapped) && words[number] ~ /(^|bin\/)etcd$/ || number == 1 && words[1] ~ /\/etcd$/) is_etcd = 1
+				if (is_etcd && words[number] ~ /^(&&|[|]+|;)$/) break
 				if (is_etcd) print "arg " words[number]
+				else if (words[number] ~ /^[.]?\// && words[number] !~ /\/(sh|bash|env|nice|ionice)$/) wrapped = 0
 			}
 			for (name in env) if (name ~ names) print "env " name "=" env[name]
 		}'

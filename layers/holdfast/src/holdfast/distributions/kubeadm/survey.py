@@ -152,8 +152,18 @@ def api_layout(node: str, apiserver: StaticPod) -> ApiServerLayout:
         client_key=on_host("kubelet-client-key"),
         encryption_config=on_host("encryption-provider-config") or on_host("experimental-encryption-provider-config"),
         audit_policy=on_host("audit-policy-file"),
+        stored_elsewhere=tuple(_stored_elsewhere(api_flags)),
         version=apiserver.version,
     )
+
+
+def _stored_elsewhere(api_flags: Mapping[str, str]) -> Iterator[str]:
+    """Read --etcd-servers-overrides=GROUP/RESOURCE#URL;URL,GROUP/RESOURCE#URL."""
+    servers = set(api_flags.get("etcd-servers", "").split(","))
+    for override in api_flags.get("etcd-servers-overrides", "").split(","):
+        resource, _, urls = override.partition("#")
+        if re.fullmatch(r"[a-z0-9.-]*/[a-z0-9-]+", resource) and servers.isdisjoint(urls.split(";")):
+            yield resource
 
 
 def _api_url(api_flags: Mapping[str, str]) -> str:
@@ -235,6 +245,7 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
         *checks.check_clocks(surveys),
         *checks.check_unsurveyed_members(surveys, facts),
         *_topologies(surveys),
+        *_other_stores(surveys),
         *_encryption(surveys),
         *checks.check_kms(surveys),
         *checks.check_compressors(surveys),
@@ -251,6 +262,17 @@ def _topologies(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
             "topology_mixed",
             f"etcd runs in static pods on {', '.join(pods)} and as a process on {', '.join(hosts)}",
             "Finish the migration, or list the nodes of only one cluster: the two setups are restored differently.",
+        )
+
+
+def _other_stores(surveys: tuple[NodeSurvey, ...]) -> Iterator[Finding]:
+    """Warn about resources in another etcd, except events, which expire within an hour anyway."""
+    resources = {name for survey in surveys if survey.apiserver for name in survey.apiserver.stored_elsewhere}
+    if names := sorted(name.lstrip("/") for name in resources if not name.endswith("/events")):
+        yield warn(
+            "resources_elsewhere",
+            f"the API server stores {', '.join(names)[:300]} in another etcd, which is neither backed up nor restored",
+            "Register that etcd as a second cluster, with transport etcd.",
         )
 
 
