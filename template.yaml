@@ -2014,6 +2014,8 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/*
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/upload.txt
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects
               - Effect: Allow

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from builders.changes import RUN, restore_plan
+from builders.changes import RUN, record_step, restore_plan
 from builders.command_line import CliResult, holdfast
 from builders.fake_node_restores import RUN_NAME, restorable_cluster, run_started_state
 from builders.phases import CLUSTER, STEPS, PhaseScene, phase_scene
@@ -129,6 +129,19 @@ def test_the_running_execution_reports_the_loss_and_status_shows_the_run() -> No
 def test_a_resumed_run_continues_after_its_last_step(phases: tuple[ChangePhase, ...], remaining: list[str]) -> None:
     lost = interrupted(*phases)
     assert (lost.execute("resume").status, lost.scripts) == ("succeeded", remaining)
+
+
+def test_a_run_that_had_succeeded_is_not_reported_as_a_new_restore() -> None:
+    lost = interrupted("Shutdown")
+    lost.execute("resume")
+    lost.scene.services.runs = MemoryRuns()
+    assert code_of(lost.execute("resume")) == "nothing_to_resume"
+
+
+def test_the_journal_cannot_set_other_variables_than_those_of_a_round() -> None:
+    scene = phase_scene(restore_plan(steps=STEPS))
+    record_step(scene.services, "csrs", ("n1",), "again", next={"after": "csr-a", "PATH": "/srv", "named": "n9"})
+    assert scene.journal.next_values("csrs", "n1") == {"after": "csr-a"}
 
 
 def test_an_aborted_run_is_rolled_back() -> None:

@@ -26,21 +26,25 @@ from holdfast.cli.files.spec_file import load_cluster_spec
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
 from holdfast.engine.catalogue.holds import hold, hold_of
 from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.drills.records import write_record
+from holdfast.engine.catalogue.suspicion import mark_restored
+from holdfast.engine.drills.records import list_drills, load_record, sign_record, write_record
 from holdfast.engine.evidence.recording import reconcile, record_configuration
+from holdfast.engine.permission import authorize
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
+from holdfast.engine.restore.outcome import finish
 from holdfast.engine.restore.plan_signature import sign_plan
-from holdfast.errors import HoldfastError, TransientError
-from holdfast.models.access import AccessSpec
+from holdfast.errors import HoldfastError, TransientError, none_on
+from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.audit import ACCESS
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.restore import ChangePhase, ChangeRequest
 from holdfast.planning.naming import run_key
+from holdfast.signing.base import Signing
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.signing.public_keys import pem
-from holdfast.state.memory import MemoryAccess, MemoryClusters
+from holdfast.state.memory import MemoryAccess, MemoryClusters, MemoryLeases, MemoryRuns
 from holdfast.storage.memory import MemoryBucket
 
 ANNA = {"name": "anna", "roles": ["admin"], "iam": ["arn:aws:iam::123456789012:user/anna"]}
@@ -115,7 +119,8 @@ def test_a_forged_or_unsigned_manifest_is_never_signed() -> None:
     (old, (forged, unsigned)), new = old_installation(2), MemoryServices()
     tamper_with_manifest(old, forged, warnings=["forged"])
     old.bucket.remove([f"{CLUSTER}/{unsigned}/manifest.sig"])
-    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["manifest_signature_invalid"], [unsigned])
+    codes = run_recovery(new, source_of(old))
+    assert (codes, backups_of(new)) == (["manifest_signature_invalid", "manifest_unsigned"], [unsigned])
     assert load_signed(new, CLUSTER, unsigned).signature == "missing"
 
 
@@ -165,6 +170,25 @@ def test_a_failed_drill_comes_along_with_its_backup() -> None:
     assert len(list(new.bucket.list(f"{CLUSTER}/drills/"))) == 1
 
 
+@pytest.mark.parametrize("signer", ["old key", "another key", "nobody"])
+def test_a_drill_record_is_signed_again_only_if_the_old_key_signed_it(signer: str) -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    signing = {"old key": old.signing, "another key": Signing(MemorySigningKey()), "nobody": Signing()}[signer]
+    write_record(old.writer, sign_record(signing, drill_record(CLUSTER, backups[0], START)))
+    run_recovery(new, source_of(old))
+    (entry,) = list_drills(new.reader, CLUSTER)
+    record = none_on("drill_record_unreadable", lambda: load_record(new.reader, entry, new.signing))
+    assert (record and bool(record.signature)) == {"old key": True, "another key": None, "nobody": False}[signer]
+
+
+def test_backups_that_a_restore_undid_stay_marked() -> None:
+    (old, backups), new = old_installation(2), MemoryServices()
+    old.clock.advance(timedelta(days=1))
+    mark_restored(old, CLUSTER, backups[1])
+    run_recovery(new, source_of(old))
+    assert [entry.undone for entry in list_backups(new.bucket, CLUSTER)] == [True, False]
+
+
 def test_bundles_can_be_recovered_later() -> None:
     (old, _), new = old_installation(), MemoryServices()
     assert run_recovery(new, replace(source_of(old), secrets=None)) == ["bundle_missing"]
@@ -203,18 +227,74 @@ def test_what_the_installation_has_is_kept() -> None:
     assert (new.clusters.get(CLUSTER), new.access.get()) == (cluster_spec(), own)
 
 
+def test_another_cluster_with_the_same_id_gets_the_backups_only_if_it_is_named() -> None:
+    (old, backups), new = old_installation(), services_with(cluster_spec())
+    assert (run_recovery(new, source_of(old)), new.bucket.objects) == (["cluster_exists"], {})
+    plan = plan_recovery(new, source_of(old), clusters=[CLUSTER])
+    recover(new, plan, source_of(old))
+    assert ([each.level for each in plan.findings], backups_of(new)) == (["warn"], backups)
+
+
+def test_the_plan_shows_every_setting_of_an_unsigned_cluster_file() -> None:
+    services, _ = old_installation(0)
+    record_configuration(services, CLUSTER, nodes_spec(retention={"keep_last": 1, "keep_at_least": 1}))
+    services.clusters = MemoryClusters()
+    assert "\n      keep_at_least: 1\n" in holdfast("recover", "--dry-run", services=services).stdout
+
+
+def test_a_backup_whose_plan_was_altered_is_left_out() -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    key = run_key(CLUSTER, load_manifest(old.bucket, CLUSTER, backups[0])[0].run_id, "plan.json")
+    old.bucket.put(key, old.bucket.read(key) + b" ")
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["backup_plan_changed"], [])
+
+
+@pytest.mark.parametrize("with_source", [True, False])
+def test_backups_that_stay_in_place_with_an_untrusted_signature_are_a_problem(*, with_source: bool) -> None:
+    old, _ = old_installation()
+    new = MemoryServices(bucket=old.bucket, secrets=old.secrets, audit_trail=old.bucket)
+    (finding,) = plan_recovery(new, source_of(old) if with_source else None).findings
+    assert (finding.level, finding.code) == ("refuse", "manifest_signature_invalid")
+    assert "TrustedKeys" in finding.hint
+
+
+def test_a_snapshot_that_the_installation_has_lost_is_copied_again() -> None:
+    (old, backups), new = old_installation(), MemoryServices()
+    run_recovery(new, source_of(old))
+    key = load_manifest(old.bucket, CLUSTER, backups[0])[0].snapshot.key
+    new.bucket.remove([key])
+    assert (run_recovery(new, source_of(old)), new.bucket.read(key)) == (["backup_damaged"], old.bucket.read(key))
+    assert load_signed(new, CLUSTER, backups[0]).signature == "valid"
+
+
 def test_a_removed_cluster_stays_removed_and_one_with_its_own_store_is_only_registered() -> None:
-    (old, _), new = old_installation(), MemoryServices()
+    (old, backups), new = old_installation(), MemoryServices()
     record_configuration(old, CLUSTER, None)
     record_configuration(old, "away", cluster_spec("away", storage=storage().model_dump(mode="json")))
     assert run_recovery(new, source_of(old)) == ["cluster_removed"]
     assert ([spec.id for spec in new.clusters.list()], new.bucket.objects) == (["away"], {})
+    hold(old, CLUSTER, backups[0])
+    assert "on hold" in plan_recovery(new, source_of(old)).findings[-1].text
+    new.clusters.put(SPEC, replace=False)
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == ([], backups)
 
 
 def test_an_unreadable_access_file_does_not_bring_back_an_older_one() -> None:
     (old, _), new = old_installation(), MemoryServices()
     record_configuration(old, ACCESS, SPEC)
     assert (run_recovery(new, source_of(old)), new.access.get()) == (["access_unreadable"], None)
+    with pytest.raises(HoldfastError, match="access_denied"):
+        authorize(new, Caller(kind="iam", id="arn:aws:iam::123456789012:user/anna"), "view")
+
+
+def test_a_record_that_the_access_file_was_removed_does_not_open_the_api() -> None:
+    (old, _), new = old_installation(0), MemoryServices()
+    record_configuration(old, ACCESS, None)
+    run_recovery(new, source_of(old))
+    assert new.access.get() == FILE
+    old.access = MemoryAccess()
+    with pytest.raises(HoldfastError, match="access_denied"):
+        authorize(old, Caller(kind="iam", id="arn:aws:iam::123456789012:user/anna"), "view")
 
 
 @pytest.mark.parametrize("with_trail", [True, False])
@@ -257,19 +337,69 @@ def test_an_interrupted_restore_continues_in_the_new_installation(
         assert [name for name, _ in scene.nodes.ran].count("stop_pods") == 6
 
 
+def test_a_repeat_brings_the_journal_up_to_date_with_the_source() -> None:
+    old, new = old_installation()[0], MemoryServices()
+    scene = phase_scene(restore_plan(steps=STEPS), old)
+    sign_plan(old, CLUSTER, RUN, old.bucket.read(run_key(CLUSTER, RUN, "plan.json")))
+    new.transport = scene.transport
+    for phase in ("Shutdown", "Restore"):
+        scene.run_phase(phase)
+        run_recovery(new, source_of(old))
+    aborted = ChangeMachine(new, on_wait=lambda _: None).execute(f"{RUN}-2", ChangeRequest(cluster=CLUSTER, abort=RUN))
+    assert (aborted.error and aborted.error.code) == "past_no_return"
+    scene.run_phase("RestartCluster")
+    finish(old, scene.run)
+    run_recovery(new, source_of(old))
+    assert new.runs.get(CLUSTER, RUN).status == "succeeded"
+
+
+def test_a_repeat_does_not_offer_a_run_that_a_later_restore_has_replaced() -> None:
+    old, new = old_installation()[0], MemoryServices()
+    phase_scene(restore_plan(steps=STEPS), old).run_phase("Shutdown")
+    run_recovery(new, source_of(old))
+    later = restore_plan(run_id="later", made_at=START, steps=())
+    new.bucket.put(run_key(CLUSTER, "later", "plan.json"), later.model_dump_json().encode())
+    new.bucket.put(run_key(CLUSTER, "later", "steps/swap.n1.1.do.done.json"), b"{}")
+    assert not plan_recovery(new, source_of(old)).has_work
+
+
+def test_a_restore_that_the_cluster_has_outlived_is_not_offered_for_resuming() -> None:
+    services, _ = old_installation(0)
+    transport, scene = services.transport, phase_scene(restore_plan(steps=STEPS), services)
+    sign_plan(services, CLUSTER, RUN, services.bucket.read(run_key(CLUSTER, RUN, "plan.json")))
+    scene.run_phase("Shutdown")
+    services.runs, services.leases, services.transport = MemoryRuns(), MemoryLeases(), transport
+    services.clock.advance(timedelta(days=90))
+    later = with_advancing_clock(BackupMachine(services)).execute(CLUSTER, services.clock()).backup_id
+    output = holdfast("recover", "--yes", services=services).stdout
+    assert (f"backup {later}" in output, "restore resume" in output) == (True, False)
+    services.transport = scene.transport
+    machine = ChangeMachine(services, on_wait=lambda _: None)
+    resumed = machine.execute(f"{RUN}-2", ChangeRequest(cluster=CLUSTER, resume=RUN))
+    aborted = machine.execute(f"{RUN}-3", ChangeRequest(cluster=CLUSTER, abort=RUN))
+    assert [each.error and each.error.code for each in (resumed, aborted)] == ["nothing_to_resume", "run_aborted"]
+    assert any(f"backup {later}" in text for each in services.notifier.outcomes for text in each.warnings)
+    assert "swap" not in dict(scene.nodes.ran)
+
+
 def test_the_command_recovers_an_emptied_table_only_after_confirmation(tmp_path: Path) -> None:
     services, _ = old_installation()
     services.clusters, services.access = MemoryClusters(), MemoryAccess()
     reconcile(services, InstallationFacts())
     dry_run = holdfast("recover", "--dry-run", services=services)
-    assert (dry_run.code, SPEC.transport.addresses[0] in dry_run.stdout, "anna" in dry_run.stdout) == (0, True, True)
+    assert (
+        dry_run.code,
+        SPEC.transport.addresses[0].partition(":")[0] in dry_run.stdout,
+        "anna" in dry_run.stdout,
+    ) == (0, True, True)
     assert "approval_unattended" in holdfast("recover", services=services).stderr
     assert holdfast("recover", services=services, on_prompt=lambda _: "no").code == 3
     assert services.clusters.list() == []
     assert holdfast("recover", "--save-files", str(tmp_path), services=services, on_prompt=lambda _: "yes").code == 0
     assert (load_cluster_spec(tmp_path / f"{CLUSTER}.yaml"), services.access.get()) == (SPEC, FILE)
     assert holdfast("status", "-o", "json", services=services).value["clusters"][0]["state"] == "paused"
-    assert "nothing to recover" in holdfast("recover", services=services).stdout
+    repeated = holdfast("recover", "--save-files", str(tmp_path / "again"), services=services)
+    assert ("nothing to recover" in repeated.stdout, "was not written" in repeated.stderr) == (True, True)
 
 
 def test_the_command_reads_another_s3_store_with_a_profile(

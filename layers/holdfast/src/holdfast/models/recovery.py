@@ -31,6 +31,7 @@ class InterruptedRun(Model):
     job: Change
     started_at: Utc
     backups: tuple[BackupId, ...] = ()  # the backup that it restores, and its emergency backup
+    later_backup: BackupId | None = None  # a verified backup that was taken after its last step
 
 
 class ClusterRecovery(Model):
@@ -44,6 +45,7 @@ class ClusterRecovery(Model):
     omitted: int = 0  # backups that are damaged, incomplete, untrusted, or older than the newest N
     holds: tuple[BackupId, ...] = ()
     interrupted: InterruptedRun | None = None
+    outdated_run: RunId | None = None  # a run that an earlier recovery copied, and that has continued in the source
 
 
 class NeededSecret(Model):
@@ -59,11 +61,17 @@ class RecoveryPlan(Model):
     clusters: tuple[ClusterRecovery, ...]
     access: AccessSpec | None = None  # the access file, if it is to be stored
     access_recorded: Recorded | None = None
+    deny_access: bool = False  # the source had an access file that cannot be recovered
     secrets: tuple[NeededSecret, ...] = ()
     findings: tuple[Finding, ...] = ()  # level `refuse` marks something that cannot be recovered
 
     @property
     def has_work(self) -> bool:
-        return self.access is not None or any(
-            each.spec or each.copies or each.holds or each.interrupted for each in self.clusters
+        return (
+            self.access is not None
+            or self.deny_access
+            or any(
+                each.spec or each.copies or each.holds or each.interrupted or each.outdated_run
+                for each in self.clusters
+            )
         )

@@ -291,6 +291,7 @@ class Recovery(StoredModel):
 
     action: Literal["resume", "abort"]  # what that approval is for
     signed: bool  # the plan has a valid signature
+    later_backup: BackupId | None = None  # a verified backup that was taken after the run's last step
 
 
 class RunRecord(StoredModel):

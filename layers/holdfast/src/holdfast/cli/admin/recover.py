@@ -177,8 +177,15 @@ def _save_files(folder: Path, plan: "RecoveryPlan") -> None:
     from holdfast.cli.files.spec_folder import write_spec
 
     for cluster in plan.clusters:
-        if cluster.spec is not None and not (folder / f"{cluster.cluster_id}.yaml").exists():
+        path = folder / f"{cluster.cluster_id}.yaml"
+        if cluster.spec is None:
+            reason = "the cluster is already registered" if cluster.registered else "there is no cluster file"
+        elif path.exists():
+            reason = "it already exists"
+        else:
             write_spec(folder, cluster.spec)
+            continue
+        echo(console(stderr=True), f"warning: {path} was not written: {reason}")
 
 
 def _confirm(session: Session) -> None:

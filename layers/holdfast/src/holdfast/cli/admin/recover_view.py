@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.cli.admin.access import access_view
 from holdfast.cli.clusters.check_view import finding_row
+from holdfast.cli.files.spec_folder import spec_text
 from holdfast.cli.output.render import human_bytes, key_value_table, moment, table
 from holdfast.models.plan import Finding
 from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
@@ -21,6 +22,9 @@ def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
         if cluster.spec or cluster.folder is not None or cluster.interrupted:
             yield ""
             yield key_value_table(_cluster_rows(cluster))
+        if cluster.spec:
+            # Every setting can do harm: retention removes backups, and an image runs as root.
+            yield from (f"    {line}" for line in spec_text(cluster.spec).splitlines())
     if plan.access and plan.access_recorded:
         yield ""
         yield f"access file to store, {_recorded(plan.access_recorded)}:"
@@ -32,14 +36,13 @@ def plan_view(plan: RecoveryPlan) -> "Iterator[RenderableType]":
     yield from _findings(plan.findings)
     if plan.access or any(each.spec for each in plan.clusters):
         yield ""
-        yield "The audit trail is not signed: check the addresses, stores and people above."
+        yield "The audit trail is not signed: check the files above, especially addresses, retention and people."
 
 
 def _cluster_rows(cluster: ClusterRecovery) -> Iterator[tuple[str, str]]:
     spec = cluster.spec
     if spec and cluster.recorded:
         yield cluster.cluster_id, f"register, with schedules paused; {_recorded(cluster.recorded)}"
-        yield "  addresses", f"{', '.join(spec.transport.addresses)} ({spec.driver}, {spec.transport.kind})"
         if spec.storage and spec.storage.bucket:
             yield "  backups", f"stay in {spec.storage.bucket} at {spec.storage.endpoint or 'AWS'}"
     else:
@@ -53,7 +56,11 @@ def _cluster_rows(cluster: ClusterRecovery) -> Iterator[tuple[str, str]]:
     if cluster.holds:
         yield "  holds", ", ".join(cluster.holds)
     if run := cluster.interrupted:
-        yield "  interrupted", f"the {JOB_NAMES[run.job]} {run.run_id}"
+        yield "  interrupted", f"the {JOB_NAMES[run.job]} {run.run_id}, planned {moment(run.started_at)}"
+    if cluster.outdated_run:
+        yield "  journal", f"copy the newer steps of {cluster.outdated_run}"
+    if spec:
+        yield "  file", ""
 
 
 def _recorded(recorded: Recorded) -> str:
@@ -86,7 +93,10 @@ def result_view(
         yield "if another stack stored a secret, this stack's functions cannot decrypt it until you run:"
         yield f"  aws secretsmanager update-secret --kms-key-id alias/{stack}-secrets --secret-id SECRET"
     for cluster in plan.clusters:
-        if run := cluster.interrupted:
+        if (run := cluster.interrupted) and run.later_backup:
+            yield f"{cluster.cluster_id} has run since {run.run_id} was interrupted (backup {run.later_backup})"
+            yield f"check whether it still needs that run: holdfast cluster check {cluster.cluster_id}"
+        elif run:
             yield f"to finish the interrupted {JOB_NAMES[run.job]}: holdfast restore resume {run.run_id}"
     if any(each.spec for each in plan.clusters):
         yield "schedules are paused; once a cluster is healthy, resume them: holdfast cluster apply -f FILE"

@@ -69,12 +69,21 @@ def reconcile(services: Services, installation: BaseModel) -> None:
             append(services.audit_trail, observed, label)
 
 
+def record_missing(services: Services, subject: str) -> None:
+    """Record that the table lacks a subject that it should have. Unlike `record`, this raises storage errors."""
+    missing = Configuration(subject=subject, at=services.clock(), settings=None, observed=True)
+    append(services.audit_trail, missing, _MISSING)
+
+
 def expected_subjects(services: Services, subject: str = "") -> set[str]:
-    """Return the subjects that were stored and not removed on purpose, using only LIST calls."""
+    """Return the subjects that were stored and not removed on purpose, using only LIST calls.
+
+    No command removes the access file, so it is expected once it has any record.
+    """
     if not hasattr(services, "audit_trail"):
         return set()
     newest = {entry.subject: entry.label for entry in entries(services.audit_trail, Configuration, subject)}
-    return {name for name, label in newest.items() if label != _digest(None)}
+    return {name for name, label in newest.items() if name == ACCESS or label != _digest(None)}
 
 
 def _settings(spec: BaseModel | None) -> dict[str, Any] | None:

@@ -3,16 +3,18 @@
 import hashlib
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, scan_objects
-from holdfast.engine.catalogue.signing import signature_state
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_or_none, scan_objects
+from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.recovery.source import Folder, Source
+from holdfast.engine.restore.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, TransientError
+from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.backup import BackupEntry, Manifest
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.recovery import BackupCopy, ClusterRecovery
-from holdfast.planning.naming import backup_of_bundle_key, backups_prefix
+from holdfast.planning.naming import backup_of_bundle_key, backups_prefix, run_key
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.signing.base import Signing
@@ -20,6 +22,12 @@ from holdfast.storage.base import ObjectReader
 
 _THREADS = 16
 _UNTRUSTED = "manifest_signature_invalid"
+
+
+class _Accepted(NamedTuple):
+    copy: BackupCopy
+    manifest: Manifest
+    is_unsigned: bool
 
 
 def plan_backups(
@@ -31,7 +39,8 @@ def plan_backups(
     usable = [entry for entry in stored if entry.state in ("sealed", "verified")]
     own_bundles = _bundle_keys(services.secrets_reader, cluster_id)
     bundles = _bundle_keys(Folder(source.secrets, reader.name), cluster_id) if source.secrets else set()
-    present = _present(services, reader, cluster_id) - {backup_of_bundle_key(key) for key in bundles - own_bundles}
+    own = scan_objects(services.reader, cluster_id)
+    present = _present(services, reader, cluster_id, own) - {backup_of_bundle_key(key) for key in bundles - own_bundles}
     chosen = [entry for entry in _choose(usable, cluster, newest) if entry.backup_id not in present]
     with ThreadPoolExecutor(max_workers=_THREADS) as pool:
         checked = list(pool.map(lambda entry: _check(services, source, reader, entry), chosen))
@@ -40,16 +49,20 @@ def plan_backups(
         entry.backup_id: each for entry, each in zip(chosen, checked, strict=True) if isinstance(each, HoldfastError)
     }
     recovered = {entry.backup_id for entry in usable if entry.backup_id in present}
-    recovered |= {copy.backup_id for copy, _ in accepted}
+    newest_present = max(recovered, default=None)
+    recovered |= {each.copy.backup_id for each in accepted}
     changes = {
-        "copies": tuple(copy for copy, _ in accepted),
+        "copies": tuple(each.copy for each in accepted),
         "present": len(recovered) - len(accepted),
         "omitted": len(stored) - len(recovered),
         "holds": tuple(entry.backup_id for entry in usable if entry.held and entry.backup_id in recovered),
     }
     findings = [
         *_error_findings(cluster_id, errors),
-        *_bundle_findings([manifest for _, manifest in accepted], bundles | own_bundles),
+        *_unsigned_findings(cluster_id, [each.copy.backup_id for each in accepted if each.is_unsigned]),
+        *in_place_findings(services, cluster_id, newest_present),
+        *_damage_findings(cluster_id, own, recovered),
+        *_bundle_findings([each.manifest for each in accepted], bundles | own_bundles),
         *_state_findings(source, cluster_id, stored),
     ]
     return cluster.model_copy(update=changes), findings
@@ -59,10 +72,10 @@ def _bundle_keys(reader: ObjectReader, cluster_id: str) -> set[str]:
     return {info.key for info in reader.list(backups_prefix(cluster_id)) if backup_of_bundle_key(info.key)}
 
 
-def _present(services: Services, source: ObjectReader, cluster_id: str) -> set[str]:
+def _present(services: Services, source: ObjectReader, cluster_id: str, own: Sequence[BackupEntry]) -> set[str]:
     """Return the backups that the installation has. A copy ends with the manifest, then the catalogue's entry."""
     theirs, ours = ({entry.backup_id for entry in list_backups(each, cluster_id)} for each in (source, services.reader))
-    sealed = {entry.backup_id for entry in scan_objects(services.reader, cluster_id) if entry.state != "unsealed"}
+    sealed = {entry.backup_id for entry in own if entry.state != "unsealed" and entry.size}
     return sealed - (theirs - ours)
 
 
@@ -74,28 +87,63 @@ def _choose(usable: Sequence[BackupEntry], cluster: ClusterRecovery, newest: int
     return [entry for entry in usable if entry.held or entry.backup_id in wanted]
 
 
-def _check(
-    services: Services, source: Source, reader: ObjectReader, entry: BackupEntry
-) -> tuple[BackupCopy, Manifest] | HoldfastError:
-    """Check a backup's manifest and signature. An error that affects only this backup is returned, not raised."""
+def _check(services: Services, source: Source, reader: ObjectReader, entry: BackupEntry) -> _Accepted | HoldfastError:
+    """Check a backup's manifest, signature and plan. An error that affects only this backup is returned, not raised."""
     try:
         manifest, body = load_manifest(reader, entry.cluster_id, entry.backup_id)
         try:
-            signature_state(reader, services.signing, entry.cluster_id, entry.backup_id, body)
+            state = signature_state(reader, services.signing, entry.cluster_id, entry.backup_id, body)
             sign_again = False
         except HoldfastError as error:
             if error.code != _UNTRUSTED or not source.trusted:
                 raise
             trusted = Signing(trusted=source.trusted)
-            sign_again = signature_state(reader, trusted, entry.cluster_id, entry.backup_id, body) == "valid"
+            state = signature_state(reader, trusted, entry.cluster_id, entry.backup_id, body)
+            sign_again = state == "valid"
+        _check_plan(reader, manifest)
     except HoldfastError as error:
         if isinstance(error, TransientError) or error.code.startswith(("storage_", "signing_")):
             raise
         return error
     sha256 = hashlib.sha256(body).hexdigest()
-    return BackupCopy(
-        backup_id=entry.backup_id, size=entry.size, manifest_sha256=sha256, sign_again=sign_again
-    ), manifest
+    copy = BackupCopy(backup_id=entry.backup_id, size=entry.size, manifest_sha256=sha256, sign_again=sign_again)
+    return _Accepted(copy, manifest, is_unsigned=state == "missing")
+
+
+def _check_plan(reader: ObjectReader, manifest: Manifest) -> None:
+    """Raise RefusedError `backup_plan_changed` for a backup whose plan a restore would refuse."""
+    keys = [run_key(manifest.cluster_id, manifest.run_id, name) for name in (PLAN, EMERGENCY)]
+    hashes = {hashlib.sha256(body).hexdigest() for key in keys if (body := read_or_none(reader, key)) is not None}
+    if hashes and manifest.plan_sha256 and manifest.plan_sha256 not in hashes:
+        text = f"{keys[0]} does not match the manifest of {manifest.backup_id}"
+        raise RefusedError("backup_plan_changed", text, hint="Check who wrote to the source.")
+
+
+def in_place_findings(services: Services, cluster_id: str, backup: str | None) -> Iterator[Finding]:
+    """Check the signature of a backup that is not copied. It is never signed again: its store may be the source."""
+    try:
+        if backup:
+            load_signed(services, cluster_id, backup)
+    except HoldfastError as error:
+        if error.code == _UNTRUSTED:
+            hint = "If it names your old key, add that key to TrustedKeys: --trust-key covers only copied backups."
+            yield refuse(_UNTRUSTED, f"{cluster_id}: a restore would refuse {backup}: {error.message}", hint)
+        else:
+            yield warn(error.code, f"{cluster_id}: could not check {backup}: {error.message}", error.hint)
+
+
+def _unsigned_findings(cluster_id: str, unsigned: Sequence[str]) -> Iterator[Finding]:
+    if unsigned:
+        text = f"{cluster_id}: no signature vouches for {join_first(unsigned, 3)}, so a restore needs an override"
+        yield warn(
+            "manifest_unsigned", text, "Unless the old installation did not sign, check who wrote to the source."
+        )
+
+
+def _damage_findings(cluster_id: str, own: Sequence[BackupEntry], recovered: set[str]) -> Iterator[Finding]:
+    if damaged := [entry.backup_id for entry in own if entry.state == "damaged" and entry.backup_id in recovered]:
+        text = f"{cluster_id}: {join_first(damaged, 3)}: damaged here, and only missing objects are copied"
+        yield warn("backup_damaged", text, f"Afterwards, verify each: holdfast backup verify {cluster_id} BACKUP")
 
 
 def _error_findings(cluster_id: str, errors: dict[str, HoldfastError]) -> Iterator[Finding]:

@@ -11,15 +11,18 @@ from contextlib import suppress
 from holdfast.engine.catalogue.catalog import load_manifest, read_or_none
 from holdfast.engine.catalogue.holds import hold, hold_of
 from holdfast.engine.catalogue.signing import put_signature
+from holdfast.engine.drills.records import load_record, sign_record, write_record
+from holdfast.engine.recovery.interrupted import is_behind
 from holdfast.engine.recovery.source import Folder, Source
 from holdfast.engine.restore.plan_signature import plan_signature, sign_plan
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, HoldfastError
+from holdfast.errors import DamagedError, HoldfastError, none_on
 from holdfast.models.backup import Manifest
+from holdfast.models.drill import DrillEntry
 from holdfast.models.recovery import BackupCopy
 from holdfast.planning.drills.record_key import drills_prefix, parse_record_key
-from holdfast.planning.lifecycle.catalog_key import backup_keys_prefix, hold_key
+from holdfast.planning.lifecycle.catalog_key import backup_keys_prefix, catalog_prefix, hold_key, is_restore_key
 from holdfast.planning.naming import MANIFEST, backup_key, backup_of_bundle_key, backup_prefix, run_key
 from holdfast.signing.base import Signing
 from holdfast.storage.base import ObjectInfo, ObjectReader, ObjectWriter
@@ -64,19 +67,20 @@ class ClusterCopier:
                 _copy(self._secrets, self._services.secrets_writer, info, hashes.get(key))
 
     def copy_run(self, run_id: str) -> None:
-        """Copy a run's objects, unless the installation has its plan: two journals of one run must not be mixed."""
+        """Copy a run's objects. Two journals of one run are never mixed, but one that is behind catches up."""
         services, cluster_id = self._services, self._cluster_id
         plan_key = run_key(cluster_id, run_id, PLAN)
-        if any(services.reader.list(plan_key)):
-            self._sign_again(run_id, services.reader.read(plan_key))  # the key may be new to this recovery
-            return
-        missing = _missing(self._snapshots, services.reader, run_key(cluster_id, run_id, ""))
+        stored = read_or_none(services.reader, plan_key)
+        is_wanted = stored is None or is_behind(services, self._snapshots, cluster_id, run_id)
+        missing = _missing(self._snapshots, services.reader, run_key(cluster_id, run_id, "")) if is_wanted else {}
         missing.pop(run_key(cluster_id, run_id, "upload.txt"), None)  # presigned URLs for the source
         plan = self._snapshots.read(plan_key) if missing.pop(plan_key, None) else None
         self._copy_all(missing.values())
         if plan is not None:
             self._sign_again(run_id, plan)
             services.writer.put(plan_key, plan)
+        elif stored is not None:
+            self._sign_again(run_id, stored)  # the key may be new to this recovery
 
     def _sign_again(self, run_id: str, plan: bytes) -> None:
         """Sign a plan that one of the operator's keys has signed in the source."""
@@ -88,7 +92,22 @@ class ClusterCopier:
         missing = _missing(self._snapshots, self._services.reader, drills_prefix(self._cluster_id))
         for key, info in missing.items():
             if (drill := parse_record_key(self._cluster_id, key)) and drill.backup_id in backups:
-                _copy(self._snapshots, self._services.writer, info)
+                self._copy_drill(drill, info)
+
+    def _copy_drill(self, drill: DrillEntry, info: ObjectInfo) -> None:
+        """Copy a drill's record, with a new signature if one of the operator's keys made the old one."""
+        trusted = Signing(trusted=self._trusted)
+        record = none_on("drill_record_unreadable", lambda: load_record(self._snapshots, drill, trusted))
+        if trusted.is_required and record and record.signature:
+            unsigned = record.model_copy(update={"signature": ""})
+            write_record(self._services.writer, sign_record(self._services.signing, unsigned))
+        else:
+            _copy(self._snapshots, self._services.writer, info)
+
+    def copy_restore_markers(self) -> None:
+        """Copy the markers of past restores, which decide what a new backup is compared with."""
+        missing = _missing(self._snapshots, self._services.reader, catalog_prefix(self._cluster_id))
+        self._copy_all(info for key, info in missing.items() if is_restore_key(key))
 
     def copy_hold(self, backup: str) -> bool:
         """Hold a backup with the original author and reason. Return whether both buckets could set legal holds."""

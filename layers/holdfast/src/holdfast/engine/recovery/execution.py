@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from holdfast.engine.evidence.recording import record_configuration
+from holdfast.engine.evidence.recording import record_configuration, record_missing
 from holdfast.engine.recovery.copying import ClusterCopier
-from holdfast.engine.recovery.interrupted import record_interrupted
+from holdfast.engine.recovery.interrupted import record_interrupted, record_success
 from holdfast.engine.recovery.source import Source
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.services import Services
@@ -33,6 +33,8 @@ def recover(
         services.access.put(plan.access)
         record_configuration(services, ACCESS, plan.access)
         on_progress("stored the access file")
+    if plan.deny_access:
+        record_missing(services, ACCESS)
     findings: list[Finding] = []
     clusters: list[ClusterRecovery] = []
     for cluster in plan.clusters:
@@ -47,6 +49,8 @@ def recover(
     if source is not None:
         findings += _copy(services, source, [each for each in clusters if each.folder is not None], on_progress)
     for cluster in clusters:
+        if cluster.outdated_run:
+            record_success(services, cluster.cluster_id, cluster.outdated_run)
         if cluster.interrupted:
             record_interrupted(services, cluster.cluster_id, cluster.interrupted)
     return tuple(findings)
@@ -78,6 +82,7 @@ def _copy(
 
     for cluster in clusters:
         copiers[cluster.cluster_id].copy_drills({copy.backup_id for copy in cluster.copies})
+        copiers[cluster.cluster_id].copy_restore_markers()
     # Every cluster gets its newest backup before any gets its second.
     ranked = [(rank, each.cluster_id, copy) for each in clusters for rank, copy in enumerate(each.copies)]
     work = [(cluster_id, copy) for _, cluster_id, copy in sorted(ranked, key=lambda each: each[:2])]
@@ -94,8 +99,8 @@ def _copy(
         pool.shutdown(cancel_futures=True)
     for cluster in clusters:
         copier = copiers[cluster.cluster_id]
-        if cluster.interrupted:
-            copier.copy_run(cluster.interrupted.run_id)
+        for run_id in filter(None, {cluster.interrupted and cluster.interrupted.run_id, cluster.outdated_run}):
+            copier.copy_run(run_id)
         locked = [copier.copy_hold(backup) for backup in cluster.holds if (cluster.cluster_id, backup) not in failed]
         if not all(locked):
             text = (

@@ -4,6 +4,7 @@ from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.lost_record import later_backup, reported_success
 from holdfast.engine.restore.rollback import is_rolled_back, is_step_finished
 from holdfast.engine.restore.run_state import PLAN, find_record, record_lost_error
 from holdfast.engine.services import Services
@@ -37,12 +38,23 @@ def find_interrupted(services: Services, reader: ObjectReader, cluster_id: str) 
         has_ended = is_rolled_back(plan, journal)
     else:
         has_ended = all(is_step_finished(journal, step, undo=False) for step in plan.steps if step.commands)
-    backups = tuple(filter(None, (plan.backup_id, plan.emergency)))
-    return (
-        None
-        if has_ended
-        else InterruptedRun(run_id=run.run_id, job=run.job, started_at=run.started_at, backups=backups)
+    if has_ended:
+        return None
+    return InterruptedRun(
+        run_id=run.run_id,
+        job=run.job,
+        started_at=run.started_at,
+        backups=tuple(filter(None, (plan.backup_id, plan.emergency))),
+        later_backup=later_backup(reader, plan, journal),
     )
+
+
+def is_behind(services: Services, source: ObjectReader, cluster_id: str, run_id: str) -> bool:
+    """Return whether the source's journal continues the installation's, and nobody has taken over the run here."""
+    record = find_record(services, cluster_id, run_id)
+    prefix = run_key(cluster_id, run_id, "steps/")
+    theirs, ours = ({info.key for info in each.list(prefix)} for each in (source, services.reader))
+    return ours < theirs and not (record and PLAN in record.bound)
 
 
 def _plan(reader: ObjectReader, cluster_id: str, run_id: str) -> RestorePlan | None:
@@ -67,4 +79,10 @@ def record_interrupted(services: Services, cluster_id: str, run: InterruptedRun)
             finished_at=services.clock(),
             error=ErrorInfo.of(record_lost_error(cluster_id, run.run_id)),
         )
+        services.runs.close(outcome)
+
+
+def record_success(services: Services, cluster_id: str, run_id: str) -> None:
+    """Close the record of a run that was taken for interrupted, if its report shows that it succeeded."""
+    if outcome := reported_success(services.reader, cluster_id, run_id):
         services.runs.close(outcome)

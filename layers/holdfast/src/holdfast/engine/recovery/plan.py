@@ -4,11 +4,14 @@ from collections.abc import Iterator, Sequence
 
 from pydantic import BaseModel, ValidationError
 
+from holdfast.engine.catalogue.catalog import newest_verified, read_catalog
+from holdfast.engine.evidence.recording import expected_subjects
 from holdfast.engine.optional_services import pin_storage
-from holdfast.engine.recovery.backups import plan_backups
-from holdfast.engine.recovery.interrupted import find_interrupted
+from holdfast.engine.recovery.backups import in_place_findings, plan_backups
+from holdfast.engine.recovery.interrupted import find_interrupted, is_behind
 from holdfast.engine.recovery.source import Folder, Source, is_cluster_id, last_configuration, recorded_subjects
 from holdfast.engine.registry.clusters import secret_readers
+from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.access import AccessSpec
@@ -16,6 +19,7 @@ from holdfast.models.audit import ACCESS
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
+from holdfast.planning.naming import run_key
 from holdfast.planning.text.name_lists import summarize
 
 
@@ -25,6 +29,7 @@ def plan_recovery(
     """Plan a recovery of the named clusters (default: all) from `source` (default: the installation's own bucket).
 
     `newest` limits the verified backups that are copied per cluster. Whatever the installation has is left as it is.
+    If an id is registered for what looks like another cluster, it gets the source's backups only if it is named.
     Raises PermanentError `cluster_unknown` or `signing_key_missing`, and InvalidInputError `recovery_source_empty`.
     """
     if source and source.trusted and services.signing.key is None:
@@ -61,18 +66,31 @@ class _Planner:
         if unknown := set(selected) - known:
             text = f"there is nothing to recover for {summarize(unknown)}"
             raise PermanentError("cluster_unknown", text, hint="To see what there is: holdfast recover --dry-run")
-        clusters = tuple(filter(None, map(self._cluster, sorted(set(selected) or known))))
+        planned = (self._cluster(each, is_named=bool(selected)) for each in sorted(set(selected) or known))
+        clusters = tuple(filter(None, planned))
         access, recorded = self._access()
         if self._removed:
-            self._findings.append(info("cluster_removed", f"leaving out removed clusters: {summarize(self._removed)}"))
+            self._findings += self._removed_findings()
+        is_access_lost = access is None and ACCESS in self._subjects and self._services.access.get() is None
         return RecoveryPlan(
             source=source.name if source else "",
             clusters=clusters,
             access=access,
             access_recorded=recorded,
+            deny_access=is_access_lost and not expected_subjects(self._services, ACCESS),
             secrets=tuple(self._secrets),
             findings=tuple(self._findings),
         )
+
+    def _removed_findings(self) -> Iterator[Finding]:
+        source = self._source
+        hint = "To copy a cluster's backups anyway, register it, then run this command again." if source else ""
+        yield info("cluster_removed", f"leaving out removed clusters: {summarize(self._removed)}", hint)
+        if source:
+            reader = Folder(source.snapshots, source.folder)
+            if held := [each for each in self._removed if read_catalog(reader, each).held]:
+                text = f"these removed clusters have backups on hold, which are not copied: {summarize(held)}"
+                yield warn("cluster_removed", text, "Keep the source for as long as the holds apply.")
 
     def _recorded[M: BaseModel](self, subject: str, model: type[M]) -> tuple[M | None, Recorded | None]:
         """Return a subject's last file. Raises ValidationError if this version cannot read it."""
@@ -89,14 +107,15 @@ class _Planner:
             text = "the source has no audit trail, so it is unknown whether there was an access file"
             self._findings.append(warn("access_unknown", text, hint))
         try:
-            return self._recorded(ACCESS, AccessSpec)
+            access, recorded = self._recorded(ACCESS, AccessSpec)
         except ValidationError:
-            self._findings.append(
-                refuse("access_unreadable", "this version cannot read the recorded access file", hint)
-            )
-            return None, None
+            access, recorded = None, None
+        if access is None and ACCESS in self._subjects:
+            text = "the audit trail has no access file that this version can read, so the API denies everyone"
+            self._findings.append(refuse("access_unreadable", text, hint))
+        return access, recorded
 
-    def _cluster(self, cluster_id: str) -> ClusterRecovery | None:
+    def _cluster(self, cluster_id: str, *, is_named: bool) -> ClusterRecovery | None:
         registered = cluster_id in self._registered
         try:
             old, recorded = self._recorded(cluster_id, ClusterSpec)
@@ -108,8 +127,15 @@ class _Planner:
         if old is not None and old.id != cluster_id:
             old, recorded = None, None
         spec = self._specs.get(cluster_id) or old
-        self._findings += _file_findings(cluster_id, old, spec)
-        if spec is not None:
+        if self._source and old and spec and not _is_same_cluster(old, spec):
+            self._findings.append(_other_cluster_finding(cluster_id, is_named=is_named))
+            if not is_named:
+                return None
+        if spec is None:
+            text = f"the audit trail has no cluster file of {cluster_id} that this version can read"
+            hint = "Register it yourself: holdfast cluster apply -f FILE"
+            self._findings.append(refuse("cluster_unreadable", text, hint))
+        else:
             pin_storage(self._services, spec)
             self._secrets += _needed_secrets(self._services, spec)
         cluster = ClusterRecovery(
@@ -119,7 +145,7 @@ class _Planner:
             registered=registered,
             folder=self._folder(old, spec),
         )
-        cluster = self._with_interrupted(cluster)
+        cluster = self._inspected(cluster)
         if self._source is None or cluster.folder is None:
             return cluster
         cluster, findings = plan_backups(self._services, self._source, cluster, self._newest)
@@ -134,26 +160,38 @@ class _Planner:
             return self._source.folder
         return "/".join(filter(None, (self._root, old.storage.folder)))
 
-    def _with_interrupted(self, cluster: ClusterRecovery) -> ClusterRecovery:
-        source, folder = self._source, cluster.folder
-        reader = self._services.reader if source is None or folder is None else Folder(source.snapshots, folder)
+    def _inspected(self, cluster: ClusterRecovery) -> ClusterRecovery:
+        """Add the interrupted restore, and check the newest backup if the backups stay where they are."""
+        services, source, cluster_id = self._services, self._source, cluster.cluster_id
+        reader = None if source is None or cluster.folder is None else Folder(source.snapshots, cluster.folder)
         try:
-            return cluster.model_copy(
-                update={"interrupted": find_interrupted(self._services, reader, cluster.cluster_id)}
-            )
+            interrupted = own = find_interrupted(services, services.reader, cluster_id)
+            outdated = own.run_id if reader and own and is_behind(services, reader, cluster_id, own.run_id) else None
+            if reader:
+                theirs = find_interrupted(services, reader, cluster_id)
+                # Once a run has been copied, this installation knows better whether it is still unfinished.
+                is_new = theirs and not any(services.reader.list(run_key(cluster_id, theirs.run_id, PLAN)))
+                interrupted = theirs if is_new or outdated else own
+            else:
+                self._findings += in_place_findings(services, cluster_id, newest_verified(services.reader, cluster_id))
         except HoldfastError as error:
-            text = f"{cluster.cluster_id}: could not check for an interrupted restore: {error.message}"
+            text = f"{cluster_id}: could not check its backups and restores: {error.message}"
             self._findings.append(warn("runs_unknown", text, "Fix the cause, then run this command again."))
             return cluster
+        return cluster.model_copy(update={"interrupted": interrupted, "outdated_run": outdated})
 
 
-def _file_findings(cluster_id: str, old: ClusterSpec | None, spec: ClusterSpec | None) -> Iterator[Finding]:
-    if spec is None:
-        text = f"the audit trail has no cluster file of {cluster_id} that this version can read"
-        yield refuse("cluster_unreadable", text, "Register it yourself: holdfast cluster apply -f FILE")
-    elif old is not None and not set(old.transport.addresses) & set(spec.transport.addresses):
-        text = f"{cluster_id} is registered with other addresses than the source has recorded"
-        yield warn("cluster_exists", text, "If it is another cluster, leave it out: name the clusters to recover.")
+def _is_same_cluster(old: ClusterSpec, spec: ClusterSpec) -> bool:
+    return old.driver == spec.driver and bool(set(old.transport.addresses) & set(spec.transport.addresses))
+
+
+def _other_cluster_finding(cluster_id: str, *, is_named: bool) -> Finding:
+    """Report a shared id. Retention would remove the registered cluster's backups in favour of newer foreign ones."""
+    text = f"{cluster_id} is registered with another driver or other addresses than the source has recorded"
+    if is_named:
+        return warn("cluster_exists", text, "If it is another cluster, do not continue: their backups would be mixed.")
+    hint = f"If it is the same cluster, name it: holdfast recover {cluster_id} --from …"
+    return refuse("cluster_exists", f"{text}, so it is left out", hint)
 
 
 def _needed_secrets(services: Services, spec: ClusterSpec) -> Iterator[NeededSecret]:

@@ -8,7 +8,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from holdfast.engine.catalogue.catalog import stored_backup_ids
 from holdfast.engine.evidence.trail import ROOT, entries
-from holdfast.models.audit import Configuration
+from holdfast.models.audit import ACCESS, Configuration
 from holdfast.models.base import ClusterId
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
@@ -83,13 +83,14 @@ def recorded_subjects(trail: ObjectReader) -> dict[str, list[str]]:
 def last_configuration(trail: ObjectReader, keys: list[str]) -> Configuration | None:
     """Return the record with a subject's last settings, or None if the subject was removed on purpose.
 
-    A disappearance that only the hourly check noticed is the loss that a recovery undoes. Raises ValidationError
-    instead of falling back to an older record, which could bring back revoked access.
+    A disappearance that only the hourly check noticed is the loss that a recovery undoes, and no command removes
+    the access file. Raises ValidationError instead of falling back to an older record, which could bring back revoked
+    access.
     """
     for key in keys:
         record = Configuration.model_validate_json(trail.read(key))
         if record.settings is not None:
             return record
-        if not record.observed:
+        if not record.observed and record.subject != ACCESS:
             return None
     return None

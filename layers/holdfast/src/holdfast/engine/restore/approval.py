@@ -68,9 +68,11 @@ def recovery_notes(record: RunRecord) -> tuple[str, ...]:
     effect = (
         "rolls back its steps" if record.recovery.action == "abort" else "continues it after its last finished step"
     )
-    notes = (
+    notes: tuple[str, ...] = (
         f"the record of this run was lost, and the plan was not checked against the cluster again; approving {effect}",
     )
+    if later := record.recovery.later_backup:
+        notes += (f"the cluster has run since the last step (backup {later}): make sure that it still needs this run",)
     unsigned = "the plan has no signature, and nodes run it as root: check every step's arguments"
     return notes if record.recovery.signed else (*notes, unsigned)
 

@@ -8,15 +8,18 @@ import hashlib
 
 from pydantic import ValidationError
 
+from holdfast.engine.catalogue.catalog import newest_verified, read_or_none
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.plan_signature import plan_signature
-from holdfast.engine.restore.run_state import PLAN, find_record, is_record_lost, record_of
+from holdfast.engine.restore.run_state import PLAN, REPORT, find_record, is_record_lost, record_of
+from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
-from holdfast.models.restore import ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
-from holdfast.models.run import Recovery, RunRecord
-from holdfast.planning.naming import run_key
+from holdfast.models.restore import ChangeReport, ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
+from holdfast.models.run import Outcome, Recovery, RunRecord
+from holdfast.planning.naming import parse_backup_id, run_key
 from holdfast.planning.restores.restore_advice import rerun_command
+from holdfast.storage.base import ObjectReader
 
 _RUNBOOK_HINT = "To finish the restore manually: holdfast explain restore-by-hand"
 
@@ -36,9 +39,7 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
         raise PermanentError("cluster_unknown", text, hint="Register it first: holdfast recover")
     body = services.reader.read(run_key(cluster_id, run_id, PLAN))
     plan = _parse_plan(body, cluster_id, run_id)
-    recovery = Recovery(
-        action="abort" if request.abort else "resume", signed=_check_signature(services, request, plan, body)
-    )
+    signed = _check_signature(services, request, plan, body)
     # An execution that outlived the record leaves a record with only an outcome.
     remains = find_record(services, cluster_id, run_id)
     run = ChangeRun(
@@ -49,9 +50,48 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
         backup_id=plan.backup_id,
         started_at=remains.started_at if remains else plan.made_at,
     )
+    if reported_success(services.reader, cluster_id, run_id):
+        text = f"the run {run_id} has already succeeded, according to {run_key(cluster_id, run_id, REPORT)}"
+        raise RefusedError("nothing_to_resume", text, hint=f"To repeat it, start a new one: {rerun_command(plan)}")
+    journal = Journal(services, run)
+    later = later_backup(services.reader, plan, journal)
+    if later and request.resume and not past_no_return(plan, journal):
+        raise _outdated_error(plan, later)
+    recovery = Recovery(action="abort" if request.abort else "resume", signed=signed, later_backup=later)
     kept = {"execution": remains.execution, "status": remains.status, "outcome": remains.outcome} if remains else {}
     bound = {PLAN: hashlib.sha256(body).hexdigest()}
     return record_of(run, spec.model_dump_json()).model_copy(update=kept | {"bound": bound, "recovery": recovery})
+
+
+def reported_success(reader: ObjectReader, cluster_id: str, run_id: str) -> Outcome | None:
+    """Return the outcome in the run's report if the run succeeded. An unreadable report counts as none."""
+    body = read_or_none(reader, run_key(cluster_id, run_id, REPORT))
+    try:
+        outcome = ChangeReport.model_validate_json(body or b"").outcome
+    except ValidationError:
+        return None
+    is_own = (outcome.cluster_id, outcome.run_id) == (cluster_id, run_id)
+    return outcome if is_own and outcome.status == "succeeded" else None
+
+
+def later_backup(reader: ObjectReader, plan: RestorePlan, journal: Journal) -> str | None:
+    """Return the newest verified backup if it was taken after the run's last step, which shows that etcd ran since."""
+    try:
+        last_step = max((record.at for record in journal.records()), default=plan.made_at)
+    except ValidationError:
+        last_step = plan.made_at
+    newest = newest_verified(reader, plan.cluster_id)
+    return newest if newest and newest != plan.emergency and parse_backup_id(newest)[0] > last_step else None
+
+
+def _outdated_error(plan: RestorePlan, later: str) -> RefusedError:
+    return RefusedError(
+        "nothing_to_resume",
+        f"{plan.cluster_id} has run since the last step of {plan.run_id} (backup {later}), so resuming would replace "
+        "newer data without a new emergency backup",
+        hint=f"Roll it back: holdfast restore abort {plan.run_id}. If you still need it, start a new one: "
+        f"{rerun_command(plan)}",
+    )
 
 
 def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:

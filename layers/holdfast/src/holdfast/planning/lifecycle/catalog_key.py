@@ -78,6 +78,10 @@ def restore_key(cluster_id: str, backup: str, restored_at: datetime) -> str:
     return f"{catalog_prefix(cluster_id)}{restored_at:%Y%m%dT%H%M%SZ}.restored.{backup}"
 
 
+def is_restore_key(key: str) -> bool:
+    return _RESTORE.fullmatch(key.rpartition("/")[2]) is not None
+
+
 def is_damaged_key(key: str) -> bool:
     match = _NAME.fullmatch(key.rpartition("/")[2])
     return match is not None and _STATE_BY_LETTER[match[2]] == "damaged"
