@@ -9,6 +9,7 @@ import hashlib
 import json
 import re
 import shlex
+import uuid
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -17,11 +18,13 @@ import pytest
 
 from builders import embedded
 from builders.http_client import HttpClient
+from builders.minio import minio_site, why_no_minio
 from builders.nodes_on_stack import SECRET, Site
 from builders.product import client_on, session_of
 from builders.ssh_keys import client_key
 from builders.stack_roles import make_role, physical_id, session_as
-from e2e.test_restore_on_stack import CLUSTER, HEALTHY, Restores, name_of
+from builders.waiting import wait_for
+from e2e.test_restore_on_stack import CLUSTER, DEADLINE_S, HEALTHY, Restores, name_of
 from holdfast.cli.context import Session
 from holdfast.cli.main import main
 from holdfast.engine.catalogue.holds import hold
@@ -138,7 +141,7 @@ def lose_stack(restores: Restores, operator: Operator, target: Any) -> dict[str,
     site, moved = restores.site, {}
     region = target.meta.region_name
     for word, output in (("OLD-SNAPSHOTS", "SnapshotsBucket"), ("OLD-SECRETS", "SecretsBucket")):
-        own, bucket = site.info.outputs[output], f"{word.lower()}-{region}"
+        own, bucket = site.info.outputs[output], f"{word.lower()}-{uuid.uuid4().hex[:8]}"
         target.create_bucket(Bucket=bucket, CreateBucketConfiguration={"LocationConstraint": region})
         objects = backup_objects(restores, own)
         operator.words[word], moved[bucket] = bucket, objects | old_signatures(objects)
@@ -229,3 +232,56 @@ def test_the_region_is_lost(restores: Restores, operator: Operator) -> None:
     assert_recovered(restores, operator)
     restore_afterwards(restores, operator)
     assert {bucket: contents(s3, bucket) for bucket in source} == source
+
+
+@pytest.fixture
+def idle(restores: Restores) -> Restores:
+    """The same cluster, once the backup that follows a restore has ended."""
+    machine = restores.site.info.outputs["StateMachineArn"]
+    states = restores.site.client("stepfunctions")
+    wait_for(
+        lambda: not states.list_executions(stateMachineArn=machine, statusFilter="RUNNING")["executions"] or None,
+        "the end of all backups",
+        DEADLINE_S,
+    )
+    return restores
+
+
+@pytest.mark.exhaustive
+def test_a_run_without_a_record_is_aborted_and_a_new_one_restores(idle: Restores, operator: Operator) -> None:
+    execution = idle.start(**HEALTHY)
+    run = name_of(execution)
+    idle.approve(run)
+    idle.wait_for_step(run, "stop-api")
+    empty_table(idle.site)
+    assert idle.end_of(execution)["error"] == "run_record_lost"
+    assert run in operator.follow("The table is lost")
+    operator.type(f"holdfast restore abort {run} --cluster {CLUSTER}")
+    assert "rolled back" in operator.type(f"holdfast restore approve {run} --cluster {CLUSTER} --wait", code=1)
+    idle.assert_healthy()
+    restore_afterwards(idle, operator)
+
+
+@pytest.mark.exhaustive
+def test_a_restore_follows_the_recovery_of_a_deleted_stack(idle: Restores, operator: Operator) -> None:
+    lose_stack(idle, operator, idle.site.client("s3"))
+    operator.follow("The stack was deleted")
+    restore_afterwards(idle, operator)
+
+
+@pytest.mark.exhaustive
+@pytest.mark.skipif(bool(why_no_minio()), reason=why_no_minio())
+def test_aws_is_down(idle: Restores, operator: Operator, tmp_path: Path) -> None:
+    with minio_site(tmp_path / "minio") as store:
+        keys, s3 = json.loads(store.keys), store.client()
+        Path("config").write_text(
+            f"[profile copies]\naws_access_key_id = {keys['access_key']}\n"
+            f"aws_secret_access_key = {keys['secret_key']}\nca_bundle = {store.ca_file}\n"
+        )
+        operator.monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
+        operator.words["https://s3.example.com"] = store.url
+        source = lose_stack(idle, operator, s3)
+        assert keys["secret_key"] not in operator.follow("AWS is down")
+        assert {bucket: contents(s3, bucket) for bucket in source} == source
+    assert_recovered(idle, operator)
+    restore_afterwards(idle, operator)
