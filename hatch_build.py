@@ -13,7 +13,8 @@ PROJECT_FILES = (
     ".ci/newest_etcd.sh",
     "README.md",
     *(f"docs/{each}" for each in ("distributions", "examples", "how-to", "reference", "runbooks")),  # holdfast explain
-    *(f"docs/{each}.md" for each in ("architecture", "decisions", "glossary", "guarantees", "install", "tested")),
+    *(f"docs/{each}.md" for each in ("guarantees", "install", "security", "tested")),
+    *(f"docs/{each}.md" for each in ("architecture", "decisions", "glossary")),
     "functions",
     "hatch_build.py",
     "layers/dependencies",
