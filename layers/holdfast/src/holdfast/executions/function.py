@@ -16,12 +16,11 @@ def keep_alive(client: Any) -> None:
     """Make a new client probe its idle connections every minute. A NAT gateway drops them after 350 s.
 
     botocore's `tcp_keepalive` keeps the system's idle time of two hours, and there is no public way to change it.
+    If a later botocore drops the private list, only calls that outlast such a gateway fail.
     """
     idle = getattr(socket, "TCP_KEEPIDLE", None) or vars(socket)["TCP_KEEPALIVE"]  # its name on macOS
-    client._endpoint.http_session._socket_options += [
-        (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-        (socket.IPPROTO_TCP, idle, _KEEP_ALIVE_S),
-    ]
+    options = getattr(client._endpoint.http_session, "_socket_options", [])
+    options += [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), (socket.IPPROTO_TCP, idle, _KEEP_ALIVE_S)]
 
 
 class LambdaFunction:
