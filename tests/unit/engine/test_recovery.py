@@ -342,7 +342,8 @@ def test_a_repeat_brings_the_journal_up_to_date_with_the_source() -> None:
     scene = phase_scene(restore_plan(steps=STEPS), old)
     sign_plan(old, CLUSTER, RUN, old.bucket.read(run_key(CLUSTER, RUN, "plan.json")))
     new.transport = scene.transport
-    for phase in ("Shutdown", "Restore"):
+    phases: tuple[ChangePhase, ...] = ("Shutdown", "Restore")
+    for phase in phases:
         scene.run_phase(phase)
         run_recovery(new, source_of(old))
     aborted = ChangeMachine(new, on_wait=lambda _: None).execute(f"{RUN}-2", ChangeRequest(cluster=CLUSTER, abort=RUN))

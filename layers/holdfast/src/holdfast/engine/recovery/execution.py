@@ -99,8 +99,10 @@ def _copy(
         pool.shutdown(cancel_futures=True)
     for cluster in clusters:
         copier = copiers[cluster.cluster_id]
-        for run_id in filter(None, {cluster.interrupted and cluster.interrupted.run_id, cluster.outdated_run}):
-            copier.copy_run(run_id)
+        if cluster.outdated_run:
+            copier.copy_run(cluster.outdated_run)
+        if cluster.interrupted:
+            copier.copy_run(cluster.interrupted.run_id)
         locked = [copier.copy_hold(backup) for backup in cluster.holds if (cluster.cluster_id, backup) not in failed]
         if not all(locked):
             text = (
