@@ -86,8 +86,13 @@ def test_init_writes_a_cluster_file_that_gives_root_on_every_node(
     home = "/root" if user == "root" else f"/home/{user}"
     authorized_keys = cluster.nodes[0].path(f"{home}/.ssh/authorized_keys")
     before = authorized_keys.read_text()
+    preview = init("prod-1", "--ssh", f"{user}@n1", f"{user}@n2", "--dry-run", folder=tmp_path)
+    assert preview.code == 0, preview.stderr
+    assert (authorized_keys.read_text(), secrets.list_secrets()["SecretList"]) == (before, [])
+    assert not (tmp_path / "prod-1.yaml").exists()
     result = init("prod-1", "--ssh", f"{user}@n1", f"{user}@n2", folder=tmp_path)
     assert result.code == 0, result.stderr
+    assert preview.value == result.value | {"dry_run": True}
     spec = load_cluster_spec(tmp_path / "prod-1.yaml")
     assert (spec.driver, spec.schedule is not None) == ("kubeadm", True)
     assert isinstance(spec.transport, SshTransport)
@@ -109,7 +114,11 @@ def test_init_writes_a_cluster_file_that_gives_root_on_every_node(
 def test_jump_host_from_the_ssh_config_is_written_to_the_file_and_accepts_the_new_key(
     jump: Node, secrets: Any, tmp_path: Path
 ) -> None:
-    result = init("prod-1", "--ssh", "root@far-n1", "root@far-n2", folder=tmp_path)
+    (tmp_path / "bin" / "ssh").unlink()  # the wrapper, which passes the configuration in the other tests
+    missing = init("prod-1", "--ssh", "root@far-n1", "-F", str(tmp_path / "nowhere"), folder=tmp_path)
+    assert (missing.code, missing.error["code"]) == (2, "file_unreadable")
+    config = str(tmp_path / "config")
+    result = init("prod-1", "--ssh", "root@far-n1", "root@far-n2", "--ssh-config", config, folder=tmp_path)
     assert result.code == 0, result.stderr
     transport = load_cluster_spec(tmp_path / "prod-1.yaml").transport
     assert isinstance(transport, SshTransport)

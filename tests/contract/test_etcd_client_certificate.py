@@ -75,6 +75,8 @@ def is_accepted(secrets: Any, cluster: KubeadmCluster, name: str) -> bool:
 def test_one_command_issues_a_certificate_that_etcd_accepts(
     user: str, ssh: str, cluster: KubeadmCluster, node: KubeadmNode, secrets: Any
 ) -> None:
+    assert "would be created" in credentials("etcd", "prod-1", "--ssh", f"{user}@n1", "--dry-run").stdout
+    assert secrets.list_secrets()["SecretList"] == []
     result = credentials("etcd", "prod-1", "--ssh", f"{user}@n1", "--days", "30", "-o", "json")
     assert result.code == 0, result.stderr
     assert set(result.value) == {"stored"}
@@ -94,9 +96,9 @@ def test_script_output_from_a_root_shell_can_be_piped_to_put(
 ) -> None:
     script = credentials("script").stdout
     printed = node.run("sh", "-s", text=script)
-    for code in (0, 3):
+    for options, code in ((["--dry-run"], 0), ([], 0), (["--dry-run"], 3), ([], 3)):
         monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(printed.encode())))
-        assert credentials("put", "prod-1").code == code
+        assert credentials("put", "prod-1", *options).code == code
     assert is_accepted(secrets, cluster, "holdfast/prod-1/etcd")
 
 
@@ -108,6 +110,8 @@ def test_node_kubeconfig_is_stored_without_printing_its_key(
         {"server": "https://10.0.0.1:6443", "cert": client.certificate, "key": client.key}
     )
     node.write("/etc/kubernetes/admin.conf", build_kubeconfig("kubernetes", pair).get_secret_value(), mode=0o600)
+    assert "would be created" in credentials("kubeconfig", "prod-1", "--ssh", "core@n1", "--dry-run").stdout
+    assert secrets.list_secrets()["SecretList"] == []
     result = credentials("kubeconfig", "prod-1", "--ssh", "core@n1", "-o", "json")
     assert result.code == 0, result.stderr
     assert set(result.value) == {"stored"}

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from builders.command_line import holdfast
 from builders.csrs import W1, W2, client, pem, serving, subject_of
 from builders.node_services import CLUSTER
 from builders.openshift_csrs import JoiningMachines
@@ -117,6 +118,15 @@ def test_valid_requests_are_approved_in_two_waves_and_others_are_reported(
         for step in ("csrs-client", "csrs-serving")
     }
     assert approved == {"csrs-client": [FIRST], "csrs-serving": [SECOND]}
+
+
+def test_a_dry_run_shows_the_plan_and_starts_nothing(joining: JoiningMachines) -> None:
+    services = joining.scene.services
+    started = set(services.restore_executions.payloads)
+    result = holdfast("csr", "approve", CLUSTER, "--node", "worker-9", "--dry-run", services=services)
+    assert result.code == 0, result.stderr
+    assert result.stdout.endswith(f"holdfast csr approve {CLUSTER} --node worker-9\n")
+    assert (joining.approved(), set(services.restore_executions.payloads)) == (set(), started)
 
 
 def test_declined_plan_approves_nothing(joining: JoiningMachines) -> None:

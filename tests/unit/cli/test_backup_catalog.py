@@ -4,6 +4,7 @@ from datetime import timedelta
 
 from builders.backup_store import BackupStore, backup_store
 from builders.command_line import holdfast
+from builders.fake_node_restores import restorable_cluster
 from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.services import START, MemoryServices, services_with
@@ -201,3 +202,9 @@ def test_recent_reports_that_there_are_no_clusters_or_backups() -> None:
     assert "no cluster is registered" in holdfast("backup", "recent", services=backup_store().services).stdout
     none = holdfast("backup", "recent", services=backup_store(cluster_spec("prod-1")).services)
     assert none.stdout == "no cluster has a backup\n"
+
+
+def test_list_without_a_cluster_lists_the_backups_of_all() -> None:
+    services, _, backup = restorable_cluster()
+    header, row = holdfast("backup", "list", services=services).stdout.splitlines()
+    assert (header.split()[:2], row.split()[:2]) == (["CLUSTER", "BACKUP"], ["prod-1", backup])

@@ -39,6 +39,11 @@ def test_all_rancher_clusters_are_registered_and_a_second_run_changes_nothing(sc
     scene.add("c-m-2", "Prod Köln 2", provider="k3s", version="v1.33.4+k3s1")
     scene.add("local", "local", provider="k3s", version="v1.33.4+k3s1")
 
+    for options in (("--dry-run",), ("--dry-run", "--yes")):
+        assert "Nothing was changed" in scene.discover(*options, on_prompt=pytest.fail).stdout
+    assert not scene.services.clusters.list()
+    assert not scene.writer.exists("holdfast/prod-1/kubernetes")
+
     result = scene.discover("--yes", "-o", "json")
 
     assert result.code == 0, result.stderr

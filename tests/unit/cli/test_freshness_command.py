@@ -92,7 +92,7 @@ def test_empty_registry_is_reported() -> None:
     result = holdfast("freshness", services=backup_store().services)
     assert result.code == 0
     (line,) = result.stdout.splitlines()
-    assert mentions(line, "no cluster", "holdfast cluster apply -f FILE")
+    assert mentions(line, "no cluster", "holdfast cluster init")
 
 
 @pytest.mark.parametrize(

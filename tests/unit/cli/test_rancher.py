@@ -145,6 +145,16 @@ def test_an_older_release_with_fewer_phases_is_followed_as_well(
     assert prompts(scene)["restoreRKEConfig"] == "all"
 
 
+@pytest.mark.usefixtures("planner")
+@pytest.mark.parametrize("verb", ["save", "restore"])
+def test_a_dry_run_asks_nothing_and_leaves_rancher_unchanged(scene: RancherScene, clock: Clock, verb: str) -> None:
+    before = json.dumps(scene.rancher.objects)
+    result = rancher(scene, clock, verb, "prod-1", "--dry-run", person=pytest.fail)
+    assert result.code == 0, result.stderr
+    assert mentions(result.stdout, "would start", "prod-1", "Nothing was changed")
+    assert json.dumps(scene.rancher.objects) == before
+
+
 def test_wrong_confirmation_starts_nothing(scene: RancherScene, planner: Planner, clock: Clock) -> None:
     wrong = rancher(scene, clock, "restore", "prod-1", person=lambda _: "prod-2")
     nobody = rancher(scene, clock, "restore", "prod-1", "-o", "json")

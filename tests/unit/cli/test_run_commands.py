@@ -1,5 +1,7 @@
 """`holdfast run` on in-memory services."""
 
+from datetime import timedelta
+
 from builders.command_line import holdfast
 from builders.messages import mentions
 from builders.runs import BACKUP_ID, failed, run_record, succeeded
@@ -90,3 +92,14 @@ def test_ctrl_c_while_watching_says_that_the_run_continues() -> None:
     hint, last = result.stderr.splitlines()
     assert mentions(hint, "continues", f"holdfast run watch {RUN}")
     assert last == "interrupted"
+
+
+def test_list_without_a_cluster_shows_the_newest_runs_of_all() -> None:
+    services = with_run()
+    services.clusters.put(cluster_spec(id="prod-2"), replace=True)
+    later = services.runs.get("prod-1", RUN).started_at + timedelta(hours=1)
+    services.runs.open(run_record("from-the-console", cluster_id="prod-2", started_at=later))
+    rows = [line.split()[:2] for line in holdfast("run", "list", services=services).stdout.splitlines()]
+    assert rows == [["RUN", "CLUSTER"], ["from-the-console", "prod-2"], [RUN, "prod-1"]]
+    (newest,) = holdfast("run", "list", "--limit", "1", "-o", "json", services=services).value["runs"]
+    assert newest["cluster_id"] == "prod-2"

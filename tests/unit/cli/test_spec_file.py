@@ -355,3 +355,24 @@ def test_unsupported_version_watch_is_an_error(old: str, new: str) -> None:
 @pytest.mark.parametrize("written", ["KUBEADM", "kubeadm.", "\uff4b\uff55\uff42\uff45\uff41\uff44\uff4d"])
 def test_keyword_in_another_case_or_width_gets_a_suggestion(written: str) -> None:
     assert mistakes(changed("kubeadm", written))[0].endswith("k3s, rancher or other (did you mean kubeadm?)")
+
+
+def test_rke_suggests_rke1() -> None:
+    assert mistakes(changed("kubeadm", "rke"))[0].endswith("(did you mean rke1?)")
+
+
+@pytest.mark.parametrize(("word", "paused"), [("off", True), ("No", True), ("false", True), ("on", False)])
+def test_drills_can_be_switched_with_a_word(word: str, paused: bool) -> None:
+    assert parse_cluster_spec(f"{GOOD}drill: {word}\n", "cluster.yaml").drill.paused is paused
+
+
+def test_another_section_set_to_off_gets_a_hint() -> None:
+    assert mistakes(f"{GOOD}lock: off\n")[0].endswith("(for no lock, omit the section)")
+
+
+def test_only_a_store_outside_aws_may_have_capitals_in_its_region() -> None:
+    store = f"{GOOD}own_snapshots:\n  bucket: snapshots\n  credentials: holdfast-store/own\n  region: RegionOne\n"
+    own = parse_cluster_spec(f"{store}  endpoint: https://s3.example\n", "cluster.yaml").own_snapshots
+    assert own is not None
+    assert own.region == "RegionOne"
+    assert "an AWS region is lower-case" in mistakes(store)[0]

@@ -171,7 +171,7 @@ def test_unknown_cluster_and_empty_registry_are_reported() -> None:
     nothing = holdfast("status", services=backup_store().services)
     assert nothing.code == 0
     (line,) = nothing.stdout.splitlines()
-    assert mentions(line, "no cluster", "holdfast cluster apply -f FILE")
+    assert mentions(line, "no cluster", "holdfast cluster init")
 
 
 def test_status_loads_neither_boto3_nor_the_code_for_restores_and_verification() -> None:

@@ -28,7 +28,7 @@ def test_content_policy_allows_only_the_inline_style_and_script() -> None:
 def test_empty_fleet_shows_how_to_register_a_cluster() -> None:
     empty = FleetReport(checked_at=fleet_report(fleet(0)).checked_at, clusters=())
     assert "No cluster is registered" in fleet_page(empty)
-    assert "holdfast cluster apply -f FILE" in fleet_page(empty)
+    assert "holdfast cluster init" in fleet_page(empty)
 
 
 def test_page_of_the_largest_fleet_is_small_enough_for_browsers() -> None:

@@ -62,6 +62,12 @@ def test_options_for_rancher_are_reported_as_ignored() -> None:
     assert "--rancher" not in discover(services).stderr
 
 
+def test_a_dry_run_writes_no_files(tmp_path: Path) -> None:
+    services = services_with({"n1": kubectl_result(USERS), "n2": kubectl_result(USERS)}, admin())
+    assert discover(services, "--yes", "--write", str(tmp_path), "--dry-run").value["change"] == "planned"
+    assert list(tmp_path.iterdir()) == []
+
+
 def test_kubeception_clusters_are_registered_and_others_reported_as_incomplete() -> None:
     services = services_with(
         {"n1": kubectl_result("", code=1, stderr="refused\n"), "n2": kubectl_result(USERS)}, admin()

@@ -9,6 +9,7 @@ from holdfast.cli.output.render import console, echo
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
 
+OptionalCluster = Annotated[str | None, typer.Argument(metavar="ID", help="Cluster id (default: all clusters).")]
 GroupOption = Annotated[str | None, typer.Option("--group", metavar="GROUP", help="Select all clusters in this group.")]
 
 

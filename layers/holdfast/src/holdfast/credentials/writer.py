@@ -26,6 +26,22 @@ class SecretWriter(Protocol):
         """
 
 
+class DryRunWriter:
+    """Returns what `writer` would return, without storing anything."""
+
+    def __init__(self, writer: SecretWriter) -> None:
+        self._writer = writer
+
+    def exists(self, name: str) -> bool:
+        return self._writer.exists(name)
+
+    def put(self, name: str, text: SecretStr, *, replace: bool) -> bool:  # noqa: ARG002 - part of the contract
+        exists = self.exists(name)
+        if exists and not replace:
+            raise secret_exists(name)
+        return not exists
+
+
 def secret_exists(name: str) -> RefusedError:
     return RefusedError(
         "secret_exists",

@@ -228,6 +228,12 @@ def _runs_with_id(services: "Services", run: str, cluster: str) -> list[RunRecor
         return []
 
 
+def newest_runs_of_all(services: "Services", limit: int) -> list[RunRecord]:
+    """Return the newest runs of all registered clusters, newest first."""
+    records = _query_all(_registered_ids(services), lambda cluster: services.runs.list(cluster, limit))
+    return sorted(records, key=lambda record: record.started_at, reverse=True)[:limit]
+
+
 def _query_all(clusters: Sequence[str], query: Callable[[str], list[RunRecord]]) -> list[RunRecord]:
     with ThreadPoolExecutor(max_workers=_THREADS) as pool:
         return [record for records in pool.map(query, clusters) for record in records]

@@ -7,6 +7,8 @@ from pydantic import Field, model_validator
 from holdfast.models.base import Model, StoredModel, Utc
 from holdfast.models.numbers import WholeNumber
 
+_SWITCHES = {"on": True, "yes": True, "true": True, "off": False, "no": False, "false": False}
+
 
 class DrillSpec(Model):
     """The schedule of a cluster's drills (test restores). `hour` is in the time zone of the backup schedule."""
@@ -19,7 +21,9 @@ class DrillSpec(Model):
     @model_validator(mode="before")
     @classmethod
     def _expand_shorthand(cls, data: Any) -> Any:
-        """Accept `drill: true`, `drill: false` and an empty section."""
+        """Accept `drill: true`, `drill: false` and an empty section. The file's parser reads on and off as text."""
+        if isinstance(data, str):
+            data = _SWITCHES.get(data.lower(), data)
         return {"paused": data is False} if data is None or isinstance(data, bool) else data
 
 

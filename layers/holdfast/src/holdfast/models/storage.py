@@ -93,7 +93,7 @@ Endpoint = Annotated[str, StringConstraints(max_length=255), AfterValidator(_end
 Proxy = Annotated[str, StringConstraints(max_length=255), AfterValidator(_proxy)]
 CaCertificates = Annotated[str, StringConstraints(max_length=MAX_CA_LENGTH), AfterValidator(_ca_certificates)]
 StoreSecret = Annotated[str, _secret_under("holdfast-store")]
-Region = Annotated[str, StringConstraints(pattern=r"^[a-z0-9][a-z0-9-]{0,62}$")]
+Region = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9-]{0,62}$")]
 # S3's naming rules: https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html
 BucketName = Annotated[str, StringConstraints(pattern=r"^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$")]
 Folder = Annotated[
@@ -172,6 +172,13 @@ class StoreAddress(Model):
     read_timeout_s: WholeNumber = Field(default=60, ge=5, le=300)
     attempts: WholeNumber = Field(default=6, ge=1, le=10)
     checksums: Checksums = "sha256"
+
+    @model_validator(mode="after")
+    def _check_region(self) -> Self:
+        """Allow capitals for other stores, such as OpenStack's RegionOne. The signature uses the name as written."""
+        if self.endpoint is None and self.region and self.region != self.region.lower():
+            raise ValueError("an AWS region is lower-case; for another store, set `endpoint` too")
+        return self
 
     def check_ca_has_endpoint(self) -> None:
         """Reject a custom CA for AWS S3, because it would let a proxy intercept every snapshot."""

@@ -109,8 +109,8 @@ def _hash(text: str) -> str:
 def _body(report: FleetReport) -> Iterator[Markup]:
     yield element("header", *_header(report))
     if not report.clusters:
-        command = element("code", "holdfast cluster apply -f FILE")
-        yield element("main", element("p", "To register a cluster: ", command))
+        command = element("code", "holdfast cluster init ID --ssh HOST...")
+        yield element("main", element("p", "To add a cluster: ", command))
         return
     yield element(
         "main",

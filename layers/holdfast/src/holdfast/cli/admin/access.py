@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.context import session_of
+from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, echo, key_value_table, print_result, table
 
@@ -28,6 +29,7 @@ def apply(
         Path, typer.Option("--file", "-f", metavar="FILE", help="Access file (YAML), - for standard input.")
     ],
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation, even if you lose access.")] = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Validate an access file and store it, replacing the previous one."""
     from holdfast.cli.files.access_file import load_access_spec
@@ -36,7 +38,13 @@ def apply(
 
     session = session_of(context)
     spec = load_access_spec(file)
-    _warn_about_lost_access(session, spec, ask=not yes and session.is_interactive() and not session.as_json)
+    _warn_about_lost_access(
+        session, spec, ask=not (yes or dry_run) and session.is_interactive() and not session.as_json
+    )
+    if dry_run:
+        value = {"access": spec, "dry_run": True}
+        print_result(value, lambda: (*access_view(spec), "", NOTHING_CHANGED), as_json=session.as_json)
+        return
     session.services.access.put(spec)
     record_configuration(session.services, ACCESS, spec)
     print_result({"access": spec}, lambda: access_view(spec), as_json=session.as_json)

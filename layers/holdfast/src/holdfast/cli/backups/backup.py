@@ -43,7 +43,7 @@ ConcurrencyOption = Annotated[
 def run_backup(
     context: typer.Context,
     clusters: Annotated[
-        list[str] | None, typer.Argument(metavar="ID", help="Cluster ids \\[required], or use --group instead.")
+        list[str] | None, typer.Argument(metavar="ID", help="Cluster ids; required unless you pass --group.")
     ] = None,
     group: GroupOption = None,
     at_once: ConcurrencyOption = None,
@@ -60,6 +60,9 @@ def run_backup(
 
     With --group, --at-once defaults to 1, so the backups run one at a time. With --wait, the exit code is 1
     if a backup failed, and 3 if one was refused.
+
+    Ctrl-C does not stop a backup. To stop one, stop the Step Functions execution that is named after its run. To stop
+    scheduled backups, set schedule.paused in the cluster file.
     """
     from holdfast.cli.backups.run_commands import watch_backup
     from holdfast.engine.backups.start_backup import start_manual

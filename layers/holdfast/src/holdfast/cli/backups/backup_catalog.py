@@ -9,7 +9,7 @@ import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.ids import resolve_cluster
+from holdfast.cli.ids import OptionalCluster, resolve_cluster
 from holdfast.cli.output.render import age, console, echo, human_bytes, moment, print_result, table
 from holdfast.planning.text.figures import plural
 
@@ -35,15 +35,19 @@ ObjectsOption = Annotated[
 
 def list_cluster_backups(
     context: typer.Context,
-    cluster: ClusterArgument,
+    cluster: OptionalCluster = None,
     objects: ObjectsOption = False,
     limit: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Show only the newest N backups (default: all).")
+        int | None,
+        typer.Option(metavar="N", min=1, help="Show only the newest N backups (default: all of a cluster, or 100)."),
     ] = None,
 ) -> None:
-    """List a cluster's backups, newest first."""
+    """List the backups of one or all clusters, newest first."""
     from holdfast.engine.catalogue.listing import backups_of
 
+    if not cluster:
+        recent_backups(context, objects, limit or RECENT_LIMIT)
+        return
     session = session_of(context)
     _print_listing(session, backups_of(session.services, resolve_cluster(session, cluster), scan_bucket=objects), limit)
 

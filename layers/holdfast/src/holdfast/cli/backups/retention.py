@@ -8,6 +8,7 @@ import typer
 from holdfast.cli.backups.backup import BackupArgument
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
+from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, echo, print_result, spinner
@@ -51,6 +52,7 @@ def apply(
         ),
     ] = None,
     yes: Annotated[bool, typer.Option("--yes", help="Apply the current plan without confirmation.")] = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Remove the backups that retention no longer keeps.
 
@@ -61,6 +63,9 @@ def apply(
     from holdfast.engine.evidence.recording import caller
     from holdfast.planning.naming import retention_owner
 
+    if dry_run:
+        plan(context, cluster)
+        return
     session = session_of(context)
     services = session.services
     plan_digest = digest

@@ -5,10 +5,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
-from holdfast.cli.ids import resolve_cluster, resolve_run
+from holdfast.cli.ids import OptionalCluster, resolve_cluster, resolve_run
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import (
     RUN_STYLES,
@@ -42,30 +41,35 @@ ClusterOption = Annotated[
 @app.command("list", epilog=GLOBAL_OPTIONS_HELP)
 def list_runs(
     context: typer.Context,
-    cluster: ClusterArgument,
+    cluster: OptionalCluster = None,
     limit: Annotated[int, typer.Option(metavar="N", min=1, max=1000, help="Show only the newest N runs.")] = 20,
 ) -> None:
-    """List a cluster's runs, newest first."""
+    """List the runs of one or all clusters, newest first."""
     from holdfast.engine.runs import public_record
+    from holdfast.engine.short_ids import newest_runs_of_all
 
     session = session_of(context)
-    cluster = resolve_cluster(session, cluster)
-    records = session.services.runs.list(cluster, limit)
-    if not records:
-        session.services.clusters.get(cluster)  # raises `cluster_unknown`
+    if cluster:
+        cluster = resolve_cluster(session, cluster)
+        records, empty = session.services.runs.list(cluster, limit), f"cluster {cluster} has no runs yet"
+        if not records:
+            session.services.clusters.get(cluster)  # raises `cluster_unknown`
+    else:
+        records, empty = newest_runs_of_all(session.services, limit), "no registered cluster has a run yet"
     print_result(
         {"runs": [public_record(record) for record in records]},
-        lambda: [run_table(records) if records else f"cluster {cluster} has no runs yet"],
+        lambda: [run_table(records, with_cluster=not cluster) if records else empty],
         as_json=session.as_json,
     )
 
 
-def run_table(records: "list[RunRecord]") -> "RenderableType":
+def run_table(records: "list[RunRecord]", *, with_cluster: bool = False) -> "RenderableType":
     from rich.text import Text
 
     rows = (
         (
             record.run_id,
+            *((record.cluster_id,) if with_cluster else ()),
             moment(record.started_at),
             _kind(record),
             Text(record.status, style=RUN_STYLES[record.status]),
@@ -77,8 +81,10 @@ def run_table(records: "list[RunRecord]") -> "RenderableType":
         )
         for record in records
     )
-    columns = ("RUN", "STARTED", "KIND", "STATUS", "PHASE", "TOOK", "ERROR", "BACKUP", "ENDED")
-    return table(columns, rows, right=("TOOK",), drop=("STARTED", "PHASE", "KIND", "TOOK"), wide=("BACKUP", "ENDED"))
+    cluster = ("CLUSTER",) if with_cluster else ()
+    columns = ("RUN", *cluster, "STARTED", "KIND", "STATUS", "PHASE", "TOOK", "ERROR", "BACKUP", "ENDED")
+    drop = (*cluster, "STARTED", "PHASE", "KIND", "TOOK")
+    return table(columns, rows, right=("TOOK",), drop=drop, wide=("BACKUP", "ENDED"))
 
 
 def _kind(record: "RunRecord") -> str:

@@ -10,6 +10,7 @@ from holdfast.cli.clusters import cluster_init
 from holdfast.cli.clusters.discover import discover
 from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import Session, session_of
+from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.errors import REFUSED
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
@@ -17,6 +18,7 @@ from holdfast.cli.output.render import console, echo, key_value_table, print_res
 from holdfast.errors import RefusedError
 
 if TYPE_CHECKING:
+    from holdfast.engine.registry.clusters import ApplyResult
     from holdfast.models.cluster import ClusterSpec
     from holdfast.models.schedule import ScheduleRequest
 
@@ -43,10 +45,11 @@ def apply(
         ),
     ] = False,
     abandon: AbandonOption = "",
+    dry_run: DryRunOption = False,
 ) -> None:
     """Register or update a cluster and its schedules."""
     from holdfast.cli.files.spec_file import load_cluster_spec
-    from holdfast.engine.registry.clusters import apply_cluster
+    from holdfast.engine.registry.clusters import apply_cluster, preview_apply
     from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
     session = session_of(context)
@@ -54,15 +57,22 @@ def apply(
     for text in schedule_warnings(spec):
         echo(console(stderr=True), f"warning: {text}")
     abandon = _resolve_abandoned_run(session, spec.id, abandon)
+    if dry_run:
+        planned, fields = preview_apply(session.services, spec, replace=replace, abandon=abandon)
+        changes = [f"fields that would change: {', '.join(fields)}"] if fields else []
+        print_result(
+            {"applied": planned, "fields": fields, "dry_run": True},
+            lambda: [_applied_line(planned, f"would be {planned.change}"), *changes, NOTHING_CHANGED],
+            as_json=session.as_json,
+        )
+        return
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
-    print_result(
-        {"applied": applied},
-        lambda: [
-            f"cluster {applied.cluster_id} {applied.change}; schedule: {schedule_text(applied.schedule)}"
-            + (f"; version watch: {schedule_text(applied.watch)}" if applied.watch else "")
-        ],
-        as_json=session.as_json,
-    )
+    print_result({"applied": applied}, lambda: [_applied_line(applied, applied.change)], as_json=session.as_json)
+
+
+def _applied_line(applied: "ApplyResult", change: str) -> str:
+    watch = f"; version watch: {schedule_text(applied.watch)}" if applied.watch else ""
+    return f"cluster {applied.cluster_id} {change}; schedule: {schedule_text(applied.schedule)}{watch}"
 
 
 app.command("init")(cluster_init.init)
@@ -83,7 +93,7 @@ def list_clusters(context: typer.Context) -> None:
     )
 
 
-_NO_CLUSTERS = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
+_NO_CLUSTERS = "no cluster is registered; to add one: holdfast cluster init ID --ssh HOST..."
 
 
 def _row(spec: "ClusterSpec") -> tuple[str, str, str, str, str]:
@@ -185,13 +195,14 @@ def remove(
     cluster: ClusterArgument,
     confirm: ConfirmOption = None,
     abandon: AbandonOption = "",
+    dry_run: DryRunOption = False,
 ) -> None:
     """Remove a cluster and its schedules. Keeps its backups."""
-    from holdfast.engine.registry.clusters import remove_cluster
+    from holdfast.engine.registry.clusters import check_removal, remove_cluster
 
     session = session_of(context)
     abandon = _resolve_abandoned_run(session, cluster, abandon)
-    if confirm is None and session.is_interactive() and not session.as_json:
+    if confirm is None and not dry_run and session.is_interactive() and not session.as_json:
         confirm = _prompt(session, cluster, abandon)
     if confirm not in (None, cluster):
         raise RefusedError(
@@ -199,6 +210,17 @@ def remove(
             f"{confirm[:60]!r} does not match the cluster {cluster}: nothing was removed",
             hint=f"To remove it: holdfast cluster remove {cluster} --confirm {cluster}",
         )
+    if dry_run:
+        check_removal(session.services, cluster, abandon=abandon)
+        print_result(
+            {"removed": cluster, "dry_run": True},
+            lambda: [
+                f"cluster {cluster} and its schedules would be removed; its backups would be kept",
+                NOTHING_CHANGED,
+            ],
+            as_json=session.as_json,
+        )
+        return
     remove_cluster(session.services, cluster, abandon=abandon)
     print_result(
         {"removed": cluster},

@@ -9,14 +9,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.clusters.discover import DEFAULT_SCHEDULE, spec_fields_from_options
+from holdfast.cli.clusters.root_shell import Destination, SshConfigOption, destination, run_over_ssh
 from holdfast.cli.context import session_of
+from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.output.render import print_result, spinner
 from holdfast.cli.usage.examples import EXAMPLES
 from holdfast.errors import InvalidInputError, PermanentError
 from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
-    from holdfast.cli.clusters.root_shell import Destination
     from holdfast.credentials.writer import SecretWriter
     from holdfast.engine.registry.new_cluster import Host
     from holdfast.models.cluster import ClusterSpec
@@ -33,7 +34,7 @@ class _SurveyedHost:
     """A control-plane node. `name` is the host as the operator typed it."""
 
     name: str
-    address: "Destination"
+    address: Destination
     host: "Host"
     survey: "NodeSurvey"
 
@@ -41,7 +42,7 @@ class _SurveyedHost:
 @dataclass(frozen=True)
 class _JumpHost:
     name: str
-    address: "Destination"
+    address: Destination
     host: "Host"
 
 
@@ -56,6 +57,7 @@ def init(
         list[str] | None,
         typer.Option("--ssh", metavar="[USER@]HOST", help="Control-plane nodes, reached with your SSH configuration."),
     ] = None,
+    ssh_config: SshConfigOption = None,
     transport: Annotated[
         TransportChoice,
         typer.Option("--transport", help='How to connect to the cluster; "etcd" supports backups, but not restores.'),
@@ -66,6 +68,7 @@ def init(
     ] = DEFAULT_SCHEDULE,
     write: Annotated[Path, typer.Option("--write", metavar="DIR", help="Directory to write ID.yaml to.")] = Path(),
     replace: Annotated[bool, typer.Option("--replace", help="Replace an existing file and secret.")] = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Inspect a new cluster's hosts and write its cluster file.
 
@@ -94,52 +97,52 @@ def init(
 
     # Do all read-only checks first, so that an unusable host leaves nothing behind.
     with spinner(f"inspecting {plural(len(names), 'host')}"):
-        driver, surveyed = _survey(names, driver)
-        jump = _jump_host(surveyed) if transport is TransportChoice.ssh else None
+        driver, surveyed = _survey(names, driver, ssh_config)
+        jump = _jump_host(surveyed, ssh_config) if transport is TransportChoice.ssh else None
     transport_fields = (
         _ssh_transport(surveyed, jump, secret)
         if transport is TransportChoice.ssh
         else _etcd_transport(surveyed, secret)
     )
     spec = _spec(path, {"id": cluster, "driver": driver, "transport": transport_fields, **settings})
+    value = {"cluster": spec, "file": str(path), "secret": secret}
+    if dry_run:
+        hosts = (*names, jump.name) if jump else names
+        print_result(value | {"dry_run": True}, lambda: _preview(spec, path, secret, hosts), as_json=session.as_json)
+        return
     with spinner("storing the credentials"):
         if transport is TransportChoice.ssh:
-            _store_key(cluster, writer, secret, surveyed, jump, replace=replace)
+            _store_key(cluster, writer, secret, surveyed, jump, ssh_config, replace=replace)
         else:
-            _store_certificate(cluster, writer, secret, surveyed[0].name, replace=replace)
+            _store_certificate(cluster, writer, secret, _runner(surveyed[0].name, ssh_config), replace=replace)
     write_spec(write, spec, replace=replace)
-    value = {"cluster": spec, "file": str(path), "secret": secret}
     print_result(value, lambda: _view(spec, path, secret), as_json=session.as_json)
 
 
-def _runner(host: str, *, as_root: bool = True) -> Callable[[str], bytes]:
-    from holdfast.cli.clusters.root_shell import run_over_ssh
-
-    return lambda program: run_over_ssh(program, host, as_root=as_root)
+def _runner(host: str, config: Path | None, *, as_root: bool = True) -> Callable[[str], bytes]:
+    return lambda program: run_over_ssh(program, host, as_root=as_root, config=config)
 
 
-def _survey(names: Sequence[str], driver: str) -> tuple[str, tuple[_SurveyedHost, ...]]:
+def _survey(names: Sequence[str], driver: str, config: Path | None) -> tuple[str, tuple[_SurveyedHost, ...]]:
     """Survey the hosts, and detect the distribution if the user did not specify one."""
-    from holdfast.cli.clusters.root_shell import destination
     from holdfast.engine.registry.new_cluster import driver_for, read_host, require_member, survey_host
 
-    addresses = [destination(name) for name in names]
-    hosts = [read_host(name, _runner(name)) for name in names]
+    addresses = [destination(name, config) for name in names]
+    hosts = [read_host(name, _runner(name, config)) for name in names]
     driver = driver or driver_for(hosts)
-    surveys = [survey_host(name, driver, _runner(name)) for name in names]
+    surveys = [survey_host(name, driver, _runner(name, config)) for name in names]
     require_member(surveys)
     return driver, tuple(map(_SurveyedHost, names, addresses, hosts, surveys))
 
 
-def _jump_host(surveyed: Sequence[_SurveyedHost]) -> _JumpHost | None:
+def _jump_host(surveyed: Sequence[_SurveyedHost], config: Path | None) -> _JumpHost | None:
     """Return the jump host shared by all nodes, if any."""
-    from holdfast.cli.clusters.root_shell import destination
     from holdfast.engine.registry.new_cluster import read_host
 
     jumps = {_common_value("jump host", {each.name: each.address.jump for each in surveyed})} - {""}
     for jump in jumps:
         name = jump if "://" in jump else f"ssh://{jump}"
-        return _JumpHost(name, destination(name), read_host(name, _runner(name, as_root=False)))
+        return _JumpHost(name, destination(name, config), read_host(name, _runner(name, config, as_root=False)))
     return None
 
 
@@ -187,6 +190,7 @@ def _store_key(
     secret: str,
     surveyed: Sequence[_SurveyedHost],
     jump: _JumpHost | None,
+    config: Path | None,
     *,
     replace: bool,
 ) -> None:
@@ -195,21 +199,32 @@ def _store_key(
 
     key = new_key(cluster)
     for each in surveyed:
-        authorize_key(each.name, each.address.user, key, _runner(each.name))
+        authorize_key(each.name, each.address.user, key, _runner(each.name, config))
     if jump:
-        run = _runner(jump.name, as_root=False)
+        run = _runner(jump.name, config, as_root=False)
         authorize_key(jump.name, jump.address.user, key, run, options="restrict,port-forwarding")
     writer.put(secret, key.secret(), replace=replace)
 
 
-def _store_certificate(cluster: str, writer: "SecretWriter", secret: str, host: str, *, replace: bool) -> None:
+def _store_certificate(
+    cluster: str, writer: "SecretWriter", secret: str, run: Callable[[str], bytes], *, replace: bool
+) -> None:
     from datetime import UTC, datetime
 
     from holdfast.cli.clusters.credentials import DEFAULT_VALIDITY_DAYS
     from holdfast.engine.registry.etcd_client import certificate_script, store_certificate
 
-    data = _runner(host)(certificate_script(DEFAULT_VALIDITY_DAYS))
+    data = run(certificate_script(DEFAULT_VALIDITY_DAYS))
     store_certificate(writer, cluster, secret, data, replace=replace, now=lambda: datetime.now(UTC))
+
+
+def _preview(spec: "ClusterSpec", path: Path, secret: str, hosts: Sequence[str]) -> Iterator[str]:
+    yield f"would write {path}: {spec.driver} over {spec.transport.kind}, at {', '.join(spec.transport.addresses)}"
+    if spec.transport.kind == TransportChoice.ssh:
+        yield f"would authorize a new SSH key on {', '.join(hosts)}, and store it as the secret {secret}"
+    else:
+        yield f"would get an etcd client certificate from {hosts[0]}, and store it as the secret {secret}"
+    yield NOTHING_CHANGED
 
 
 def _view(spec: "ClusterSpec", path: Path, secret: str) -> Iterator[str]:

@@ -1,16 +1,19 @@
 """`holdfast credentials`: store clusters' certificates and kubeconfigs in Secrets Manager."""
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from holdfast.cli.clusters.root_shell import SshConfigOption, run_over_ssh
 from holdfast.cli.context import Session, session_of
+from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import moment, print_result
 
 if TYPE_CHECKING:
+    from holdfast.credentials.writer import SecretWriter
     from holdfast.engine.registry.admin_kubeconfig import StoredKubeconfig
     from holdfast.engine.registry.etcd_client import StoredCertificate
 
@@ -34,23 +37,35 @@ def etcd(
             "--ssh", metavar="[USER@]HOST", help="Control-plane node, reached with your SSH configuration and sudo."
         ),
     ],
+    ssh_config: SshConfigOption = None,
     days: DaysOption = DEFAULT_VALIDITY_DAYS,
     namespace: Annotated[
         str,
         typer.Option("--namespace", metavar="NAME", help="Namespace of etcd's pods, for GKE user clusters."),
     ] = "",
     replace: ReplaceOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Create and store an etcd client certificate.
 
-    The certificate is issued on a control-plane node and stored in Secrets Manager.
+    The certificate is issued on a control-plane node and stored in Secrets Manager. A dry run does not connect to the
+    node, because an issued certificate cannot be revoked.
     """
-    from holdfast.cli.clusters.root_shell import run_over_ssh
-    from holdfast.engine.registry.etcd_client import certificate_script
+    from holdfast.engine.registry.etcd_client import certificate_script, store_certificate
 
-    _store(
-        session_of(context), cluster, lambda: run_over_ssh(certificate_script(days, namespace), host), replace=replace
-    )
+    session = session_of(context)
+    writer, name = _certificate_secret(session, cluster, replace=replace, dry_run=dry_run)
+    if dry_run:
+        change = "replaced" if writer.exists(name) else "created"
+        print_result(
+            {"stored": {"cluster_id": cluster, "secret": name, "change": change}, "dry_run": True},
+            lambda: [f"secret {name} would be {change}, with a certificate from {host}", NOTHING_CHANGED],
+            as_json=session.as_json,
+        )
+        return
+    data = run_over_ssh(certificate_script(days, namespace), host, config=ssh_config)
+    stored = store_certificate(writer, cluster, name, data, replace=replace, now=session.services.clock)
+    _print_stored(session, stored, _view(stored), dry_run=False)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
@@ -69,17 +84,22 @@ def script(context: typer.Context, days: DaysOption = DEFAULT_VALIDITY_DAYS) -> 
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
-def put(context: typer.Context, cluster: ClusterArgument, replace: ReplaceOption = False) -> None:
+def put(
+    context: typer.Context, cluster: ClusterArgument, replace: ReplaceOption = False, dry_run: DryRunOption = False
+) -> None:
     """Store an etcd client certificate from standard input.
 
     Takes the output of `holdfast credentials script`, or JSON with ca, cert and key.
     """
-    from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES
+    from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, store_certificate
 
     session = session_of(context)
     if session.is_interactive():
         raise typer.BadParameter("pipe a certificate in: holdfast credentials put ID < etcd.json", ctx=context)
-    _store(session, cluster, lambda: sys.stdin.buffer.read(MAX_SECRET_BYTES + 1), replace=replace)
+    writer, name = _certificate_secret(session, cluster, replace=replace, dry_run=dry_run)
+    data = sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
+    stored = store_certificate(writer, cluster, name, data, replace=replace, now=session.services.clock)
+    _print_stored(session, stored, _view(stored), dry_run=dry_run)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
@@ -94,6 +114,7 @@ def kubeconfig(
             help="Control-plane node or GKE admin workstation, reached with your SSH configuration.",
         ),
     ] = "",
+    ssh_config: SshConfigOption = None,
     file: Annotated[
         str, typer.Option("--file", metavar="PATH", help="Path of the kubeconfig on the host (default: detected).")
     ] = "",
@@ -101,14 +122,13 @@ def kubeconfig(
         str, typer.Option("--server", metavar="URL", help="API server address (default: the one in the kubeconfig).")
     ] = "",
     replace: ReplaceOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Store a cluster's admin kubeconfig.
 
     Without --ssh, the kubeconfig is read from standard input. Run this command again after a restore that includes
     certificates.
     """
-    from holdfast.cli.clusters.root_shell import run_over_ssh
-    from holdfast.cli.connection import account_of
     from holdfast.engine.registry.admin_kubeconfig import kubeconfig_script, secret_name, store_kubeconfig
     from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, refuse_existing
 
@@ -117,12 +137,15 @@ def kubeconfig(
         raise typer.BadParameter("pass --ssh HOST, or pipe a kubeconfig in", ctx=context)
     if file and not (host and file.startswith("/")):
         raise typer.BadParameter("--file must be an absolute path, and needs --ssh", ctx=context)
-    writer = account_of(session.options).secrets(session.options.stack)
+    writer = _writer(session, dry_run=dry_run)
     name = secret_name(session.services.clusters, cluster)
     refuse_existing(writer, name, replace=replace)
-    data = run_over_ssh(kubeconfig_script(cluster, file), host) if host else sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
+    if host:
+        data = run_over_ssh(kubeconfig_script(cluster, file), host, config=ssh_config)
+    else:
+        data = sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
     stored = store_kubeconfig(writer, cluster, name, data, server=server, replace=replace)
-    print_result({"stored": stored}, lambda: _kubeconfig_view(stored), as_json=session.as_json)
+    _print_stored(session, stored, _kubeconfig_view(stored), dry_run=dry_run)
 
 
 def _kubeconfig_view(stored: "StoredKubeconfig") -> Iterator[str]:
@@ -132,15 +155,31 @@ def _kubeconfig_view(stored: "StoredKubeconfig") -> Iterator[str]:
     yield f"  aws secretsmanager get-secret-value --secret-id {stored.secret} --query SecretString --output text"
 
 
-def _store(session: Session, cluster: str, read: Callable[[], bytes], *, replace: bool) -> None:
+def _writer(session: Session, *, dry_run: bool) -> "SecretWriter":
     from holdfast.cli.connection import account_of
-    from holdfast.engine.registry.etcd_client import refuse_existing, secret_name, store_certificate
+    from holdfast.credentials.writer import DryRunWriter
 
     writer = account_of(session.options).secrets(session.options.stack)
-    name = secret_name(session.services.clusters, cluster)
+    return DryRunWriter(writer) if dry_run else writer
+
+
+def _certificate_secret(session: Session, cluster: str, *, replace: bool, dry_run: bool) -> "tuple[SecretWriter, str]":
+    """Return the writer and the name of the secret. Raises RefusedError `secret_exists`."""
+    from holdfast.engine.registry.etcd_client import refuse_existing, secret_name
+
+    writer, name = _writer(session, dry_run=dry_run), secret_name(session.services.clusters, cluster)
     refuse_existing(writer, name, replace=replace)
-    stored = store_certificate(writer, cluster, name, read(), replace=replace, now=session.services.clock)
-    print_result({"stored": stored}, lambda: _view(stored), as_json=session.as_json)
+    return writer, name
+
+
+def _print_stored(
+    session: Session, stored: "StoredCertificate | StoredKubeconfig", lines: Iterator[str], *, dry_run: bool
+) -> None:
+    if dry_run:
+        text = f"the input is well formed; secret {stored.secret} would be {stored.change}"
+        print_result({"stored": stored, "dry_run": True}, lambda: [text, NOTHING_CHANGED], as_json=session.as_json)
+    else:
+        print_result({"stored": stored}, lambda: lines, as_json=session.as_json)
 
 
 def _view(stored: "StoredCertificate") -> Iterator[str]:

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from holdfast.cli.clusters.discover_managed import discover_managed
+from holdfast.cli.clusters.discover_managed import discover_managed, planned_message
 from holdfast.cli.clusters.rancher_sign_in import CaOption, CredentialsOption, sign_in
 from holdfast.cli.context import Session, session_of
+from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, moment, print_result, spinner, table
 from holdfast.errors import RefusedError
@@ -62,6 +63,7 @@ def discover(
         typer.Option("--renew-token", help="Also update the stored Rancher token and address of registered clusters."),
     ] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Register all clusters of a Rancher server or of a GKE on-prem admin cluster.
 
@@ -77,7 +79,7 @@ def discover(
     settings = spec_fields_from_options(schedule, image, adopt=adopt)
     if gke_admin:
         _warn_ignored(credentials=credentials, ca=ca, adopt=adopt, image=image, renew_token=renew_token)
-        discover_managed(session, gke_admin, schedule, write, yes=yes)
+        discover_managed(session, gke_admin, schedule, write, yes=yes, dry_run=dry_run)
         return
     server = sign_in(session, rancher, credentials, ca)
     with spinner(f"reading the clusters of {server.url}"):
@@ -85,10 +87,10 @@ def discover(
         clusters = discover_rancher(session.services, server, settings, files=files)
     to_change = [each for each in clusters if each.state == "new" or (renew_token and each.key == "other")]
     change, expires = "planned" if to_change else "none", server.token_expires()
-    prompted = bool(to_change) and not yes and session.is_interactive() and not session.as_json
+    prompted = bool(to_change) and not (yes or dry_run) and session.is_interactive() and not session.as_json
     if prompted:
         _confirm(session, server, clusters, to_change, write)
-    if to_change and (yes or prompted):
+    if to_change and (yes or prompted) and not dry_run:
         writer = account_of(session.options).secrets(session.options.stack)
         save = None if write is None else lambda spec: write_spec(write, spec)
         clusters = register(session.services, writer, server, clusters, renew=renew_token, save=save)
@@ -97,7 +99,7 @@ def discover(
     listed = [each for each in clusters if each.state == "failed"] if prompted else clusters
     print_result(
         {"rancher": {"url": server.url, "token_expires": expires}, "change": change, "clusters": clusters},
-        lambda: [*_view(listed), *_summary(clusters, change, write, expires)],
+        lambda: [*_view(listed), *_summary(clusters, change, write, expires, dry_run=dry_run)],
         as_json=session.as_json,
     )
     if any(each.state == "failed" for each in clusters):
@@ -194,13 +196,18 @@ def _snapshot_summary(snapshots: "SnapshotSettings | None") -> str:
 
 
 def _summary(
-    clusters: "Sequence[DiscoveredCluster]", change: str, folder: Path | None, expires: "datetime | None"
+    clusters: "Sequence[DiscoveredCluster]",
+    change: str,
+    folder: Path | None,
+    expires: "datetime | None",
+    *,
+    dry_run: bool,
 ) -> Iterator[str]:
     created = [each for each in clusters if each.state == "created"]
     if not clusters:
         yield "no Rancher clusters are visible to this user"
     elif change == "planned":
-        yield "nothing was changed; to apply the changes, pass --yes"
+        yield planned_message(dry_run=dry_run)
     elif change == "none":
         yield "nothing to change"
     elif folder is not None and created:

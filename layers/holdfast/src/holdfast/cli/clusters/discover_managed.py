@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import typer
 
 from holdfast.cli.context import Session
+from holdfast.cli.dry_run_option import NOTHING_CHANGED
 from holdfast.cli.errors import FAILED
 from holdfast.cli.output.render import console, echo, print_result, table
 from holdfast.errors import RefusedError
@@ -20,7 +21,9 @@ if TYPE_CHECKING:
     from holdfast.models.cluster import ClusterSpec
 
 
-def discover_managed(session: Session, admin: str, schedule: str, folder: Path | None, *, yes: bool) -> None:
+def discover_managed(
+    session: Session, admin: str, schedule: str, folder: Path | None, *, yes: bool, dry_run: bool = False
+) -> None:
     from holdfast.cli.clusters.check_view import wait_indicator
     from holdfast.cli.ids import resolve_cluster
     from holdfast.engine.registry.managed_clusters import find_managed, register_managed
@@ -32,18 +35,18 @@ def discover_managed(session: Session, admin: str, schedule: str, folder: Path |
         clusters = find_managed(session.services, spec, schedule_spec, f"discover-{secrets.token_hex(6)}", wait=wait)
     new = [each for each in clusters if each.state == "new" or (folder and each.state == "incomplete" and each.draft)]
     change = "planned" if new else "none"
-    if new and not yes and session.is_interactive() and not session.as_json:
+    if new and not (yes or dry_run) and session.is_interactive() and not session.as_json:
         echo(console(stderr=True), _view(clusters))
         question = f"{'Write' if folder else 'Register'} {len(new)} of the clusters that {spec.id} manages? Type yes"
         if session.ask(question).strip().lower() != "yes":
             raise RefusedError("discover_declined", "not confirmed: nothing was changed")
         yes = True
-    if new and yes:
+    if new and yes and not dry_run:
         save = None if folder is None else partial(_write_file, folder)
         clusters, change = register_managed(session.services, clusters, save=save), "done"
     incomplete = [each for each in clusters if each.state == "incomplete"]
     summaries = {
-        "planned": "nothing was changed; to apply the changes, pass --yes",
+        "planned": planned_message(dry_run=dry_run),
         "none": "nothing to change" if clusters else f"{spec.id} manages no clusters",
         "done": _done_message(spec, clusters, folder),
     }
@@ -59,6 +62,10 @@ def discover_managed(session: Session, admin: str, schedule: str, folder: Path |
     )
     if any(each.state == "failed" for each in clusters):
         raise typer.Exit(FAILED)
+
+
+def planned_message(*, dry_run: bool) -> str:
+    return NOTHING_CHANGED if dry_run else "nothing was changed; to apply the changes, pass --yes"
 
 
 def _write_file(folder: Path, cluster: "ManagedCluster") -> None:

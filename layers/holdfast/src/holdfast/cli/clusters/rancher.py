@@ -12,6 +12,7 @@ import typer
 from holdfast.cli.clusters.rancher_sign_in import CaOption, CredentialsOption, sign_in
 from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import Session, session_of
+from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.errors import FAILED
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import (
@@ -139,6 +140,7 @@ def save(
     rancher: RancherOption = "",
     credentials: CredentialsOption = "",
     ca: CaOption = None,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Have Rancher take a snapshot on every etcd server."""
     from holdfast.engine.rancher.rancher_work import last_request, request_operation, require_supported
@@ -148,6 +150,9 @@ def save(
     selection = _select(session, cluster, rancher, credentials, ca)
     require_supported(selection.cluster)
     _refuse_if_busy(selection, "running")
+    if dry_run:
+        _print_preview(session, selection, Operation(kind="save"))
+        return
     previous = last_request(selection.rancher, selection.cluster, "save")
     _follow(
         session,
@@ -176,6 +181,7 @@ def restore(
     rancher: RancherOption = "",
     credentials: CredentialsOption = "",
     ca: CaOption = None,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Have Rancher restore a cluster from one of its snapshots.
 
@@ -202,6 +208,12 @@ def restore(
     if not session.as_json:
         for part in _plan_view(selection, selected, config):
             echo(console(stderr=True), part)
+    operation = Operation(
+        kind="restore", snapshot=selected.name, config="" if selection.cluster.asked_by == "object" else config
+    )
+    if dry_run:
+        _print_preview(session, selection, operation)
+        return
     if confirm is None:
         session.require_interactive("approval_unattended", hint="pass --confirm with the id of the cluster")
         confirm = session.ask("Type the cluster id to restore it").strip()
@@ -211,9 +223,6 @@ def restore(
             f"{confirm[:60]!r} does not match the cluster {selection.name}: nothing was restored",
             hint=f"Type {selection.name} to confirm the restore.",
         )
-    operation = Operation(
-        kind="restore", snapshot=selected.name, config="" if selection.cluster.asked_by == "object" else config
-    )
     _follow(session, selection, request_operation(selection.rancher, selection.cluster, operation, last_seen=previous))
 
 
@@ -250,6 +259,14 @@ def _refuse_if_busy(selection: _Selection, *states: str) -> None:
         "rancher_at_work",
         f"Rancher is running a {_describe(operation)} of {selection.name}, phase {progress.phase or 'not started'}",
         hint=f"to follow it: {selection.command('watch')}; if it is stuck, restore with --replace",
+    )
+
+
+def _print_preview(session: Session, selection: _Selection, operation: "Operation") -> None:
+    print_result(
+        {"cluster": selection.cluster, "work": operation, "progress": None, "dry_run": True},
+        lambda: [f"Rancher would start a {_describe(operation)} of {selection.name}", NOTHING_CHANGED],
+        as_json=session.as_json,
     )
 
 

@@ -2,6 +2,10 @@
 
 import subprocess
 from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated
+
+import typer
 
 from holdfast.errors import InvalidInputError, PermanentError, TransientError
 
@@ -11,6 +15,11 @@ _AS_ROOT = """/bin/sh -c '
 sudo -n /bin/sh -c : && exec sudo -n /bin/sh -s
 printf "{\\"code\\":\\"node_sudo_refused\\",\\"message\\":\\"%s is not root, and sudo refuses\\"}" "$(id -un)"
 '"""
+
+SshConfigOption = Annotated[
+    Path | None,
+    typer.Option("--ssh-config", "-F", metavar="FILE", help="SSH configuration file (default: ~/.ssh/config)."),
+]
 
 
 @dataclass(frozen=True)
@@ -23,12 +32,12 @@ class Destination:
     jump: str
 
 
-def destination(name: str) -> Destination:
-    """Resolve `name` with the user's SSH configuration.
+def destination(name: str, config: Path | None = None) -> Destination:
+    """Resolve `name` with the user's SSH configuration, or with the file `config`.
 
     Raises PermanentError `ssh_missing`, or InvalidInputError `ssh_proxy_unsupported` for an unsupported route.
     """
-    lines = _ssh("-G", "-T", "--", name).stdout.decode("utf-8", "replace").splitlines()
+    lines = _ssh("-G", "-T", "--", name, config=config).stdout.decode("utf-8", "replace").splitlines()
     # The first value of a repeated setting wins.
     settings = {name: value for name, _, value in reversed([line.partition(" ") for line in lines])}
     jump = settings.get("proxyjump", "none")
@@ -44,11 +53,12 @@ def destination(name: str) -> Destination:
     return Destination(settings.get("hostname", name), int(settings.get("port", "22")), settings.get("user", ""), jump)
 
 
-def _ssh(*arguments: str, program: str = "") -> "subprocess.CompletedProcess[bytes]":
-    """Run ssh. Raises PermanentError `ssh_missing`."""
+def _ssh(*arguments: str, config: Path | None, program: str = "") -> "subprocess.CompletedProcess[bytes]":
+    """Run ssh. Raises PermanentError `ssh_missing`, or InvalidInputError `file_unreadable`."""
+    options = ("-F", _readable(config)) if config else ()
     try:
         return subprocess.run(  # noqa: S603 - the host is a single argument, after --
-            ["ssh", *arguments],  # noqa: S607 - the user's own ssh, from PATH
+            ["ssh", *options, *arguments],  # noqa: S607 - the user's own ssh, from PATH
             input=program.encode(),
             stdout=subprocess.PIPE,
             check=False,
@@ -61,18 +71,29 @@ def _ssh(*arguments: str, program: str = "") -> "subprocess.CompletedProcess[byt
         ) from None
 
 
-def run_over_ssh(program: str, host: str, *, as_root: bool = True) -> bytes:
+def _readable(config: Path) -> str:
+    """Return the file's path. The shell does not expand the tilde in --ssh-config=~/FILE."""
+    path = config.expanduser()
+    try:
+        path.open("rb").close()
+    except OSError as error:
+        hint = "Check the path that you passed to --ssh-config."
+        raise InvalidInputError("file_unreadable", f"{config}: {error.strerror}", hint=hint) from None
+    return str(path)
+
+
+def run_over_ssh(program: str, host: str, *, as_root: bool = True, config: Path | None = None) -> bytes:
     """Run `program` on `host` ([USER@]HOST or an ssh alias) and return its output, which may contain a secret.
 
     ssh's prompts and errors go to the terminal. Raises TransientError `node_unreachable` or PermanentError
     `ssh_missing`.
     """
     # -T: no remote terminal, so the output is a plain pipe.
-    process = _ssh("-T", "--", host, _AS_ROOT if as_root else "/bin/sh -s", program=program)
+    process = _ssh("-T", "--", host, _AS_ROOT if as_root else "/bin/sh -s", config=config, program=program)
     if process.returncode == 255 and not process.stdout:  # ssh's own failures
         raise TransientError(
             "node_unreachable",
             f"ssh could not connect to {host}; its error is above",
-            hint=f"to test the connection: ssh {host}",
+            hint=f"to test the connection: ssh {f'-F {config} ' if config else ''}{host}",
         )
     return process.stdout

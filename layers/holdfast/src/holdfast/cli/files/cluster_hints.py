@@ -50,4 +50,9 @@ CLUSTER = FileKind(
     reference_hint="see docs/reference/cluster.md for all fields and docs/examples/cluster.yaml for an example",
     field_hints=_HINTS,
     field_formats=_FORMATS,
+    off_hints={
+        "schedule": "for no scheduled backups, omit the section",
+        "lock": "for no lock, omit the section",
+        "version_watch": "to turn it off, write version_watch: {paused: true}",
+    },
 )

@@ -14,7 +14,8 @@ class FileKind[M: BaseModel]:
     example file, `top_level_hint` lists the top-level fields, and `reference_hint` points to the docs.
 
     `field_hints` maps a field's name to the hint shown when the field is missing or empty. `field_formats` maps a
-    field's name or full path to its expected format.
+    field's name or full path to its expected format. `off_hints` maps a section to the hint shown when it is set to a
+    word such as `off`.
     """
 
     model: type[M]
@@ -26,3 +27,4 @@ class FileKind[M: BaseModel]:
     reference_hint: str
     field_hints: Mapping[str, str] = field(default_factory=dict)
     field_formats: Mapping[str, str] = field(default_factory=dict)
+    off_hints: Mapping[str, str] = field(default_factory=dict)

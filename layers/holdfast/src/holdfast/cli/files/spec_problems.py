@@ -3,7 +3,7 @@
 import re
 import unicodedata
 from collections.abc import Iterator
-from difflib import get_close_matches
+from difflib import SequenceMatcher, get_close_matches
 from typing import Any, NamedTuple, get_args
 
 from pydantic import BaseModel, ValidationError
@@ -68,7 +68,9 @@ def _describe(document: Document, error: ErrorDetails, file_kind: FileKind[Any])
         return FileProblem(position, f"{field}: must be {_one_of(choices)}", _suggest(error["input"], choices))
     if error_type == "string_type":
         return FileProblem(position, f"{field}: must be a string", _string_hint(field_name, error["input"]))
-    return FileProblem(position, f"{field}: {_message(error)}")
+    is_off = error_type == "model_type" and str(error["input"]).lower() in ("off", "no", "none", "false")
+    hint = file_kind.off_hints.get(field, "") if is_off else ""
+    return FileProblem(position, f"{field}: {_message(error)}", hint)
 
 
 def _describe_kind(
@@ -92,8 +94,10 @@ def _one_of(words: list[str]) -> str:
 def _suggest(value: object, choices: list[str]) -> str:
     """Suggest a close match. Ignores case, and treats full-width characters from East Asian keyboards as ASCII."""
     word = unicodedata.normalize("NFKC", str(value)).lower()
-    matches = get_close_matches(word, choices, n=1, cutoff=0.6)
-    return f"did you mean {matches[0]}?" if matches else ""
+    matches = get_close_matches(word, choices, n=len(choices) or 1, cutoff=0.6)
+    # Among equally close choices, such as rke1 and rke2 for rke, prefer the one that is listed first.
+    best = min(matches, key=lambda each: (-SequenceMatcher(None, each, word).ratio(), choices.index(each)), default="")
+    return f"did you mean {best}?" if best else ""
 
 
 def _message(error: ErrorDetails) -> str:

@@ -10,6 +10,7 @@ import typer
 
 from holdfast.cli.backups.run_commands import ClusterOption, RunArgument
 from holdfast.cli.context import session_of
+from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.ids import resolve_backup, resolve_cluster, resolve_run
 from holdfast.cli.objects.options import (
     BackupArgument,
@@ -74,7 +75,6 @@ ReadyTimeoutOption = Annotated[
         "--ready-timeout", metavar="TIME", help="How long to wait for claims and workloads; 0 skips the check."
     ),
 ]
-DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only show the plan.")]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="With --dry-run, show every object and field.")]
 WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")]
 

@@ -24,7 +24,7 @@ STYLES: "dict[FreshnessState, str]" = {
     "unscheduled": "",
 }
 _LEVEL_PREFIXES = {"refuse": "", "warn": "warning: ", "info": "note: "}
-NO_CLUSTERS_MESSAGE = "no cluster is registered; to register one: holdfast cluster apply -f FILE"
+NO_CLUSTERS_MESSAGE = "no cluster is registered; to add one: holdfast cluster init ID --ssh HOST..."
 
 
 def freshness(

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def ask_and_approve(
-    session: Session, cluster: str, run: str, confirmation: str | None, *, verbose: bool = False
+    session: Session, cluster: str, run: str, confirmation: str | None, *, verbose: bool = False, dry_run: bool = False
 ) -> "tuple[RestorePlan, Approval]":
     """Show the plan and approve it, prompting for the cluster id unless it is passed as `confirmation`.
 
@@ -39,10 +39,14 @@ def ask_and_approve(
         echo(screen, "")
     for note in recovery_notes(status.record):
         echo(console(stderr=True), f"warning: {note}")
-    if confirmation is None:
+    if confirmation is None and dry_run:
+        confirmation = cluster
+    elif confirmation is None:
         is_abort = recovery is not None and recovery.action == "abort"
         confirmation = _prompt(session, f"roll back the run {run}" if is_abort else describe_plan(plan), caller)
-    return plan, approve(services, cluster, run, approved_by=caller, confirmation=confirmation, digest=plan.digest)
+    return plan, approve(
+        services, cluster, run, approved_by=caller, confirmation=confirmation, digest=plan.digest, dry_run=dry_run
+    )
 
 
 def may_approve(session: Session) -> bool:

@@ -7,6 +7,7 @@ import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
+from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result
@@ -44,7 +45,11 @@ def list_(context: typer.Context, cluster: ClusterArgument, node: NodeOption = N
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def approve(
-    context: typer.Context, cluster: ClusterArgument, node: NodeOption = None, wait: WaitOption = False
+    context: typer.Context,
+    cluster: ClusterArgument,
+    node: NodeOption = None,
+    wait: WaitOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Approve the pending certificate requests that pass every check.
 
@@ -57,4 +62,4 @@ def approve(
     session = session_of(context)
     request = change_request(cluster=cluster, csrs=True, nodes=tuple(node or ()))
     require_csr_support(session.services.clusters.get(cluster))
-    start_run(session, request, wait=wait)
+    start_run(session, request, wait=wait, dry_run=dry_run)

@@ -7,6 +7,7 @@ import typer
 
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.context import session_of
+from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result
@@ -37,6 +38,7 @@ def replace(
     node: Annotated[str, typer.Argument(metavar="NODE", help="Node whose member is lost.")],
     allow: AllowOption = None,
     wait: WaitOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Replace a node's lost etcd member with a new, empty one.
 
@@ -46,4 +48,4 @@ def replace(
 
     session = session_of(context)
     request = change_request(cluster=cluster, replace=node, allow=override_codes(allow))
-    start_run(session, request, wait=wait)
+    start_run(session, request, wait=wait, dry_run=dry_run)

@@ -180,10 +180,11 @@ def _indented(part: str | Text, width: int) -> Text:
     return Text("\n").join(Text(" " * width) + line if line else line for line in lines)
 
 
-def preview_note(plan: "RestorePlan", *, refused: bool) -> Iterator[str]:
-    """Yield the last lines of a dry run."""
+def preview_note(plan: "RestorePlan", *, refused: bool, nodes: tuple[str, ...] = ()) -> Iterator[str]:
+    """Yield the last lines of a dry run. `nodes` are the values of `csr approve --node`."""
     if refused:
         codes = [finding.code for finding in plan.findings if finding.level == "refuse"]
-        yield f"Nothing was changed. The restore would be refused: {', '.join(codes)}"
+        subject = "restore" if plan.job.startswith("restore") else "run"
+        yield f"Nothing was changed. The {subject} would be refused: {', '.join(codes)}"
         return
-    yield f"Nothing was changed. To start it: {rerun_command(plan)}"
+    yield f"Nothing was changed. To start it: {rerun_command(plan)}" + "".join(f" --node {node}" for node in nodes)

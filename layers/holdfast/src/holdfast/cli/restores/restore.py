@@ -10,6 +10,7 @@ from holdfast.cli.backups.run_commands import ClusterOption, RunArgument
 from holdfast.cli.clusters.cluster import ClusterArgument
 from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import session_of
+from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.errors import REFUSED
 from holdfast.cli.ids import resolve_backup, resolve_cluster, resolve_run
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from holdfast.cli.context import Session
-    from holdfast.models.restore import ChangeRequest
+    from holdfast.models.restore import ChangeRequest, RestoreStep
     from holdfast.models.run import StartedRun
 
 app = typer.Typer(help="Plan, start, approve and resume restores.", no_args_is_help=True)
@@ -111,7 +112,7 @@ def show_preview(
             "",
             *plan_view(planned, commands=commands, brief=not (verbose or commands)),
             "",
-            *preview_note(planned, refused=refused),
+            *preview_note(planned, refused=refused, nodes=request.nodes),
         ),
         as_json=session.as_json,
     )
@@ -170,20 +171,24 @@ def run(
     quorum: QuorumOption = False,
     allow: AllowOption = None,
     wait: WaitOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Start a restore. Changes nothing until its plan is approved."""
 
     session = session_of(context)
     mode = _mode(context, mode, new_hosts=new_hosts)
-    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, mutating=True)
-    start_run(session, request, wait=wait)
+    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, mutating=not dry_run)
+    start_run(session, request, wait=wait, dry_run=dry_run)
 
 
-def start_run(session: "Session", request: "ChangeRequest", *, wait: bool) -> None:
-    """Start a run, then follow it or print its id."""
+def start_run(session: "Session", request: "ChangeRequest", *, wait: bool, dry_run: bool = False) -> None:
+    """Start a run, then follow it or print its id. With `dry_run`, only print its plan."""
     from holdfast.cli.restores.change_watch import watch_change
     from holdfast.engine.restore.commands import start_change, wait_for_record
 
+    if dry_run:
+        show_preview(session, request)
+        return
     cluster = request.cluster
     started = start_change(session.services, request, secrets.token_hex(8))
     if wait:
@@ -219,6 +224,7 @@ def approve(
     cluster: ClusterOption = None,
     verbose: VerboseOption = False,
     wait: WaitOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Approve the plan of a run, so that it can continue.
 
@@ -230,7 +236,14 @@ def approve(
 
     session = session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
-    plan, approval = ask_and_approve(session, cluster, run, confirm, verbose=verbose)
+    plan, approval = ask_and_approve(session, cluster, run, confirm, verbose=verbose, dry_run=dry_run)
+    if dry_run:
+        print_result(
+            {"approval": approval, "next": (), "dry_run": True},
+            lambda: (f"the plan would be approved by {approval.approved_by}", NOTHING_CHANGED),
+            as_json=session.as_json,
+        )
+        return
     if wait:
         watch_change(session, cluster, run)
         return
@@ -245,14 +258,22 @@ def approve(
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def abort(
-    context: typer.Context, run: RunArgument, cluster: ClusterOption = None, unsigned_plan: UnsignedPlanOption = False
+    context: typer.Context,
+    run: RunArgument,
+    cluster: ClusterOption = None,
+    unsigned_plan: UnsignedPlanOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Stop a run and roll back its changes. Not possible after the point of no return."""
     from holdfast.engine.restore.commands import abort_change
+    from holdfast.engine.restore.remaining_steps import steps_if_aborted
 
     session = session_of(context)
     services = session.services
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
+    if dry_run:
+        _print_steps(session, run, steps_if_aborted(services, cluster, run), "aborted", "steps to roll back")
+        return
     caller = services.identity.caller()
     with spinner(f"stopping {run}"):
         rollback = abort_change(
@@ -265,6 +286,20 @@ def abort(
         lambda: approval or _abort_lines(run, rolling_back=rollback is not None),
         as_json=session.as_json,
     )
+
+
+def _print_steps(
+    session: "Session", run: str, steps: "tuple[RestoreStep, ...] | None", effect: str, label: str
+) -> None:
+    """Print the dry run of `abort` or `resume`. `steps` is None if the run's record is lost."""
+    if steps is None:
+        names = None
+        text = f"the record of run {run} is lost, so its steps are unknown; rebuilding it needs a new approval"
+    else:
+        names = [step.name for step in steps]
+        text = f"run {run} would be {effect}; {label}: {', '.join(names) or 'none'}"
+    value = {"run_id": run, "steps": names, "dry_run": True}
+    print_result(value, lambda: (text, NOTHING_CHANGED), as_json=session.as_json)
 
 
 def _new_approval_lines(session: "Session", cluster: str, run: str) -> tuple[str, ...]:
@@ -294,13 +329,18 @@ def resume(
     cluster: ClusterOption = None,
     wait: WaitOption = False,
     unsigned_plan: UnsignedPlanOption = False,
+    dry_run: DryRunOption = False,
 ) -> None:
     """Resume a failed run from where it stopped."""
     from holdfast.cli.restores.change_watch import watch_change
     from holdfast.engine.restore.commands import resume_change
+    from holdfast.engine.restore.remaining_steps import steps_if_resumed
 
     session = session_of(context)
     cluster, run = resolve_run(session, run, cluster, skip_backups=True, mutating=True)
+    if dry_run:
+        _print_steps(session, run, steps_if_resumed(session.services, cluster, run), "resumed", "steps left")
+        return
     with spinner(f"resuming {run}"):
         started = resume_change(session.services, cluster, run, sleep=session.sleep, unsigned_plan=unsigned_plan)
     approval = _new_approval_lines(session, cluster, run)

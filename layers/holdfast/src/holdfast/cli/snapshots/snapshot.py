@@ -10,7 +10,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import human_bytes, key_value_table, print_result, table
 from holdfast.cli.snapshots import snapshot_objects
-from holdfast.cli.snapshots.snapshot_file import FileArgument, standard_input
+from holdfast.cli.snapshots.snapshot_file import FileArgument, refuse_cluster_id, standard_input
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -74,6 +74,7 @@ def _read(session: "Session", file: Path, work_dir: Path | None) -> "DatabaseSum
     from holdfast.engine.backups.inspect import inspect_file, inspect_stream
 
     if str(file) != "-":
+        refuse_cluster_id(file)
         return inspect_file(file, work_dir=work_dir)
     return inspect_stream(standard_input(session), work_dir=work_dir)
 

@@ -5,6 +5,7 @@ import re
 _UNKNOWN = re.compile(r"No such command '(.+?)'")
 _LIST, _SHOW = ("ls", "all"), ("get", "describe", "info", "inspect", "view", "cat")
 _START = ("create", "take", "new", "start", "make", "now", "add")
+_STOP = ("stop", "abort", "cancel", "kill")
 _DELETE = ("delete", "rm", "del", "prune", "purge", "forget", "expire", "remove", "gc")
 
 # Maps each group ("" for the top level) to pairs of (unknown commands, suggestion). The first match wins.
@@ -34,6 +35,7 @@ _SUGGESTIONS: dict[str, tuple[tuple[tuple[str, ...], str], ...]] = {
         (("check", "test", "validate"), "holdfast backup verify ID BACKUP"),
         (("fetch", "pull", "export", "copy", "cp"), "holdfast backup download ID BACKUP DIR"),
         (("restore",), "holdfast restore plan ID BACKUP"),
+        ((*_STOP, "pause"), "holdfast backup run --help, which explains how to stop backups"),
         (("keep", "lock", "pin"), "holdfast backup hold ID BACKUP"),
         (("release", "unlock", "unpin"), "holdfast backup unhold ID BACKUP"),
     ),
@@ -61,7 +63,7 @@ _SUGGESTIONS: dict[str, tuple[tuple[tuple[str, ...], str], ...]] = {
         (_LIST, "holdfast run list ID"),
         (("status", "logs", *_SHOW), "holdfast run show RUN"),
         (("follow", "tail", "wait"), "holdfast run watch RUN"),
-        (("stop", "abort", "cancel", "kill"), "holdfast restore abort RUN"),
+        (_STOP, "holdfast restore abort RUN, or for a backup, the steps in holdfast backup run --help"),
         (("backup", "start", "create"), "holdfast backup run ID"),
     ),
     "member": (
@@ -81,14 +83,27 @@ _SUGGESTIONS: dict[str, tuple[tuple[tuple[str, ...], str], ...]] = {
         (("ls", "objects"), "holdfast snapshot list FILE, or holdfast backup list ID"),
     ),
 }
+_WITHOUT_COMMAND = {
+    "backup": "holdfast backup run ID",
+    "cluster": "holdfast cluster show ID",
+    "drill": "holdfast drill run ID",
+    "member": "holdfast member status ID",
+    "restore": "holdfast restore plan ID BACKUP",
+    "run": "holdfast run show RUN",
+}
+# These read a file. Their namesakes in `holdfast object` take a cluster and a backup.
+_OBJECT_COMMANDS = ("snapshot list", "snapshot get", "snapshot diff")
 
 
 def suggest(message: str, path: str) -> str:
     """Guess the intended command from the parser's message and the group's path. Return "" if there is no guess."""
-    if path == "holdfast backup list" and message.startswith("Missing argument"):
-        return "holdfast backup recent, which lists all clusters' backups"
+    _, _, group = path.partition(" ")
+    if group in _OBJECT_COMMANDS and message.startswith("Got unexpected extra argument"):
+        return f"holdfast object {group.split()[1]} ID BACKUP, which reads a stored backup"
     unknown = _UNKNOWN.match(message)
     if unknown is None:
         return ""
-    _, _, group = path.partition(" ")
-    return next((suggestion for words, suggestion in _SUGGESTIONS.get(group, ()) if unknown[1].lower() in words), "")
+    word = unknown[1].lower()
+    known = next((suggestion for words, suggestion in _SUGGESTIONS.get(group, ()) if word in words), "")
+    # Unless the parser found a similar command, the user probably typed an id and left out the command.
+    return known or ("" if "Did you mean" in message else _WITHOUT_COMMAND.get(group, ""))

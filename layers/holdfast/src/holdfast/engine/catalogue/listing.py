@@ -75,7 +75,9 @@ def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
         results = dict(zip(cluster_ids, pool.map(entries_or_error, cluster_ids), strict=True))
     entries = [entry for found in results.values() if isinstance(found, list) for entry in found]
     notes = [f"{name}: {error}" for name, error in results.items() if isinstance(error, HoldfastError)]
-    empty = "no cluster has a backup" if cluster_ids else "no cluster is registered: holdfast cluster apply -f FILE"
+    empty = (
+        "no cluster has a backup" if cluster_ids else "no cluster is registered: holdfast cluster init ID --ssh HOST..."
+    )
     return Listing(sorted(entries, key=lambda entry: entry.backup_id, reverse=True), notes, empty)
 
 

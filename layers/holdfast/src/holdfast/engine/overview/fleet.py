@@ -57,7 +57,7 @@ def _select_clusters(services: Services, cluster_ids: Sequence[str]) -> tuple[st
     registered = sorted({spec.id for spec in readable} | set(broken))
     if not registered:
         raise PermanentError(
-            "cluster_unknown", "no cluster is registered", hint="Register one: holdfast cluster apply -f FILE"
+            "cluster_unknown", "no cluster is registered", hint="Add one: holdfast cluster init ID --ssh HOST..."
         )
     clusters = tuple(dict.fromkeys(cluster_ids)) or tuple(registered)
     unknown = [each for each in clusters if each not in registered]

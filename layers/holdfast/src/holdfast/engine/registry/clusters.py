@@ -5,12 +5,13 @@ from contextlib import nullcontext, suppress
 from typing import Literal
 
 from holdfast.engine.evidence.recording import expected_subjects, record_configuration
-from holdfast.engine.registry.unfinished import registration_lease
+from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, SshTransport
 from holdfast.models.schedule import Purpose, ScheduleRequest
+from holdfast.objects.difference import changed_fields
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
 from holdfast.planning.schedules.groups import refuse_second_group_schedule
@@ -38,6 +39,43 @@ def apply_cluster(
     overlap, and `cluster_at_work` if nodes or storage change during an unfinished run. `abandon` names a failed run to
     ignore.
     """
+    before, spec, result = _check_spec(services, spec, replace=replace, check_credentials=check_credentials)
+    # Registering a new id takes no lease, so that a removed cluster can be registered again even if it has an
+    # unfinished run. That run may need the spec in order to finish.
+    target_changed = before is not None and not same_target(before, spec)
+    with registration_lease(services, spec.id, abandon=abandon) if target_changed else nullcontext():
+        # If the same id is registered concurrently, the first spec wins.
+        services.clusters.put(spec, replace=replace or before is not None)
+        try:
+            _apply_schedule(services, spec.id, "version-watch", result.watch)
+            _apply_schedule(services, spec.id, "backup", result.schedule)
+        except HoldfastError:
+            _roll_back(services, spec.id, before)
+            raise
+    if before != spec:
+        record_configuration(services, spec.id, spec, created=before is None)
+    return result
+
+
+def preview_apply(
+    services: Services, spec: ClusterSpec, *, replace: bool = False, abandon: str = ""
+) -> tuple[ApplyResult, tuple[str, ...]]:
+    """Return what `apply_cluster` would return, and the fields that would change, without storing anything.
+
+    Raises the same errors, except for a running backup: only taking the lease would reveal one.
+    """
+    before, spec, result = _check_spec(services, spec, replace=replace, check_credentials=True)
+    if before is None:
+        return result, ()
+    if not same_target(before, spec):
+        refuse_unfinished(services, spec.id, abandon=abandon)
+    return result, tuple(changed_fields(before.model_dump(mode="json"), spec.model_dump(mode="json")))
+
+
+def _check_spec(
+    services: Services, spec: ClusterSpec, *, replace: bool, check_credentials: bool
+) -> tuple[ClusterSpec | None, ClusterSpec, ApplyResult]:
+    """Return the stored spec, if any, the spec to store in its place, and the result of doing so."""
     before = _stored_spec(services, spec.id, replace=replace)
     spec = _keep_window(before, spec)
     request, watch = schedule_request(spec), watch_request(spec)
@@ -51,24 +89,9 @@ def apply_cluster(
     others, _ = services.clusters.readable()
     _refuse_overlap(others, spec)
     refuse_second_group_schedule(others, spec)
-    # Registering a new id takes no lease, so that a removed cluster can be registered again even if it has an
-    # unfinished run. That run may need the spec in order to finish.
-    target_changed = before is not None and not same_target(before, spec)
-    with registration_lease(services, spec.id, abandon=abandon) if target_changed else nullcontext():
-        # If the same id is registered concurrently, the first spec wins.
-        services.clusters.put(spec, replace=replace or before is not None)
-        try:
-            _apply_schedule(services, spec.id, "version-watch", watch)
-            _apply_schedule(services, spec.id, "backup", request)
-        except HoldfastError:
-            _roll_back(services, spec.id, before)
-            raise
-    if before != spec:
-        record_configuration(services, spec.id, spec, created=before is None)
-    warnings = schedule_warnings(spec)
-    return ApplyResult(
-        cluster_id=spec.id, change=_change(before, spec), schedule=request, watch=watch, warnings=warnings
-    )
+    change, warnings = _change(before, spec), schedule_warnings(spec)
+    result = ApplyResult(cluster_id=spec.id, change=change, schedule=request, watch=watch, warnings=warnings)
+    return before, spec, result
 
 
 def _refuse_overlap(others: Sequence[ClusterSpec], spec: ClusterSpec) -> None:
@@ -184,9 +207,20 @@ def remove_cluster(services: Services, cluster_id: str, *, abandon: str = "") ->
         services.schedules.remove(cluster_id, "version-watch")
         services.schedules.remove(cluster_id)
         if not services.clusters.remove(cluster_id) and not expected_subjects(services, cluster_id):
-            raise PermanentError(
-                "cluster_unknown",
-                f"no cluster {cluster_id} is registered",
-                hint="List the clusters: holdfast cluster list",
-            )
+            raise _not_registered(cluster_id)
     record_configuration(services, cluster_id, None)
+
+
+def check_removal(services: Services, cluster_id: str, *, abandon: str = "") -> None:
+    """Raise the errors of `remove_cluster`, except for a running backup, without removing anything."""
+    refuse_unfinished(services, cluster_id, abandon=abandon)
+    specs, unreadable = services.clusters.readable()
+    is_stored = cluster_id in (*(spec.id for spec in specs), *unreadable)
+    if not is_stored and not expected_subjects(services, cluster_id):
+        raise _not_registered(cluster_id)
+
+
+def _not_registered(cluster_id: str) -> PermanentError:
+    return PermanentError(
+        "cluster_unknown", f"no cluster {cluster_id} is registered", hint="List the clusters: holdfast cluster list"
+    )

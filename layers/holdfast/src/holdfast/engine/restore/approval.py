@@ -102,11 +102,13 @@ def approve(
     digest: str,
     self_approval_reason: str = "",
     on_checks_passed: Callable[[], None] = lambda: None,
+    dry_run: bool = False,
 ) -> Approval:
     """Approve a run, so that it continues.
 
     `digest` identifies the plan that the approver saw. `self_approval_reason` is the approver's reason for approving
-    their own request under the break-glass rule. `on_checks_passed` is called once all checks have passed.
+    their own request under the break-glass rule. `on_checks_passed` is called once all checks have passed. With
+    `dry_run`, the checks are made, but nothing is approved or announced.
 
     Raises RefusedError `approval_mismatch` if `confirmation` is not the cluster id. Raises `plan_changed` unless
     `digest`, the stored plan and the approval request all refer to the same plan. If the four-eyes rule applies, raises
@@ -130,7 +132,7 @@ def approve(
         )
     if needs_second_person(services, approved_by):
         self_approval_reason = break_glass_reason(
-            services, run_of(record), plan, approved_by, self_approval_reason, announce=True
+            services, run_of(record), plan, approved_by, self_approval_reason, announce=not dry_run
         )
     else:
         self_approval_reason = ""
@@ -141,8 +143,9 @@ def approve(
         approved_at=services.clock(),
         alone=self_approval_reason,
     )
-    on_checks_passed()
-    restore_executions(services).answer(question.token, approval.model_dump_json())
+    if not dry_run:
+        on_checks_passed()
+        restore_executions(services).answer(question.token, approval.model_dump_json())
     return approval
 
 
