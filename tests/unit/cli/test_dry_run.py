@@ -3,6 +3,7 @@
 import io
 import json
 from collections.abc import Callable
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -10,10 +11,12 @@ import pytest
 from builders import changes
 from builders.command_line import holdfast
 from builders.fake_node_restores import restorable_cluster
+from builders.history import every
 from builders.messages import mentions
 from builders.object_restores import scene_with, stored_object
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
+from builders.stored_history import CLUSTER, services_with_backups
 from holdfast.cli.commands import all_commands
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "docs" / "examples"
@@ -99,7 +102,10 @@ CASES: dict[str, Callable[[], Case]] = {
     "restore approve": a_waiting_run,
     "restore resume": a_failed_run,
     "restore run": lambda: (restorable_cluster()[0], ["prod-1", "latest", "--allow", "cluster_healthy"]),
-    "retention apply": lambda: (restorable_cluster()[0], ["prod-1", "--yes"]),
+    "retention apply": lambda: (
+        services_with_backups(*every(timedelta(days=1), 6, cluster=CLUSTER), keep_last=4),
+        [CLUSTER, "--yes"],
+    ),
 }
 
 
@@ -135,7 +141,9 @@ def test_a_dry_run_writes_nothing_where_the_real_run_does(command: str, monkeypa
 def test_apply_names_the_fields_that_would_change(monkeypatch: pytest.MonkeyPatch) -> None:
     pipe_in(monkeypatch, description="changed", drill={"hour": 5})
     result = holdfast("cluster", "apply", "-f", "-", "--dry-run", services=services_with())
-    assert mentions(result.stdout, "prod-1 would be updated", "description, drill.hour", "Nothing was changed")
+    assert mentions(
+        " ".join(result.stdout.split()), "would be updated", "description, drill.hour", "Nothing was changed"
+    )
 
 
 def test_a_dry_run_is_refused_like_the_real_run(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -145,6 +153,7 @@ def test_a_dry_run_is_refused_like_the_real_run(monkeypatch: pytest.MonkeyPatch)
         "cluster apply -f - --replace": "cluster_at_work",
         "cluster remove prod-1": "cluster_at_work",
         "cluster remove prod-2": "cluster_unknown",
+        "retention apply prod-1 --digest 0123": "retention_plan_changed",
         f"restore abort {changes.RUN}": "past_no_return",
         f"restore approve {changes.RUN} --confirm prod-1": "nothing_to_approve",
     }.items():

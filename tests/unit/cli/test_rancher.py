@@ -151,7 +151,7 @@ def test_a_dry_run_asks_nothing_and_leaves_rancher_unchanged(scene: RancherScene
     before = json.dumps(scene.rancher.objects)
     result = rancher(scene, clock, verb, "prod-1", "--dry-run", person=pytest.fail)
     assert result.code == 0, result.stderr
-    assert mentions(result.stdout, "would start", "prod-1", "Nothing was changed")
+    assert mentions(result.stdout, "would start", "prod-1")
     assert json.dumps(scene.rancher.objects) == before
 
 

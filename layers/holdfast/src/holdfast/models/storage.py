@@ -10,7 +10,15 @@ import ssl
 from typing import Annotated, Any, Literal, Self
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, Field, SecretStr, StringConstraints, model_validator
+from pydantic import (
+    AfterValidator,
+    Field,
+    SecretStr,
+    StringConstraints,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
 
 from holdfast.models.base import Model
 from holdfast.models.numbers import WholeNumber
@@ -173,12 +181,14 @@ class StoreAddress(Model):
     attempts: WholeNumber = Field(default=6, ge=1, le=10)
     checksums: Checksums = "sha256"
 
-    @model_validator(mode="after")
-    def _check_region(self) -> Self:
+    @field_validator("region")
+    @classmethod
+    def _check_region(cls, region: str | None, info: ValidationInfo) -> str | None:
         """Allow capitals for other stores, such as OpenStack's RegionOne. The signature uses the name as written."""
-        if self.endpoint is None and self.region and self.region != self.region.lower():
-            raise ValueError("an AWS region is lower-case; for another store, set `endpoint` too")
-        return self
+        # An invalid endpoint is missing from `data`, and has its own error.
+        if region and region != region.lower() and info.data.get("endpoint", "") is None:
+            raise ValueError("an AWS region is lower-case, for example eu-central-1; another store needs `endpoint`")
+        return region
 
     def check_ca_has_endpoint(self) -> None:
         """Reject a custom CA for AWS S3, because it would let a proxy intercept every snapshot."""

@@ -22,11 +22,13 @@ app = typer.Typer(help="Show and remove expired backups.", no_args_is_help=True)
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
 def plan(context: typer.Context, cluster: ClusterArgument) -> None:
     """Show which backups retention would keep or remove, and why. Changes nothing."""
+    session = session_of(context)
+    _print_plan(session, _plan(session, resolve_cluster(session, cluster)))
+
+
+def _print_plan(session: Session, retention: "RetentionPlan") -> None:
     from holdfast.cli.backups.retention_view import next_steps, plan_view
 
-    session = session_of(context)
-    cluster = resolve_cluster(session, cluster)
-    retention = _plan(session, cluster)
     print_result(
         {"plan": retention, "digest": retention.digest, "freed": retention.freed},
         lambda: (*plan_view(retention), "", *next_steps(retention)),
@@ -59,14 +61,16 @@ def apply(
     Exit code 3 if the plan has changed, or a run is in progress.
     """
     from holdfast.cli.backups.retention_view import applied_lines, removal_bar
-    from holdfast.engine.catalogue.retention import apply_retention
+    from holdfast.engine.catalogue.retention import apply_retention, require_digest
     from holdfast.engine.evidence.recording import caller
     from holdfast.planning.naming import retention_owner
 
-    if dry_run:
-        plan(context, cluster)
-        return
     session = session_of(context)
+    if dry_run:
+        retention = _plan(session, cluster)
+        require_digest(cluster, retention, retention.digest if digest is None else digest)
+        _print_plan(session, retention)
+        return
     services = session.services
     plan_digest = digest
     if plan_digest is None:

@@ -205,6 +205,16 @@ def _orphan_findings(cluster_id: str, count: int) -> tuple[Finding, ...]:
     return (warn("secrets_alone", text, hint),)
 
 
+def require_digest(cluster_id: str, plan: RetentionPlan, digest: str) -> None:
+    """Raise RefusedError `retention_plan_changed` unless `plan` is the one that was reviewed."""
+    if plan.digest != digest:
+        raise RefusedError(
+            "retention_plan_changed",
+            f"the retention plan of {cluster_id} has changed: its digest is now {plan.digest}",
+            hint=f"Review the new plan (nothing was removed): holdfast retention plan {cluster_id}",
+        )
+
+
 def apply_retention(
     services: Services,
     cluster_id: str,
@@ -225,12 +235,7 @@ def apply_retention(
     services.leases.acquire(cluster_id, owner, now=now, expires_at=now + LEASE_DURATION)
     try:
         decision = plan_retention(services, cluster_id)
-        if decision.plan.digest != digest:
-            raise RefusedError(
-                "retention_plan_changed",
-                f"the retention plan of {cluster_id} has changed: its digest is now {decision.plan.digest}",
-                hint=f"Review the new plan (nothing was removed): holdfast retention plan {cluster_id}",
-            )
+        require_digest(cluster_id, decision.plan, digest)
         return execute_retention(
             services, decision, owner=owner, progress=progress, max_removals=max_removals, until=until, by=by
         )
