@@ -16,7 +16,7 @@ class Fillable(Protocol):
     def writer(self) -> EtcdWriter: ...
 
 
-def fill(cluster: Fillable, megabytes: int, *, seed: int = 1) -> int:
+def fill(cluster: Fillable, megabytes: int, *, seed: int = 1, prefix: bytes = b"") -> int:
     """Write Kubernetes-like values until the database reaches `megabytes` (10^6 bytes). Return the key count."""
     writer, source = cluster.writer(), objects(seed)
     keys = 0
@@ -24,7 +24,7 @@ def fill(cluster: Fillable, megabytes: int, *, seed: int = 1) -> int:
         batch: list[tuple[bytes, bytes]] = []
         size = 0
         for key, value in source:
-            batch.append((key, value))
+            batch.append((prefix + key, value))
             size += len(value)
             if size >= min(MAX_BATCH_BYTES, megabytes * MB // 10):
                 break

@@ -1,9 +1,16 @@
-"""Compare Holdfast with a script that runs the same restore steps, from approval to a healthy control plane.
+"""Compare Holdfast's downtime with that of a script that follows the documented restore procedure.
 
 HOLDFAST_E2E_RESTORE=yes python -m bench.restore -o json
 
 Each round stops and restores the cluster twice. HOLDFAST_E2E_KUBECONFIG and HOLDFAST_E2E_SSH_CONFIG select the cluster
 (tests/README.md).
+
+`…_down_s` runs from the first stopped API server until every member and API server is ready. The other times start at
+the approval: `…_s` ends at the same moment, `…_first_api_s` when one API server is ready, and `…_end_s` after the
+final checks.
+
+A failed run is not cleaned up: the manifests are in /etc/kubernetes/holdfast-RUN or by-hand-ID, and the old data is
+in /var/lib/etcd.holdfast-RUN or etcd.by-hand-ID.
 """
 
 import argparse
@@ -30,7 +37,7 @@ from holdfast.errors import HoldfastError
 # These helpers come from the tests, which are not an installed package.
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
-from bench.restore_lab import Backup, Lab, start_lab
+from bench.restore_lab import Backup, Lab, grow_database, start_lab
 from bench.restore_ways import Timing, restore_with_holdfast, restore_with_script
 from builders.real_cluster import RealCluster
 from builders.real_restore import OPT_IN_VARIABLE
@@ -49,6 +56,10 @@ class Round:
     def ratio(self) -> float:
         return self.holdfast.ready_s / self.script.ready_s
 
+    @property
+    def down_ratio(self) -> float:
+        return self.holdfast.down_s / self.script.down_s
+
 
 def measure_round(lab: Lab, number: int, console: Console) -> Round:
     """Restore one backup with Holdfast and with the script, alternating the order between rounds."""
@@ -63,7 +74,7 @@ def measure_round(lab: Lab, number: int, console: Console) -> Round:
     timings: dict[str, Timing] = {}
     for method in sorted(methods, reverse=number % 2 == 1):
         timings[method] = _restore_and_check(lab, backed_up, methods[method])
-        console.print(f"round {number + 1}, {method}: {timings[method].ready_s:.1f} s")
+        console.print(f"round {number + 1}, {method}: down for {timings[method].down_s:.1f} s")
     lab.restoring.delete_configmap(backed_up)
     return Round(backup, timings["Holdfast"], timings["script"])
 
@@ -90,6 +101,9 @@ def figures(rounds: list[Round]) -> dict[str, object]:
     holdfast, script = [each.holdfast for each in rounds], [each.script for each in rounds]
     return {
         "db_mb": round(rounds[-1].backup.size / MB, 1),
+        "holdfast_down_s": _median(each.down_s for each in holdfast),
+        "by_hand_down_s": _median(each.down_s for each in script),
+        "down_ratio": _median(each.down_ratio for each in rounds),
         "holdfast_s": _median(each.ready_s for each in holdfast),
         "by_hand_s": _median(each.ready_s for each in script),
         "ratio": _median(each.ratio for each in rounds),
@@ -105,6 +119,7 @@ def figures(rounds: list[Round]) -> dict[str, object]:
                 "holdfast_s": round(each.holdfast.ready_s, 2),
                 "by_hand_s": round(each.script.ready_s, 2),
                 "ratio": round(each.ratio, 2),
+                "down_ratio": round(each.down_ratio, 2),
                 "holdfast_load": round(each.holdfast.load, 1),
                 "by_hand_load": round(each.script.load, 1),
             }
@@ -121,7 +136,7 @@ def _medians(values: list[dict[str, float]]) -> dict[str, float]:
     return {name: _median(each[name] for each in values) for name in values[-1]}
 
 
-def run(rounds: int, console: Console) -> dict[str, object]:
+def run(rounds: int, console: Console, megabytes: int = 0) -> dict[str, object]:
     if os.environ.get(OPT_IN_VARIABLE) != "yes":
         raise BenchError(
             f"this benchmark stops and restores the cluster: set {OPT_IN_VARIABLE}=yes if that is acceptable"
@@ -129,6 +144,8 @@ def run(rounds: int, console: Console) -> dict[str, object]:
     try:
         cluster = RealCluster.from_environment()
         nodes = len(cluster.nodes)
+        if megabytes:
+            grow_database(cluster, megabytes)
         with (
             tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name,
             start_lab(cluster, Path(name), console) as lab,
@@ -142,13 +159,16 @@ def run(rounds: int, console: Console) -> dict[str, object]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description="compare a restore with a script that runs the same steps")
+    parser = argparse.ArgumentParser(
+        description="compare a restore with a script that follows the documented procedure"
+    )
     parser.add_argument("--rounds", type=int, default=2, help="rounds; the figures are medians (default 2)")
+    parser.add_argument("--mb", type=int, default=0, help="first grow the cluster's database to this size, permanently")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
     console = Console(stderr=True)
     try:
-        results = run(arguments.rounds, console)
+        results = run(arguments.rounds, console, arguments.mb)
     except BenchError as error:
         console.print(f"error: {error}", style="red", markup=False)
         return 1

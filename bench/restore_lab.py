@@ -1,6 +1,7 @@
 """The restore benchmark's setup: a real cluster, Holdfast on the embedded stack, and an external probe."""
 
 import json
+import subprocess
 import time
 import uuid
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ from urllib.parse import urlsplit
 
 from rich.console import Console
 
+from bench.fill import fill
 from bench.problem import BenchError
 from bench.restore_probe import Probe
 from builders import embedded
@@ -21,8 +23,12 @@ from builders.real_restore import RestoreDriver
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.registry.clusters import apply_cluster
+from holdfast.etcd.client import GrpcEtcdCluster
 from holdfast.local import stack
+from holdfast.local.etcd_member import free_port
+from holdfast.local.etcd_writer import EtcdWriter
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.credentials import EtcdTls
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 
@@ -79,6 +85,30 @@ class Lab:
             "KEYS": str(database.live_keys),
         }
         return Backup(backup_id, manifest.snapshot.raw_size, environment)
+
+
+@dataclass(frozen=True)
+class _TunneledEtcd:
+    endpoint: str
+    tls: EtcdTls
+
+    def client(self) -> GrpcEtcdCluster:
+        return GrpcEtcdCluster([self.endpoint], self.tls)
+
+    def writer(self) -> EtcdWriter:
+        return EtcdWriter(self.endpoint, self.tls)
+
+
+def grow_database(cluster: RealCluster, megabytes: int) -> None:
+    """Add Kubernetes-like values below a prefix that the API servers do not read."""
+    port = free_port()
+    etcd = _TunneledEtcd(f"https://127.0.0.1:{port}", EtcdTls.model_validate_json(cluster.etcd_secret()))
+    forward = ("-o", "ExitOnForwardFailure=yes", "-L", f"127.0.0.1:{port}:127.0.0.1:2379")
+    command = ["ssh", "-F", str(cluster.ssh_config), *forward, cluster.nodes[0], "echo; cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as tunnel:
+        if tunnel.stdout is None or not tunnel.stdout.readline():
+            raise BenchError(f"cannot forward a port to etcd on {cluster.nodes[0]}")
+        fill(etcd, megabytes, prefix=b"/holdfast-bench")
 
 
 @contextmanager

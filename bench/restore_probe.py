@@ -41,29 +41,36 @@ class Sample:
 class Recovery:
     """The times at which the first API server responded after the outage, and at which recovery was complete.
 
+    `stopped` is when the first API server stopped responding.
+
     Recovery is complete once every member and API server has been seen down, and all are healthy and ready again.
     """
 
     first_api: float
     ready: float
+    stopped: float = 0.0
 
 
 def recovery(samples: Iterable[Sample], nodes: Sequence[str], since: float) -> Recovery | None:
     """Return None until recovery is complete."""
     latest: dict[str, Sample] = {}
     was_down: set[tuple[str, str]] = set()
-    first_api = 0.0
+    first_api = stopped = 0.0
     api_outage = False
     for sample in samples:
         if sample.at < since:
             continue
         latest[sample.node] = sample
+        if not api_outage and all(each.api for each in latest.values()):
+            stopped = 0.0  # a missed probe before the outage does not start it
+        elif not stopped:
+            stopped = sample.at
         was_down |= {(sample.node, name) for name, up in (("etcd", sample.etcd), ("api", sample.api)) if not up}
         api_outage |= len(latest) == len(nodes) and not any(each.api for each in latest.values())
         if api_outage and sample.api and not first_api:
             first_api = sample.at
         if len(was_down) == 2 * len(nodes) and all(each.etcd and each.api for each in latest.values()):
-            return Recovery(first_api, sample.at)
+            return Recovery(first_api, sample.at, stopped)
     return None
 
 

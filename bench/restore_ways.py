@@ -22,6 +22,8 @@ _DEADLINE_S = 900
 class Timing:
     """Seconds from approval to the first API server response, to full recovery, and to the end of the final checks.
 
+    `down_s` is the time from the first stopped API server to full recovery.
+
     Each step is timed from the end of the previous one, and steps are totalled by phase. `load` is the load average at
     the start. `old_data_dirs` lists the folders on the nodes that hold the old data.
     """
@@ -33,6 +35,7 @@ class Timing:
     steps_s: dict[str, float]
     old_data_dirs: tuple[str, ...]
     phases_s: dict[str, float] = field(default_factory=dict)
+    down_s: float = 0.0
 
 
 def restore_with_holdfast(lab: Lab, backup: Backup) -> Timing:
@@ -52,6 +55,7 @@ def restore_with_holdfast(lab: Lab, backup: Backup) -> Timing:
     return Timing(
         first_api_s=recovery.first_api - since,
         ready_s=recovery.ready - since,
+        down_s=recovery.ready - recovery.stopped,
         end_s=(ended - approved).total_seconds(),
         load=load,
         steps_s=steps,
@@ -124,6 +128,7 @@ def _time_script(lab: Lab, process: subprocess.Popen[str], name: str) -> Timing:
     return Timing(
         first_api_s=recovery.first_api - since,
         ready_s=recovery.ready - since,
+        down_s=recovery.ready - recovery.stopped,
         end_s=ended - since,
         load=load,
         steps_s=_durations(since, ends),
