@@ -8,4 +8,4 @@ from holdfast.models.restore import PhaseEvent, PhaseState
 
 @state("Phase", PhaseEvent)
 def handler(event: PhaseEvent, services: Services) -> PhaseState:
-    return phase.advance(services, event.work)
+    return phase.advance(services, event.work, run_ahead=True)

@@ -89,11 +89,11 @@ class PhaseScene:
     def journal(self) -> Journal:
         return Journal(self.services, self.run)
 
-    def poll(self, phase: ChangePhase, previous: PhaseState | None = None) -> PhaseState:
+    def poll(self, phase: ChangePhase, previous: PhaseState | None = None, *, run_ahead: bool = False) -> PhaseState:
         """Poll a phase once, passing the previous poll's state through JSON."""
         state = previous or PhaseState(run=self.run, phase=phase, approval=approval_of(self.plan))
         self.services.clock.advance(timedelta(seconds=state.pending.wait_s if state.pending else 1))
-        return advance(self.services, PhaseState.model_validate_json(state.model_dump_json()))
+        return advance(self.services, PhaseState.model_validate_json(state.model_dump_json()), run_ahead=run_ahead)
 
     def run_phase(self, phase: ChangePhase, previous: PhaseState | None = None) -> None:
         state = self.poll(phase, previous)

@@ -130,7 +130,7 @@ class ChangeMachine:
     def _phase(self, run: ChangeRun, name: ChangePhase, approval: Approval | None) -> None:
         state = PhaseState(run=run, phase=name, approval=approval)
         while True:
-            state = self._call_with_retries("Phase", partial(phase.advance, self.services, state))
+            state = self._call_with_retries("Phase", partial(phase.advance, self.services, state, run_ahead=True))
             if state.pending is None:
                 return
             self._wait(state.pending.wait_s, state.pending.step)

@@ -22,7 +22,7 @@ from builders.waiting import wait_for
 from holdfast.models.run import Outcome
 
 # The steps that can be rolled back, in order. The next step is the point of no return.
-REVERSIBLE_STEPS = ("stop-api", "stop-etcd", "fetch", "rebuild")
+REVERSIBLE_STEPS = ("fetch", "rebuild", "stop-api", "stop-etcd")
 IRREVERSIBLE_STEPS = (
     "swap",
     "start-etcd",
@@ -79,6 +79,14 @@ def everything_runs(scene: RestoreScene) -> bool:
     return all(node.runs(name) for node in scene.cluster.nodes for name in names)
 
 
+def containers_of(scene: RestoreScene) -> list[str]:
+    """Return the process and container ids of every etcd and API server."""
+    files = [
+        node.path(f"/run/containers/{name}") for node in scene.cluster.nodes for name in ("etcd", "kube-apiserver")
+    ]
+    return [file.read_text() if file.exists() else "" for file in files]
+
+
 def assert_no_leftovers(scene: RestoreScene) -> None:
     """Assert that no database copy, moved manifest or running step is left on any node."""
     for node in scene.cluster.nodes:
@@ -107,10 +115,11 @@ def fault(scene: RestoreScene, way: FaultKind, step: str) -> Fault:
 def test_fault_before_the_point_of_no_return_leaves_the_cluster_unchanged(
     way: FaultKind, step: str, scene: RestoreScene
 ) -> None:
-    before = Baseline.of(scene)
+    before, containers = Baseline.of(scene), containers_of(scene)
     injected = fault(scene, way, step)
     outcome = scene.restore_as_planned(injected)
     assert injected.hits
+    assert (containers_of(scene) == containers) or step.startswith("stop-"), "a failed download restarted a container"
     assert_failed_safely(scene, before, outcome, step, data_inodes)
     if suggestion := suggested_command(outcome):
         action, run = suggestion

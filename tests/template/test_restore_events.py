@@ -13,7 +13,7 @@ from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from holdfast import node
-from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.journal import ALL_NODES, Journal
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
@@ -28,13 +28,22 @@ TAKEN = datetime(2026, 11, 20, 15, 0, tzinfo=UTC)
 BEGUN = datetime(2026, 11, 20, 16, 0, 5, tzinfo=UTC)
 RUN = ChangeRun.model_validate(sample("restore_approval-console")["run"])
 PODS = {
+    node.restore_script("fetch"): {"bytes": 4096},
+    node.restore_script("rebuild"): {
+        "members": ["a1", "b2", "c3"],
+        "tool": "etcdutl 3.4.23",
+        "bumped": 0,
+        "owner": "0:0",
+        "mode": "700",
+    },
+    node.restore_script("forget_new"): {"removed": True},
     node.restore_script("stop_pods"): {"stopped": ["kube-apiserver"]},
     node.restore_script("put_pods_back"): {"back": ["kube-apiserver"]},
 }
 
 
 class NodesWithPods(RestorableNodes):
-    """Nodes that also stop and start pods."""
+    """Nodes that also run the steps of Shutdown, and roll them back."""
 
     def program(self, where: str, command: Command) -> CommandResult:
         if command.script in PODS:
@@ -101,7 +110,9 @@ class Site:
 
 @pytest.fixture
 def site() -> Site:
-    services = services_with(nodes_spec(CLUSTER))
+    # Over SSH, Shutdown would run ahead past the point of no return.
+    hosts = [{"name": f"n{number}", "instance": f"i-{number:017}"} for number in (1, 2, 3)]
+    services = services_with(nodes_spec(CLUSTER, transport={"kind": "ssm", "nodes": hosts}))
     services.clock.now = TAKEN
     nodes = NodesWithPods(services)
     attach_transport(nodes)
@@ -161,7 +172,8 @@ def test_approval_token_is_stored_but_not_published(site: Site) -> None:
 def test_a_phase_runs_its_steps_on_every_node(site: Site) -> None:
     site.shut_down()
     done = {(mark.step, mark.node) for mark in _journal(site).marks if mark.status == "done"}
-    assert done == {(step, where) for step in ("stop-api", "stop-etcd") for where in ("n1", "n2", "n3")}
+    steps = ("fetch", "rebuild", "stop-api", "stop-etcd")
+    assert done == {(step, where) for step in steps for where in ("n1", "n2", "n3")} | {("rebuild", ALL_NODES)}
     assert site.services.runs.get(CLUSTER, RUN.run_id).question is None
 
 
@@ -174,7 +186,7 @@ def test_rollback_undoes_the_steps_in_reverse_order(site: Site) -> None:
     site.shut_down()
     site.phase("rollback")
     undone = [record.step for record in _journal(site).records() if record.undo and record.status == "done"]
-    assert undone == ["stop-etcd"] * 3 + ["stop-api"] * 3
+    assert undone == ["stop-etcd"] * 3 + ["stop-api"] * 3 + ["rebuild"] * 3 + ["fetch"] * 3
 
 
 def test_the_report_ends_the_run(site: Site) -> None:
@@ -313,7 +325,7 @@ def test_aborted_run_is_rolled_back(site: Site) -> None:
 def test_each_function_uses_exactly_the_listed_services(site: Site) -> None:
     """The tests of environments and roles rely on this list.
 
-    SOMETIMES lists the exceptions: only steps that download need URLs, and only some restores are followed by a backup.
+    SOMETIMES lists the exceptions: only some restores download bundles, or are followed by a backup.
     """
     site.shut_down()
     site.call("restore_failed", sample("restore_failed-step"))
@@ -325,7 +337,7 @@ def test_each_function_uses_exactly_the_listed_services(site: Site) -> None:
     assert site.used == {name: USES[name] - SOMETIMES.get(name, set()) for name in USES if name.startswith("restore")}
 
 
-SOMETIMES = {"restore_phase": {"grants", "secrets_grants"}, "restore_report": {"executions"}}
+SOMETIMES = {"restore_phase": {"secrets_grants"}, "restore_report": {"executions"}}
 
 
 def _journal(site: Site) -> Journal:

@@ -239,6 +239,7 @@ def _parse(argv: list[str]) -> tuple[argparse.Namespace, list[str]]:
         parser.add_argument(name, default="")
     parser.add_argument("--replicas", type=int)
     parser.add_argument("--ignore-not-found", action="store_true")
+    parser.add_argument("--grace-period", type=int)
     parser.add_argument("--client", action="store_true")
     parser.add_argument("--wait", default="true")
     parser.add_argument("-i", dest="stdin", action="store_true")

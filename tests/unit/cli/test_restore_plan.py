@@ -37,7 +37,7 @@ def test_dry_run_shows_every_step_and_changes_nothing() -> None:
     assert "n1, n2, n3: stop_pods aside=/etc/kubernetes/holdfast-prod-1-" in result.stdout
     marks = [
         result.stdout.index(text)
-        for text in ("stop-api", "rebuild", NO_RETURN_BANNER, "swap ", "start-etcd", "digest ")
+        for text in (" rebuild ", "stop-api", NO_RETURN_BANNER, "swap ", "start-etcd", "digest ")
     ]
     assert marks == sorted(marks)
     assert result.stdout.count(NO_RETURN_BANNER) == 1

@@ -316,3 +316,40 @@ def test_a_poll_blocks_on_running_steps_only_during_its_first_minute(
     assert calls[:3] == [(node_name, 0) for node_name in NODES]
     assert calls[3:] == [(node_name, stays) for node_name in NODES[: len(calls) - 3]]
     assert len(calls) > 3
+
+
+def test_shutdown_runs_ahead_until_the_api_servers_are_back(scene: PhaseScene) -> None:
+    assert scene.poll("Shutdown", run_ahead=True).pending is None
+    assert nodes_that_ran(scene, "start_api") == [*NODES]
+    ran = list(scene.nodes.ran)
+    for phase in ("Restore", "RestartCluster"):
+        assert scene.poll(phase, run_ahead=True).pending is None
+        assert scene.services.runs.get(CLUSTER, RUN).progress.phase == "RestartCluster"
+    assert scene.nodes.ran == ran
+
+
+def test_failure_while_running_ahead_belongs_to_the_phase_of_its_step(scene: PhaseScene) -> None:
+    scene.nodes.reports["swap"] = lambda _node: failing()
+    with pytest.raises(PermanentError, match="the step swap"):
+        scene.poll("Shutdown", run_ahead=True)
+    assert scene.services.runs.get(CLUSTER, RUN).progress.phase == "Restore"
+    assert nodes_that_ran(scene, "etcd_ready") == []
+
+
+def test_slow_step_that_was_begun_ahead_is_finished_by_its_own_phase_and_runs_once() -> None:
+    scene = phase_scene(PLAN, polls=12)
+    state = scene.poll("Shutdown", run_ahead=True)
+    while state.pending:
+        state = scene.poll("Shutdown", state, run_ahead=True)
+    assert (past_no_return(PLAN, scene.journal), done(scene, "swap")) == (True, [])
+    scene.run_phase("Restore")
+    assert done(scene, "swap") == [(each, 1) for each in NODES]
+    assert nodes_that_ran(scene, "swap") == [*NODES]
+
+
+def test_run_that_ends_during_shutdown_does_not_run_ahead(scene: PhaseScene) -> None:
+    last = len(NODES) * 2
+    scene.nodes.on_start = lambda *_: end(scene.services, code="run_aborted") if len(scene.nodes.ran) == last else None
+    with pytest.raises(RefusedError, match="lease_lost"):
+        scene.poll("Shutdown", run_ahead=True)
+    assert not past_no_return(PLAN, scene.journal)

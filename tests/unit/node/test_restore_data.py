@@ -209,6 +209,13 @@ def test_tool_failure_is_quoted_and_the_old_data_is_untouched(node: RestoreNode,
     assert not (node.keep / "new").exists()
 
 
+def test_rebuild_does_not_fill_the_disk_of_a_running_member(dash: RestoreNode, snapshot: Path) -> None:
+    kib = snapshot.stat().st_size // 1024 + 70_000  # enough for the new data and its WAL, but nothing else
+    dash.stubs = {"df": f"echo; echo /dev/vda 1 1 {kib} 1% /"}
+    assert dash.run("rebuild", **dash.stage_snapshot(snapshot), how="host").code == "restore_disk_full"
+    assert not list(dash.keep.glob("new*"))
+
+
 def test_disk_filling_up_during_the_rebuild_is_reported(dash: RestoreNode, snapshot: Path) -> None:
     full = """case "$*" in *--help) echo "--initial-cluster-token" ;; version) echo "etcdutl version: 3.5.1" ;;
 *) echo "Error: write /x/wal: no space left on device" >&2; exit 1 ;; esac"""

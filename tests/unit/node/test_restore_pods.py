@@ -67,6 +67,27 @@ def test_container_that_does_not_stop_is_reported(node: RestoreNode) -> None:
     assert node.run("stop_pods").code == "restore_pod_still_runs"
 
 
+@pytest.mark.parametrize(
+    ("client", "listing", "kill"),
+    [
+        ("crictl", '"ps --name "*', "stop --timeout 0 77"),
+        ("ctr", "*kube-system", "-n k8s.io tasks kill --signal SIGKILL 77"),
+        ("docker", "*kube-system", "kill 77"),
+    ],
+)
+def test_containers_are_killed_only_if_the_step_limits_their_draining(
+    node: RestoreNode, client: str, listing: str, kill: str
+) -> None:
+    killed = node.folder / "killed"
+    node.without = tuple({"crictl", "ctr"} - {client})
+    node.stubs = {
+        client: f'case "$*" in *--help) echo --label ;; *"tasks list") echo "77 9 RUNNING" ;; '
+        f'"{kill}") : >{killed} ;; {listing}) [ -e {killed} ] || echo 77 ;; esac'
+    }
+    assert node.run("stop_pods").code == "restore_pod_still_runs"
+    assert node.run_ok("stop_pods", drain_s="0") == {"stopped": list(PODS)}
+
+
 def test_pod_between_container_restarts_does_not_count_as_stopped(node: RestoreNode) -> None:
     """No container runs, but the kubelet still has the pod and would restart it on the new data."""
     (node.folder / "sandboxes").write_text("fedcba987654\n")

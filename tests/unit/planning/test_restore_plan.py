@@ -44,7 +44,7 @@ SHAPES = [
 # Scripts after which a member of the old cluster, or an API server, may serve.
 _STARTS = {"start_pods", "start_unit", "start_api"}
 # Scripts that touch the old data or files. They may run only after the control plane has stopped.
-_NEEDS_STOPPED = {"swap", "swap_files", "put_aside", "rebuild", "fetch", "fetch_bundle"}
+_NEEDS_STOPPED = {"swap", "swap_files", "put_aside"}
 
 
 def planned(
@@ -184,8 +184,22 @@ def test_api_servers_stop_before_etcd_and_etcd_before_data_is_touched(plan: Rest
 
 
 @every
-def test_api_servers_start_one_by_one_after_the_data_is_compared(plan: RestorePlan) -> None:
-    assert plan.step("start-api").one_by_one
+def test_restore_downloads_and_rebuilds_before_anything_stops(plan: RestorePlan) -> None:
+    prepares = [bool(step.grant) or step.script == "rebuild" for step in plan.steps]
+    assert plan.job != "restore" or prepares == sorted(prepares, reverse=True)
+
+
+@every
+def test_only_the_api_servers_of_a_restore_are_killed(plan: RestorePlan) -> None:
+    """etcd always stops cleanly. In a replacement the cluster keeps serving, so the API server drains."""
+    for step in plan.steps:
+        for command in step.commands:
+            assert ("drain_s" in command.values) == ((plan.job, step.name) == ("restore", "stop-api"))
+
+
+@every
+def test_api_servers_start_together_after_the_data_is_compared(plan: RestorePlan) -> None:
+    assert not plan.step("start-api").one_by_one
     ready = [number for number, step in enumerate(plan.steps) if step.script == "etcd_ready"]
     assert max(ready) < index(plan, "start-api")
     if plan.job == "restore":
@@ -253,7 +267,7 @@ def test_plan_contains_no_secrets(plan: RestorePlan) -> None:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_the_steps_of_three_stacked_nodes(mode: RestoreMode) -> None:
-    files = ["fetch-bundle", "swap-files"] if mode in ("full", "new-hosts") else []
+    files = mode in ("full", "new-hosts")
     head = [] if mode == "new-hosts" else ["stop-api", "stop-etcd"]
     joined = [
         f"{name}-{number}"
@@ -263,9 +277,10 @@ def test_the_steps_of_three_stacked_nodes(mode: RestoreMode) -> None:
     shape = Shape()
     plan = planned(shape, mode, fresh(shape) if mode == "new-hosts" else None)
     assert [step.name for step in plan.steps] == [
-        *head,
         *("fetch", "rebuild"),
-        *files,
+        *(["fetch-bundle"] if files else []),
+        *head,
+        *(["swap-files"] if files else []),
         "swap",
         *(["start-kubelet"] if files else []),
         *(["put-aside"] if mode == "one-first" else []),

@@ -245,13 +245,13 @@ def test_runbook_works_up_to_the_swap_and_can_be_rolled_back(snapshot: Path, tmp
 
     keep = tmp_path / "etcd.holdfast-run-1"
     for _ in range(2):
-        assert f'"bytes":{len(raw)}' in follow("### 3. fetch")
-        assert f'"tool":"etcdutl {etcd_version()}"' in follow("### 4. rebuild")
+        assert f'"bytes":{len(raw)}' in follow("### 1. fetch")
+        assert f'"tool":"etcdutl {etcd_version()}"' in follow("### 2. rebuild")
     follow("### Undo rebuild")
     follow("### Undo fetch")
     assert not keep.exists()
-    follow("### 3. fetch")
-    follow("### 4. rebuild")
+    follow("### 1. fetch")
+    follow("### 2. rebuild")
     for _ in range(2):
         assert str(keep / "old" / "member") in follow("### 5. swap")
     assert (data / "member" / "snap" / "db").is_file()

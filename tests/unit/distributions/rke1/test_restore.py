@@ -111,10 +111,10 @@ def test_plan_matches_golden_file(capsys: pytest.CaptureFixture[str]) -> None:
     assert shown.replace(RESTORE.plan.digest, "<SHA-256 of the plan>") == GOLDEN.read_text()
 
 
-def test_all_old_members_stop_before_the_rebuild() -> None:
+def test_all_old_members_stop_between_the_rebuild_and_the_swap() -> None:
     names = [step.name for step in RESTORE.plan.steps]
     assert {each.node for each in RESTORE.plan.step("stop-etcd").commands} == {"n1", "n2", "n3"}
-    assert names.index("stop-api") < names.index("stop-etcd") < names.index("rebuild") < names.index("swap")
+    assert names.index("rebuild") < names.index("stop-api") < names.index("stop-etcd") < names.index("swap")
 
 
 def test_plan_completes_when_no_step_fails() -> None:

@@ -15,7 +15,7 @@ wait_for() { # COMMAND...: retry at intervals of every_s seconds (default 1) unt
 			output_before=$output
 			say "$output"
 		fi
-		sleep "${every_s:-1}"
+		sleep "${every_s:-1}" 2>/dev/null || sleep 1 # not every sleep accepts fractions
 	done
 }
 

@@ -11,6 +11,9 @@ UNIT_S = 300
 ETCD_READY_S = 300
 API_READY_S = 300
 NODE_READY_S = 600
+# How long API servers get to exit in a restore. They would wait for their watches until they are killed anyway, and the
+# data that they serve is about to be replaced.
+DRAIN_S = 1
 # Added to a step's timeout, so that the step's script reports its own timeout instead of being killed.
 TIMEOUT_MARGIN_S = 60
 

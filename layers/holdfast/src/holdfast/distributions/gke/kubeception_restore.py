@@ -15,7 +15,7 @@ from holdfast.models.restore import NodeCommand, RestoreFacts, RestoreStep
 from holdfast.planning import etcdctl
 from holdfast.planning.restores import data_steps
 from holdfast.planning.restores.restore_task import RestoreTask, report_step
-from holdfast.planning.timeouts import API_READY_S, ETCD_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
+from holdfast.planning.timeouts import API_READY_S, DRAIN_S, ETCD_READY_S, PODS_S, TIMEOUT_MARGIN_S, snapshot_timeout_s
 
 # The timeout for a volume to detach from one node and attach to another.
 _VOLUME_S = 600
@@ -71,7 +71,12 @@ class _Steps:
         api = {name: count for name, count in plane.workloads.items() if is_api(name)}
         others = {name: count for name, count in plane.workloads.items() if name not in (*api, ETCD)}
         return (
-            self._stop("stop-api", "Stop the API servers and their controllers, so that nothing writes", api | others),
+            self._stop(
+                "stop-api",
+                "Stop the API servers and their controllers, so that nothing writes",
+                api | others,
+                drain_s=str(DRAIN_S),
+            ),
             self._stop("stop-etcd", "Stop all etcd members", etcd),
             self._rebuild(),
             self._swap(),
@@ -104,13 +109,13 @@ class _Steps:
     def _initial_cluster(self) -> str:
         return ",".join(f"{name}={url}" for name, url in self.restorer.urls.items())
 
-    def _stop(self, name: str, title: str, workloads: dict[str, int]) -> RestoreStep:
+    def _stop(self, name: str, title: str, workloads: dict[str, int], **more: str) -> RestoreStep:
         return RestoreStep(
             name=name,
             phase="Shutdown",
             title=title,
             script="gke/stop_workloads",
-            commands=self._commands(workloads=_format_workloads(workloads), limit_s=str(PODS_S)),
+            commands=self._commands(workloads=_format_workloads(workloads), limit_s=str(PODS_S), **more),
             timeout_s=PODS_S + 2 * TIMEOUT_MARGIN_S,
             done_when="their pods are gone",
             undo="gke/put_workloads_back",

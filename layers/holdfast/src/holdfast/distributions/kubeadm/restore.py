@@ -1,7 +1,8 @@
 """The sequence of steps in a kubeadm restore or replacement.
 
-All API servers stop first, and then all etcd members. Nothing is restored until all have stopped, because a surviving
-member would serve the old data. Everything before `swap` can be rolled back.
+The new data is built next to the old while the cluster still runs. Then all API servers stop, and then all etcd
+members. No data is swapped until all have stopped, because a surviving member would serve the old data. Everything
+before `swap` can be rolled back.
 
 Members join as learners, which do not vote until they have caught up. Each step that changes the member list
 first checks that enough voters are healthy.
@@ -27,8 +28,7 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
     if task.mode == "one-first":
         return _without_none(
             [
-                *_shutdown(task.run_id, task.nodes),
-                *_restore_data(task, members[:1], members[:1]),
+                *_restore_data(task, members[:1]),
                 data_steps.move_data_aside(task.run_id, members[1:]),
                 *steps.start_etcd(task.run_id, members[:1]),
                 _ready(task, members[:1]),
@@ -38,8 +38,7 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
         )
     return _without_none(
         [
-            *_shutdown(task.run_id, task.nodes),
-            *_restore_data(task, members, members),
+            *_restore_data(task, members),
             *steps.start_etcd(task.run_id, members),
             _ready(task, members),
             *_restart_control_plane(task, members, api_nodes),
@@ -47,18 +46,16 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
     )
 
 
-def _shutdown(run_id: str, nodes: Sequence[TaskNode]) -> OptionalSteps:
-    return [steps.stop_api(run_id, nodes), *steps.stop_etcd(run_id, nodes)]
-
-
-def _restore_data(task: RestoreTask, nodes: Sequence[TaskNode], members: Sequence[TaskNode]) -> OptionalSteps:
+def _restore_data(task: RestoreTask, members: Sequence[TaskNode]) -> OptionalSteps:
     bundle_nodes = [node for node in task.nodes if node.bundle] if task.mode in ("full", "new-hosts") else []
     return [
-        data_steps.fetch(task, nodes),
-        member_steps.rebuild(task, nodes, members),
-        data_steps.fetch_bundle(task.run_id, bundle_nodes),
+        data_steps.fetch(task, members, phase="Shutdown"),
+        member_steps.rebuild(task, members, members),
+        data_steps.fetch_bundle(task.run_id, bundle_nodes, phase="Shutdown"),
+        steps.stop_api(task.run_id, task.nodes, drain=False),
+        *steps.stop_etcd(task.run_id, task.nodes),
         steps.swap_files(task.run_id, bundle_nodes),
-        member_steps.swap(task.run_id, nodes),
+        member_steps.swap(task.run_id, members),
         steps.start_kubelet(bundle_nodes),
         steps.enable_units(bundle_nodes, with_events=True),
     ]
@@ -107,7 +104,8 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
     bundle_nodes = [task.node] if task.node.bundle else []
     return _without_none(
         [
-            *_shutdown(task.run_id, target),
+            steps.stop_api(task.run_id, target),
+            *steps.stop_etcd(task.run_id, target),
             data_steps.fetch_bundle(task.run_id, bundle_nodes),
             steps.swap_files(task.run_id, bundle_nodes),
             remove_member(task.helper, layout.name if layout else "", task.member_id, quorum_before)

@@ -15,6 +15,7 @@ from holdfast.planning.restores.data_steps import Nodes, data_paths, node_comman
 from holdfast.planning.restores.restore_task import TaskNode
 from holdfast.planning.timeouts import (
     API_READY_S,
+    DRAIN_S,
     PODS_S,
     TIMEOUT_MARGIN_S,
     UNIT_S,
@@ -30,15 +31,19 @@ def nodes_with(nodes: Nodes, containers: Iterable[str], *, desired: bool = False
     ]
 
 
-def stop_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
+def stop_api(run_id: str, nodes: Nodes, *, drain: bool = True) -> RestoreStep | None:
+    """Without `drain`, the containers are killed after DRAIN_S instead of waiting for their watches to end."""
     names = (API, *CONTROLLERS)
+    limit = {} if drain else {"drain_s": str(DRAIN_S)}
     return unless_empty(
         RestoreStep(
             name="stop-api",
             phase="Shutdown",
             title="Stop the API servers, controllers and schedulers, so that nothing writes",
             script="stop_pods",
-            commands=tuple(node_command(each, values.pods(run_id, each, names)) for each in nodes_with(nodes, names)),
+            commands=tuple(
+                node_command(each, values.pods(run_id, each, names), limit) for each in nodes_with(nodes, names)
+            ),
             timeout_s=PODS_S + TIMEOUT_MARGIN_S,
             done_when="their containers have stopped on every node",
             undo="put_pods_back",
@@ -123,13 +128,12 @@ def start_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
         RestoreStep(
             name="start-api",
             phase="RestartCluster",
-            title="Start the API servers, one at a time",
+            title="Start the API servers",
             script="start_api",
             commands=tuple(
                 node_command(each, values.api_start(run_id, each, API))
                 for each in nodes_with(nodes, (API,), desired=True)
             ),
-            one_by_one=True,
             timeout_s=PODS_S + API_READY_S + TIMEOUT_MARGIN_S,
             done_when="/readyz returns ok",
         )

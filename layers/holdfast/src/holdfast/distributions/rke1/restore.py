@@ -10,7 +10,7 @@ from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.planning.restores import data_steps, member_steps
 from holdfast.planning.restores.data_steps import node_command, unless_empty
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode, report_step
-from holdfast.planning.timeouts import API_READY_S, TIMEOUT_MARGIN_S
+from holdfast.planning.timeouts import API_READY_S, DRAIN_S, TIMEOUT_MARGIN_S
 
 # RKE1's container names (rancher/rke: services/services.go).
 ETCD, API, CONTROLLERS = "etcd", "kube-apiserver", ("kube-controller-manager", "kube-scheduler")
@@ -28,16 +28,17 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
     api_nodes = [node for node in task.nodes if node.apiserver]
     revision = task.revision + task.bump
     steps = (
+        data_steps.fetch(task, members, phase="Shutdown"),
+        _docker_only(member_steps.rebuild(task, members, members)),
         _stop(
             task,
             api_nodes,
             (API, *CONTROLLERS),
             "stop-api",
             "Stop the API servers, controllers and schedulers, so that nothing writes",
+            drain_s=str(DRAIN_S),
         ),
         _stop(task, members, (ETCD,), "stop-etcd", "Stop etcd, and keep Docker from restarting it"),
-        data_steps.fetch(task, members),
-        _docker_only(member_steps.rebuild(task, members, members)),
         member_steps.swap(task.run_id, members),
         _start(task, members, (ETCD,), "start-etcd", "Start etcd on all nodes at once: it needs a quorum"),
         _docker_only(member_steps.etcd_ready(members, voters=len(members), revision=revision)),
@@ -59,7 +60,7 @@ def _container_values(run_id: str, containers: Iterable[str]) -> dict[str, str]:
 
 
 def _stop(
-    task: RestoreTask, nodes: Sequence[TaskNode], containers: tuple[str, ...], name: str, title: str
+    task: RestoreTask, nodes: Sequence[TaskNode], containers: tuple[str, ...], name: str, title: str, **more: str
 ) -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
@@ -67,7 +68,7 @@ def _stop(
             phase="Shutdown",
             title=title,
             script="rke1/stop_containers",
-            commands=tuple(node_command(each, _container_values(task.run_id, containers)) for each in nodes),
+            commands=tuple(node_command(each, _container_values(task.run_id, containers), more) for each in nodes),
             timeout_s=2 * CONTAINER_TIMEOUT_S + TIMEOUT_MARGIN_S,
             done_when="the containers have exited, and their restart policy is off",
             undo="rke1/put_containers_back",
@@ -97,13 +98,12 @@ def _start_api(task: RestoreTask, nodes: Sequence[TaskNode]) -> RestoreStep | No
         RestoreStep(
             name="start-api",
             phase="RestartCluster",
-            title="Start the API servers, one at a time",
+            title="Start the API servers",
             script="rke1/start_api",
             commands=tuple(
                 node_command(each, _container_values(task.run_id, (API,)), member_steps.api_variables(each), limit)
                 for each in nodes
             ),
-            one_by_one=True,
             timeout_s=API_READY_S + TIMEOUT_MARGIN_S,
             done_when="/readyz returns ok",
         )

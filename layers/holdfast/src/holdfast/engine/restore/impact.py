@@ -1,6 +1,7 @@
 """The impact of a restore: the age of the backup, the data loss and the downtime of the API."""
 
 from collections.abc import Iterator
+from itertools import dropwhile
 
 from holdfast.distributions import distribution_of
 from holdfast.models.restore import RestorePlan, RestoreStep
@@ -10,6 +11,8 @@ from holdfast.planning.restores.restore_loss import WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 
 UNKNOWN_LOSS = "everything written since the backup (amount unknown)"
+# Steps that run while the control plane is still up, if the plan begins with them.
+_PREPARATIONS = ("fetch", "fetch-bundle", "rebuild", "check-server", "check-hosts")
 
 
 def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
@@ -31,14 +34,16 @@ def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
 
 def _downtime(plan: RestorePlan) -> str:
     """Describe the measured downtime and the plan's timeouts."""
-    total = human_seconds(sum(step.timeout_s for step in _downtime_steps(plan)))
+    steps = _downtime_steps(plan)
+    total = human_seconds(sum(step.timeout_s for step in steps))
     limits = f"the step timeouts add up to {total}"
     measured = distribution_of(plan.driver).api_downtime
     if not measured:
         return f"not measured on {plan.driver}; {limits}"
     sizes = (each.values.get("raw_size", "") for step in plan.steps for each in step.commands if step.grant)
     size = next((f" of {human_bytes(int(size))}" for size in sizes if size.isdecimal()), "")
-    return f"{measured}, plus the download of the database{size} (an estimate); {limits}"
+    work = "rebuild" if any(step.name == "rebuild" for step in steps) else "load"
+    return f"{measured}, plus the time to {work} the database{size} (an estimate); {limits}"
 
 
 def _downtime_steps(plan: RestorePlan) -> tuple[RestoreStep, ...]:
@@ -50,4 +55,4 @@ def _downtime_steps(plan: RestorePlan) -> tuple[RestoreStep, ...]:
     api_start = next(
         (number for number, step in enumerate(steps, start=1) if step.script.endswith("start_api")), len(steps)
     )
-    return steps[:api_start]
+    return tuple(dropwhile(lambda step: step.name in _PREPARATIONS, steps[:api_start]))

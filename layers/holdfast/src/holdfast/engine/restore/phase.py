@@ -2,6 +2,9 @@
 
 phase.asl.json calls `advance` until `pending` is None. Each call reads the stored plan and the journal and keeps no
 other state, so retries, resumed runs and redrives continue after the last finished step.
+
+Passing from one phase's execution to the next takes seconds, and the control plane is down meanwhile. So the call that
+finishes Shutdown or Restore runs ahead into the following phases. Their executions then continue from the journal.
 """
 
 from contextlib import closing, suppress
@@ -25,6 +28,7 @@ from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.restore import (
     CONTROL_PLANE_PHASES,
     ChangePending,
+    ChangePhase,
     FailedRollback,
     PhaseState,
     RestorePlan,
@@ -41,10 +45,16 @@ from holdfast.transports.base import Transport
 # The name of the pending step while the run waits for a backup to release the lease.
 WAITING_FOR_BACKUP = "backup-at-work"
 _BACKUP_POLL_S = 15
+# The phases into which each phase runs ahead, and how often a phase is polled then before its own execution takes over.
+_AHEAD: dict[ChangePhase, tuple[ChangePhase, ...]] = {
+    "Shutdown": ("Restore", "RestartCluster"),
+    "Restore": ("RestartCluster",),
+}
+_POLLS_AHEAD = 4
 
 
-def advance(services: Services, state: PhaseState) -> PhaseState:
-    """Start or poll the steps of a phase once.
+def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -> PhaseState:
+    """Start or poll the steps of a phase once. With `run_ahead`, begin the next phases if this one is done.
 
     If a step fails, raises PermanentError with the step's error code. Raises `approval_missing` or
     `approval_of_other_plan` if this plan is not approved, and RefusedError `past_no_return` if it is too late to roll
@@ -58,7 +68,6 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
     plan = load_plan(services, run, record)
     journal = Journal(services, run)
     steps = steps_to_undo(plan, journal) if state.phase == "Rollback" else plan.steps_of(state.phase)
-    done = sum(1 for step in steps if is_step_finished(journal, step, undo=state.phase == "Rollback"))
     require_ownership(services, run, record)
     if state.phase == "Rollback":
         require_new_approval(record)
@@ -66,7 +75,11 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
     else:
         accept_approval(services, run, plan, state.approval, record)
     phase_name = "Restore" if plan.objects and state.phase in CONTROL_PLANE_PHASES else state.phase
-    progress = Progress(phase=phase_name, done=done, total=len(steps), unit="steps")
+    progress = _progress(phase_name, steps, journal)
+    # Over Systems Manager a poll cannot block, so there is no time to gain.
+    ahead = _AHEAD.get(state.phase, ()) if run_ahead and plan.transport == "ssh" and not plan.objects else ()
+    if record.progress.phase in ahead and progress.done == progress.total:
+        progress = record.progress  # the previous phase's execution ran past this phase
     before = _with_node_progress(progress, state.pending)
     try:
         enter_phase(services, run, before)
@@ -81,12 +94,19 @@ def advance(services: Services, state: PhaseState) -> PhaseState:
         with closing(services.nodes(_planned_transport(spec, plan))) as transport:
             phase = _Phase(services, transport, state, plan, journal)
             pending = phase.roll_back(steps) if state.phase == "Rollback" else phase.run_steps(steps)
+            if pending is None:
+                phase.run_ahead(ahead)
         failed_rollbacks = phase.failed_rollbacks
     after = _with_node_progress(progress, pending)
     if pending and after != before and (after.said or after.away or before.away):
         with suppress(HoldfastError):  # a failed progress update must not fail the step
             services.runs.progress(run.cluster_id, run.run_id, after)
     return state.model_copy(update={"pending": pending, "looks": state.looks + 1, "given_up": failed_rollbacks})
+
+
+def _progress(phase: ChangePhase, steps: tuple[RestoreStep, ...], journal: Journal) -> Progress:
+    done = sum(1 for step in steps if is_step_finished(journal, step, undo=phase == "Rollback"))
+    return Progress(phase=phase, done=done, total=len(steps), unit="steps")
 
 
 def _planned_transport(spec: ClusterSpec, plan: RestorePlan) -> NodeTransport:
@@ -165,6 +185,23 @@ class _Phase:
                 return pending
             self._check_agreement(step)
         return None
+
+    def run_ahead(self, phases: tuple[ChangePhase, ...]) -> None:
+        """Run the steps of later phases, until one takes long or a node is unreachable."""
+        for phase in phases:
+            steps = self._plan.steps_of(phase)
+            progress = _progress(phase, steps, self._journal)
+            if progress.done == progress.total:
+                continue
+            require_ownership(self._services, self._state.run)
+            enter_phase(self._services, self._state.run, progress)
+            for _ in range(_POLLS_AHEAD):
+                pending = self.run_steps(steps)
+                if pending is None or any(each.misses for each in pending.steps):
+                    break
+                self._state = self._state.model_copy(update={"pending": pending})
+            if pending:
+                return
 
     def roll_back(self, steps: tuple[RestoreStep, ...]) -> ChangePending | None:
         """Roll back each step on as many nodes as possible, then raise if any node failed."""

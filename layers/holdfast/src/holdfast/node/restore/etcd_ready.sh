@@ -2,11 +2,11 @@
 # Wait until etcd is healthy with all its voters, then report its state.
 # Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, voters, asked (how many members must
 # report the same hash), at (a revision, or 0), limit_s.
-differs="" alike=0
+differs="" alike=0 every_s=0.25
 hashes_match() { # whether all members have this member's hash at its current revision; checked only if $at is 0
 	[ "$at" = 0 ] || return 0
 	differs="" own=$(printf '%s' "$hash" | number hash) now=$(printf '%s' "$hash" | number revision)
-	every=$(ask_etcd endpoint hashkv --cluster --rev "$now" -w json)
+	every=$(ask_etcd --command-timeout 120s endpoint hashkv --cluster --rev "$now" -w json)
 	hashes=$(printf '%s\n' "$every" | tr '{' '\n' | sed -n 's/.*"member_id":\([0-9]*\).*"hash":\([0-9]*\).*/\1 \2/p' | sort -u)
 	alike=$(printf '%s\n' "$hashes" | grep -c " $own\$")
 	output="at revision $now, $alike of $asked members have the hash $own: $(printf '%s\n' "$hashes" | tr '\n' ';')"
@@ -17,7 +17,7 @@ etcd_is_ready() {
 	output=$(ask_etcd endpoint health) || return 1
 	status=$(ask_etcd endpoint status -w json) || { output=$status && return 1; }
 	members=$(ask_etcd member list) || { output=$members && return 1; }
-	hash=$(ask_etcd endpoint hashkv --rev "$at" -w json) || {
+	hash=$(ask_etcd --command-timeout 120s endpoint hashkv --rev "$at" -w json) || {
 		output=$hash
 		case $hash in *compacted* | *future*) at=0 ;; esac # see resolve_revision in restore.sh
 		return 1

@@ -10,6 +10,10 @@ if [ "$(cat "$keep/new/asked" 2>/dev/null)" != "$asked" ]; then
 	snapshot_is "$keep/snapshot.db" "$sha256" ||
 		give_up restore_snapshot_differs "$keep/snapshot.db does not have the SHA-256 $sha256"
 	rm -rf "$keep"/new "$keep"/new.*
+	# etcd may still be running on this disk. Leave room for its next WAL file, besides the new data and its WAL.
+	needed=$(($(wc -c <"$keep/snapshot.db") + 128000000))
+	free=$(($(df -Pk "$keep" | awk 'NR == 2 { print $4 }') * 1024))
+	[ $free -ge $needed ] || give_up restore_disk_full "$keep has $free bytes free; the new data needs $needed"
 	find_tool ||
 		give_up restore_tool_missing "neither the image $etcd_image nor the node has an etcdutl or etcdctl that can restore snapshots"
 	fresh=$(mktemp -d "$keep/new.XXXXXX") || give_up restore_disk_full "cannot create a directory in $keep"

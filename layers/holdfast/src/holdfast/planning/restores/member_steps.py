@@ -61,7 +61,7 @@ def rebuild(task: RestoreTask, nodes: Nodes, members: Nodes) -> RestoreStep | No
     return unless_empty(
         RestoreStep(
             name="rebuild",
-            phase="Restore",
+            phase="Shutdown",
             title="Rebuild each member from the snapshot in a new directory, with a new cluster token",
             script="rebuild",
             commands=tuple(map(command, nodes)),

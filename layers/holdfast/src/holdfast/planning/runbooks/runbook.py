@@ -22,7 +22,7 @@ _PHASE_INTRODUCTIONS = {
         "All writers and old members must be stopped while the data is replaced. Do not continue until every block "
         "in this section has succeeded on every node."
     ),
-    "Restore": "Build the new data next to the old, then swap them.",
+    "Restore": "Replace the old data with the new.",
     "RestartCluster": "Start etcd on all nodes first. Start the API servers only after etcd's data has been checked.",
     "Finished": "Check that the cluster works.",
 }
@@ -194,8 +194,8 @@ def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
     yield (
         "Use this section only on nodes that lost certificates, keys or manifests. This includes new hosts with the "
         "old names and addresses. First make sure that kubelet, a container runtime and the etcd image "
-        "(`crictl pull`) are installed. Complete this section before step `rebuild`. The *Shutdown* steps have no "
-        "effect on such a node."
+        "(`crictl pull`) are installed. Complete this section before step `swap`. Skip `stop-api` and `stop-etcd` "
+        "on a node that has no manifests."
     )
     if any(step.name == "enable-units" for step in steps):
         yield "systemd runs etcd here, so install `etcd`, `etcdctl` and `etcdutl` at their old paths, not an image."

@@ -72,7 +72,7 @@ def after_no_return(plan: RestorePlan) -> Iterator[str]:
         "cluster."
     )
     numbers = {step.name: number for number, step in enumerate(plan.steps, start=1)}
-    stop = [f"{numbers[step.name]} ({step.name})" for step in plan.steps_of("Shutdown")]
+    stop = [f"{numbers[step.name]} ({step.name})" for step in plan.steps if step.name.startswith("stop-")]
     yield f"1. Run steps {', '.join(stop)} again on all nodes."
     yield "2. Swap the data back on every node that had data:"
     moved = [command for step in plan.steps if step.script in ("swap", "put_aside") for command in step.commands]

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154 # runtime.sh sets pid, id, attempt, image, fault and connect_error
 # A stand-in for crictl, with the real one's messages: ps and pods (-a, -q, --name REGEX, --label KEY=VALUE, --help),
-# exec and images. All pods are in kube-system.
+# exec, stop (--timeout 0 ID) and images. All pods are in kube-system.
 fatal() {
 	echo "time=\"$(date -u +%Y-%m-%dT%H:%M:%SZ)\" level=fatal msg=\"$1\"" >&2
 	exit 1
@@ -73,6 +73,11 @@ exec)
 	env -i PATH=/usr/local/bin GOMAXPROCS=1 "$(command -v chroot)" "/run/rootfs/$name" "$@"
 	status=$?
 	[ $status = 0 ] || fatal "execing command in container: command terminated with exit code $status"
+	;;
+stop)
+	[ "$1 $2" = "--timeout 0" ] || fatal "$*: this stand-in only kills"
+	! name_of "$3" || kill -KILL "$pid"
+	echo "$3"
 	;;
 images)
 	echo "IMAGE                                TAG                 IMAGE ID            SIZE"

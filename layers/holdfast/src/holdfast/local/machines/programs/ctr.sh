@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154 # runtime.sh sets pid, id, image, fault and connect_error
-# A stand-in for ctr in the namespace k8s.io, with ctr's messages and abbreviations: tasks list/exec, images
+# A stand-in for ctr in the namespace k8s.io, with ctr's messages and abbreviations: tasks list/exec/kill, images
 # list/mount/unmount, containers list (takes -q and one filter, by container name and kube-system; omits sandboxes).
 fatal() {
 	echo "ctr: $1" >&2
@@ -80,6 +80,10 @@ t/ls | t/list | task*/ls | task*/list)
 	list_running | while read -r _ task_pid container_id _; do echo "$container_id    $task_pid    RUNNING"; done
 	;;
 t/exec | task*/exec) exec_task "$@" ;;
+t/kill | task*/kill) # --signal SIGNAL CONTAINER
+	{ [ "$namespace" = k8s.io ] && name_of "$3"; } || fatal "no running task found: task $3 not found: not found"
+	kill -s "${2#SIG}" "$pid"
+	;;
 c/ls | c/list | container*/ls | container*/list) containers "$@" ;;
 i/ls | i/list | image*/ls | image*/list) images "$@" ;;
 i/mount | image*/mount) mount_image "$@" ;;

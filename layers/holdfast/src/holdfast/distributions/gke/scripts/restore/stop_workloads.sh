@@ -1,6 +1,15 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Scale the user cluster's workloads to zero, and wait until their pods are gone.
-# Variables: kubeconfig, pod_namespace, workloads, limit_s.
+# Variables: kubeconfig, pod_namespace, workloads, limit_s. If drain_s is set, it replaces the pods' grace period.
+pods_are_gone() {
+	no_pod_is_left && return
+	[ -n "${drain_s:-}" ] && [ -n "$pods" ] || return 1
+	# This is no forced deletion: a pod stays listed until its kubelet reports that the containers have exited.
+	# shellcheck disable=SC2046 # split into words on purpose
+	kube delete pod --ignore-not-found --wait=false --grace-period "$drain_s" \
+		$(printf '%s\n' "$pods" | awk '{ print $2 }') >/dev/null 2>&1
+	return 1
+}
 for each in $workloads; do
 	now=$(kube get "${each%=*}" -o 'jsonpath={.spec.replicas}' 2>&1) ||
 		stopped_by admin_cluster_refuses "reading ${each%=*}" "$now"
@@ -10,5 +19,5 @@ for each in $workloads; do
 	esac
 done
 for each in $workloads; do scale "${each%=*}" 0; done
-wait_for no_pod_is_left || stopped_by workload_not_stopped "the workloads did not stop within $limit_s s" "$output"
+wait_for pods_are_gone || stopped_by workload_not_stopped "the workloads did not stop within $limit_s s" "$output"
 result "{\"stopped\":[$(workload_names)]}"

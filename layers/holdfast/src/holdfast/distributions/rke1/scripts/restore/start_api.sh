@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Start the API server, and wait until it is ready.
 # Variables: aside, containers (its name), api_url, api_ca, api_cert, api_key, limit_s.
+every_s=0.25
 need_docker
 for each in $containers; do start_container "$each"; done
 rmdir "$aside" 2>/dev/null
