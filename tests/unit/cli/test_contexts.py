@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from builders.command_line import holdfast
-from holdfast.cli.admin.contexts import OVERRIDING_VARIABLES, apply_context
+from holdfast.cli.admin.contexts import apply_context
 from holdfast.cli.files.context_file import NamedContext, add_context, parse_contexts, remove_context, use_context
 from holdfast.cli.options import GlobalOptions
+from holdfast.cli.selected_context import OVERRIDING_VARIABLES
 from holdfast.errors import InvalidInputError
 
 EDITED = """# Ours. Ask the platform team before you change it.

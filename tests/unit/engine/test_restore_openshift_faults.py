@@ -3,9 +3,9 @@
 Before the vendor's script, everything is rolled back. After it, a resumed run completes. No finished step runs twice.
 """
 
-import sys
 from collections.abc import Iterator
 from itertools import count
+from operator import itemgetter
 from typing import Any
 
 import pytest
@@ -20,7 +20,6 @@ from builders.services import services_with
 from holdfast.distributions import planner_of
 from holdfast.distributions.openshift.shared_steps import guard_left_off
 from holdfast.engine.restore.outcome import decide, end
-from holdfast.engine.restore.phase import steps_to_undo
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.restore import (
@@ -226,21 +225,29 @@ def _assert_resumes(scene: PhaseScene) -> None:
     assert len(vendor_runs) == (1 if has_script and not was_done else 0)
 
 
+# The inverse of each script that may run before the point of no return. Read-only scripts have none.
+_UNDONE_BY = {
+    "openshift/check_host": None,
+    "openshift/still_lost": None,
+    "openshift/fetch": "openshift/forget",
+    "openshift/fetch_bundle": "openshift/forget",
+    "openshift/save_old": "openshift/put_old_back",
+    "openshift/save_machine": "openshift/forget_machine",
+    "openshift/copy_data": "openshift/forget_copy",
+    "openshift/stop_pod": "openshift/put_pod_back",
+    "openshift/disable_etcd": "openshift/enable_etcd",
+    "openshift/put_data_aside": "openshift/put_data_back",
+}
+
+
 def _assert_rolls_back(scene: PhaseScene) -> None:
-    """Check that exactly the started steps are undone, in reverse order, on the hosts where they started."""
-    steps, ran = steps_to_undo(scene.plan, scene.journal), len(scene.nodes.ran)
-    started = {(each.step, each.node) for each in scene.journal.records() if each.status == "started"}
+    """Check that exactly what the hosts ran is undone, in reverse order. Within a step, hosts go in any order."""
+    ran = list(scene.nodes.ran)
+    expected = [(undo, host) for script, host in reversed(ran) if (undo := _UNDONE_BY[script])]
     scene.run_phase("Rollback")
-    expected = [
-        (step.undo, command.node) for step in steps for command in step.commands if (step.name, command.node) in started
-    ]
-    assert scene.nodes.ran[ran:] == expected
-    assert {script for script, _ in scene.nodes.ran} & {
-        "openshift/cluster_restore",
-        "openshift/quorum_restore",
-    } == set()
-    stopped = {name for name, _ in started if name.startswith(("stop-", "disable-", "put-data"))}
-    assert stopped <= {step.name for step in steps}
+    undone = scene.nodes.ran[len(ran) :]
+    assert [script for script, _ in undone] == [script for script, _ in expected]
+    assert sorted(undone, key=itemgetter(1)) == sorted(expected, key=itemgetter(1))
 
 
 @pytest.mark.parametrize(("name", "at", "node"), CASES)
@@ -259,8 +266,12 @@ def test_a_briefly_unreachable_host_never_fails_a_run(name: str, at: str, node: 
     assert {each for each in done_steps(scene) if each[1].startswith("m")} == all_of(scene.plan)
 
 
-def test_the_number_of_faults_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
-    """Each step on each host has two faults: a failing script and a briefly unreachable host."""
-    with capsys.disabled():
-        sys.stdout.write(f"\nOpenShift: {2 * len(CASES)} faults over {len(PLANS)} plans\n")
-    assert len(CASES) == sum(len(step.commands) for _, plan in PLANS.values() for step in plan.steps) > 100
+def test_the_faults_reach_every_host_and_every_irreversible_step() -> None:
+    faults = [each.values for each in CASES]
+    assert {node for name, _, node in faults if name == "4.18"} == {"m1", "m2", "m3"}
+    assert {(name, step) for name, step, _ in faults} >= {
+        *((name, "cluster-restore") for name in ("4.4", "4.11", "4.18", "single")),
+        ("quorum", "quorum-restore"),
+        ("lost-machine", "delete-machine"),
+        ("crashing-member", "remove-member"),
+    }

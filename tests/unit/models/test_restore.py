@@ -2,8 +2,22 @@
 
 import hashlib
 
+import pytest
+
+from builders.changes import BACKUP, RUN
+from holdfast.models.change_tasks import (
+    AbortRun,
+    ApproveCsrs,
+    ChangeTask,
+    ReplaceMember,
+    RestoreBackup,
+    RestoreObjects,
+    RestoreQuorum,
+    ResumeRun,
+)
 from holdfast.models.etcd import HashKV
-from holdfast.models.restore import RestorePlan
+from holdfast.models.object_restore import ObjectRequest
+from holdfast.models.restore import ChangeRequest, RestorePlan
 
 # As the first release stored it.
 STORED = (
@@ -27,3 +41,28 @@ def test_an_approval_covers_the_hash_that_is_expected() -> None:
     raised = plan.model_copy(update={"raised": HashKV(hash=1, revision=9_100, compact_revision=9_100)})
     assert raised.digest != plan.digest
     assert RestorePlan.model_validate_json(raised.model_dump_json()) == raised
+
+
+@pytest.mark.parametrize(
+    ("fields", "task", "job"),
+    [
+        ({"backup": BACKUP, "mode": "full"}, RestoreBackup(BACKUP, "full"), "restore"),
+        ({"replace": "n2"}, ReplaceMember("n2"), "replace-member"),
+        ({"quorum": True}, RestoreQuorum(), "restore-quorum"),
+        ({"csrs": True, "nodes": ["w1"]}, ApproveCsrs(("w1",)), "approve-csrs"),
+        (
+            {"backup": BACKUP, "objects": {"undo": RUN}},
+            RestoreObjects(BACKUP, ObjectRequest(undo=RUN)),
+            "restore-objects",
+        ),
+        ({"resume": RUN}, ResumeRun(RUN), "restore"),
+        ({"abort": RUN}, AbortRun(RUN), "restore"),
+    ],
+)
+def test_a_request_has_one_typed_task_and_is_stored_as_it_was_given(
+    fields: dict[str, object], task: ChangeTask, job: str
+) -> None:
+    given = {"cluster": "prod-1", **fields}
+    request = ChangeRequest.model_validate(given)
+    assert (request.task, request.job) == (task, job)
+    assert request.model_dump(mode="json", exclude_defaults=True) == given

@@ -59,9 +59,9 @@ def test_unusable_nodes_are_returned_with_the_reason() -> None:
     )
     reasons = unusable_nodes(surveys, GIB, why_unusable)
     assert {node: reason.split(",")[0] for node, reason in reasons.items()} == {
-        "n2": f"{GIB} bytes are free in the work directory",
+        "n2": "1.1 GB are free in the work directory",
         "n3": "it has no curl",
-        "n4": f"{GIB // 2} bytes are free on etcd's file system",
+        "n4": "536.9 MB are free on etcd's file system",
         "n5": "commands do not run as root there",
         "n6": "it has none of crictl",
     }

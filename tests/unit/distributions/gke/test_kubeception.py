@@ -253,7 +253,7 @@ def test_utility_pods_use_the_etcd_image_unless_it_cannot_restore() -> None:
 
 def test_full_volume_is_refused() -> None:
     assert (
-        "has 5 bytes free"
+        "has 5 B free"
         in findings_at("refuse", seen(facts=FACTS.model_copy(update={"data_free": 5})))["restore_disk_short"]
     )
 

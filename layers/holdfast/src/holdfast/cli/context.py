@@ -60,7 +60,7 @@ class Session:
     @cached_property
     def options(self) -> GlobalOptions:
         """The global options, with the current context applied."""
-        from holdfast.cli.admin.contexts import apply_context
+        from holdfast.cli.selected_context import apply_context
 
         return apply_context(self.parsed_options, os.environ)
 

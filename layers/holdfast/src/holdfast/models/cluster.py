@@ -71,7 +71,74 @@ def _unique_endpoints(endpoints: tuple[str, ...], info: ValidationInfo) -> tuple
     return endpoints
 
 
-class EtcdTransport(Model):
+class _Transport(Model):
+    """What other code needs to know about a transport. Each transport overrides what applies to it."""
+
+    @property
+    def runs_commands(self) -> bool:
+        """Whether a backup runs commands on nodes or in pods, instead of connecting to etcd."""
+        return self.runs_on_hosts
+
+    @property
+    def runs_on_hosts(self) -> bool:
+        """Whether it can run any command as root on the hosts."""
+        return self.can_restore
+
+    @property
+    def can_restore(self) -> bool:
+        """Whether it runs commands on the hosts even while the control plane is down."""
+        return False
+
+    @property
+    def streams_programs(self) -> bool:
+        """Whether it can stream a program's input and output, and so reach the Kubernetes API through a node."""
+        return False
+
+    @property
+    def reaches_only_etcd(self) -> bool:
+        return False
+
+    @property
+    def node_names(self) -> tuple[str, ...]:
+        """The nodes that the cluster file lists, in the order of `addresses`."""
+        return ()
+
+    @property
+    def addresses_may_change(self) -> bool:
+        """Whether a node that gets another address can still be the same machine."""
+        return False
+
+    @property
+    def method(self) -> str:
+        """The chosen method, if the transport has several."""
+        return ""
+
+    @property
+    def hosted_namespace(self) -> str | None:
+        """The namespace of a control plane that runs as pods in another cluster."""
+        return None
+
+    @property
+    def etcd_secret(self) -> str | None:
+        """The secret with etcd's client certificate."""
+        return None
+
+    @property
+    def ssh_secrets(self) -> tuple[str, ...]:
+        return ()
+
+    @property
+    def api_secret(self) -> str | None:
+        """The secret for the Kubernetes API that it connects through."""
+        return None
+
+    @property
+    def own_api_secret(self) -> str | None:
+        """`api_secret`, unless that belongs to the cluster that hosts the control plane."""
+        return None if self.hosted_namespace else self.api_secret
+
+
+class EtcdTransport(_Transport):
     """Direct gRPC access to the members' client port. `server_name` overrides the name expected in certificates."""
 
     kind: Literal["etcd"]
@@ -85,6 +152,14 @@ class EtcdTransport(Model):
     def addresses(self) -> tuple[str, ...]:
         """The human-readable addresses that distinguish this cluster from others."""
         return self.endpoints
+
+    @property
+    def reaches_only_etcd(self) -> bool:
+        return True
+
+    @property
+    def etcd_secret(self) -> str:
+        return self.credentials
 
 
 class SshHost(Model):
@@ -127,7 +202,7 @@ def _unique_nodes[Node: (SshNode, SsmNode)](nodes: tuple[Node, ...], info: Valid
     return nodes
 
 
-class SshTransport(Model):
+class SshTransport(_Transport):
     """Commands on the nodes over SSH: as root, or through `sudo -n` for any other user.
 
     `nodes` are all hosts that run etcd or a control plane; the driver finds out what runs on each. `credentials` is a
@@ -144,8 +219,28 @@ class SshTransport(Model):
     def addresses(self) -> tuple[str, ...]:
         return tuple(f"{node.host}:{node.port}" for node in self.nodes)
 
+    @property
+    def can_restore(self) -> bool:
+        return True
 
-class SsmTransport(Model):
+    @property
+    def streams_programs(self) -> bool:
+        return True
+
+    @property
+    def node_names(self) -> tuple[str, ...]:
+        return tuple(node.name for node in self.nodes)
+
+    @property
+    def addresses_may_change(self) -> bool:
+        return True
+
+    @property
+    def ssh_secrets(self) -> tuple[str, ...]:
+        return (self.credentials, *((self.jump.credentials,) if self.jump and self.jump.credentials else ()))
+
+
+class SsmTransport(_Transport):
     """Commands on the nodes as root, through Systems Manager Run Command. Needs no stored credentials."""
 
     kind: Literal["ssm"]
@@ -155,8 +250,16 @@ class SsmTransport(Model):
     def addresses(self) -> tuple[str, ...]:
         return tuple(node.instance for node in self.nodes)
 
+    @property
+    def can_restore(self) -> bool:
+        return True
 
-class KubernetesTransport(Model):
+    @property
+    def node_names(self) -> tuple[str, ...]:
+        return tuple(node.name for node in self.nodes)
+
+
+class KubernetesTransport(_Transport):
     """Access through the Kubernetes API. `credentials` is a secret with a kubeconfig or {"server", "ca", "token"}.
 
     `via` selects the method. `port-forward` tunnels gRPC to the etcd pods and needs `etcd_credentials`. `exec` runs
@@ -179,6 +282,30 @@ class KubernetesTransport(Model):
     @property
     def addresses(self) -> tuple[str, ...]:
         return (f"{self.credentials}, namespace {self.etcd_namespace}" if self.etcd_namespace else self.credentials,)
+
+    @property
+    def runs_commands(self) -> bool:
+        return self.via != "port-forward"
+
+    @property
+    def runs_on_hosts(self) -> bool:
+        return self.via == "pod"
+
+    @property
+    def method(self) -> str:
+        return self.via
+
+    @property
+    def hosted_namespace(self) -> str | None:
+        return self.etcd_namespace
+
+    @property
+    def etcd_secret(self) -> str | None:
+        return self.etcd_credentials
+
+    @property
+    def api_secret(self) -> str:
+        return self.credentials
 
     @model_validator(mode="after")
     def _check_via(self) -> Self:
@@ -321,7 +448,7 @@ class ClusterSpec(Model):
                 "gkectl is required for drivers gke-onprem-advanced and gke-onprem-kubeception, and not allowed "
                 "otherwise"
             )
-        if self.gkectl is not None and self.transport.kind not in ("ssh", "ssm"):
+        if self.gkectl is not None and not self.transport.can_restore:
             raise ValueError(
                 f"{self.driver} requires transport ssh or ssm, with the admin workstation as the only node"
             )
@@ -347,14 +474,11 @@ class ClusterSpec(Model):
         return self
 
     @property
-    def _runs_on_hosts(self) -> bool:
-        """Whether the transport runs commands on hosts. `kubernetes` does so only with `via: pod`."""
-        return self.transport.kind in ("ssh", "ssm") or getattr(self.transport, "via", "") == "pod"
-
-    @property
     def can_adopt(self) -> bool:
         """Whether Holdfast can locate the cluster's own snapshots."""
-        return self.own_snapshots is not None or (self.driver in ("k3s", "rke2", "rke1") and self._runs_on_hosts)
+        return self.own_snapshots is not None or (
+            self.driver in ("k3s", "rke2", "rke1") and self.transport.runs_on_hosts
+        )
 
     @property
     def effective_version_watch(self) -> VersionWatchSpec | None:
@@ -363,4 +487,6 @@ class ClusterSpec(Model):
         An OpenShift backup can be restored only into the same version, so OpenShift clusters are watched hourly by
         default.
         """
-        return self.version_watch or VersionWatchSpec() if self.driver == "openshift" and self._runs_on_hosts else None
+        if self.driver != "openshift" or not self.transport.runs_on_hosts:
+            return None
+        return self.version_watch or VersionWatchSpec()

@@ -12,6 +12,16 @@ from pydantic import Field, StringConstraints, model_validator
 from holdfast.models.approval import Approval, TaskToken
 from holdfast.models.backup import TransportKind
 from holdfast.models.base import BackupId, ClusterId, ExecutionInput, Model, RunId, StoredModel, Utc
+from holdfast.models.change_tasks import (
+    AbortRun,
+    ApproveCsrs,
+    ChangeTask,
+    ReplaceMember,
+    RestoreBackup,
+    RestoreObjects,
+    RestoreQuorum,
+    ResumeRun,
+)
 from holdfast.models.cluster import NodeName
 from holdfast.models.etcd import EndpointFailure, HashKV
 from holdfast.models.node import NodePath, NodeStep
@@ -78,15 +88,25 @@ class ChangeRequest(ExecutionInput):
         return self
 
     @property
+    def task(self) -> ChangeTask:
+        """The request as one type per job. Match on this instead of testing the fields."""
+        if run_id := self.resume or self.abort:
+            return ResumeRun(run_id) if self.resume else AbortRun(run_id)
+        if self.replace:
+            return ReplaceMember(self.replace)
+        if self.quorum:
+            return RestoreQuorum()
+        if self.csrs:
+            return ApproveCsrs(self.nodes)
+        if self.backup is None:
+            raise ValueError("the request has no purpose")
+        return RestoreObjects(self.backup, self.objects) if self.objects else RestoreBackup(self.backup, self.mode)
+
+    @property
     def job(self) -> Change:
         """The job of a new run. It does not apply to `resume` or `abort`: use the existing run's job for those."""
-        if self.objects:
-            return "restore-objects"
-        if self.quorum:
-            return "restore-quorum"
-        if self.csrs:
-            return "approve-csrs"
-        return "replace-member" if self.replace else "restore"
+        task = self.task
+        return "restore" if isinstance(task, ResumeRun | AbortRun) else task.job
 
 
 class ChangeRun(Model):

@@ -1,16 +1,17 @@
 """`holdfast context`: named installations."""
 
 import os
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import asdict, replace
-from pathlib import Path
+from collections.abc import Callable, Iterator
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from holdfast.cli.context import session_of
-from holdfast.cli.options import GLOBAL_OPTIONS_HELP, GlobalOptions
+from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result, table
+from holdfast.cli.selected_context import OVERRIDING_VARIABLES, contexts_path, load_contexts, read_contexts_file
+from holdfast.cli.selected_context import apply_context as apply_context
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -20,35 +21,6 @@ if TYPE_CHECKING:
 app = typer.Typer(help="Manage named installations and switch between them.", no_args_is_help=True)
 
 NameArgument = Annotated[str, typer.Argument(metavar="CONTEXT", help="Context name.")]
-# Each of these variables selects an account or stack, and so overrides the current context.
-OVERRIDING_VARIABLES = ("AWS_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_ENDPOINT_URL", "HOLDFAST_STACK")
-
-
-def apply_context(options: GlobalOptions, environment: Mapping[str, str]) -> GlobalOptions:
-    """Apply the selected context to the global options.
-
-    A context is applied either in full or not at all, so that its stack is never looked up in the wrong account. Only
-    command-line options override individual fields.
-
-    Raises InvalidInputError `context_unknown`, `contexts_invalid` or `context_contradicted`.
-    """
-    from holdfast.errors import InvalidInputError
-
-    if not options.context and any(environment.get(name) for name in OVERRIDING_VARIABLES):
-        return options
-    contexts = load_contexts()
-    name = options.context or contexts.current
-    if not name:
-        return options
-    context = contexts.get(name)
-    if environment.get("AWS_ENDPOINT_URL") and not (context.endpoint_url or "endpoint_url" in options.explicit):
-        raise InvalidInputError(
-            "context_contradicted",
-            f"the context {name} has no endpoint URL, but AWS_ENDPOINT_URL is {environment['AWS_ENDPOINT_URL']}",
-            hint="unset AWS_ENDPOINT_URL, or omit --context",
-        )
-    overrides = {field: value for field, value in asdict(context).items() if value and field not in options.explicit}
-    return replace(options, **overrides)
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
@@ -97,7 +69,7 @@ def list_contexts(context: typer.Context) -> None:
     """List contexts, and mark the one in use."""
     contexts = load_contexts()
     values = [{"name": name} | asdict(each) for name, each in sorted(contexts.named.items())]
-    value = {"contexts": values, "in_use": contexts.current or None, "file": str(_path())}
+    value = {"contexts": values, "in_use": contexts.current or None, "file": str(contexts_path())}
     print_result(value, lambda: _view(contexts, values), as_json=session_of(context).as_json)
 
 
@@ -118,7 +90,7 @@ def _view(contexts: "Contexts", values: list[dict[str, Any]]) -> "Iterator[Rende
     rows = ((mark, *(value or "-" for value in each.values())) for mark, each in zip(marks, values, strict=True))
     yield table(("", "CONTEXT", "STACK", "PROFILE", "REGION", "ENDPOINT"), rows, drop=("ENDPOINT",))
     yield ""
-    yield f"file: {_path()}"
+    yield f"file: {contexts_path()}"
     yield from _override_note() if contexts.current else ()
 
 
@@ -127,40 +99,11 @@ def _override_note() -> Iterator[str]:
         yield f"note: this shell exports {', '.join(exported)}, so the context is ignored unless you pass --context"
 
 
-def _path() -> Path:
-    from holdfast.local.project import config_folder
-
-    return config_folder() / "contexts"
-
-
-def _read_file() -> str:
-    """Read the contexts file in any Unicode encoding, with or without a byte-order mark."""
-    import json
-
-    from holdfast.errors import InvalidInputError
-
-    path = _path()
-    data = path.read_bytes() if path.exists() else b""
-    try:
-        # detect_encoding works on any text: it uses the byte-order mark, or the zero bytes around the first character.
-        return data.decode(json.detect_encoding(data))
-    except UnicodeDecodeError as error:
-        raise InvalidInputError(
-            "contexts_invalid", f"{path} is not valid UTF-8", hint="save the file as UTF-8"
-        ) from error
-
-
-def load_contexts() -> "Contexts":
-    from holdfast.cli.files.context_file import parse_contexts
-
-    return parse_contexts(_read_file(), str(_path()))
-
-
 def _edit_file(edit: Callable[[str], str]) -> None:
     """Edit the file under a lock, so that concurrent commands do not lose changes."""
     from holdfast.cli.files.atomic_write import write_atomically
     from holdfast.local.locks import acquire
 
-    with acquire(_path().with_name("contexts.lock")):
+    with acquire(contexts_path().with_name("contexts.lock")):
         load_contexts()  # reports syntax errors with the file's name
-        write_atomically(_path(), edit(_read_file()))
+        write_atomically(contexts_path(), edit(read_contexts_file()))

@@ -1,31 +1,17 @@
 """`holdfast run`: list, show and follow runs."""
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from holdfast.cli.backups.run_view import report_outcome, run_details, run_table
 from holdfast.cli.context import Session, session_of
-from holdfast.cli.errors import FAILED, OK, REFUSED, show_error
 from holdfast.cli.ids import OptionalCluster, resolve_cluster, resolve_run
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import (
-    RUN_STYLES,
     console,
-    format_elapsed,
-    human_bytes,
-    human_seconds,
-    human_speed,
-    key_value_table,
-    moment,
     print_result,
-    table,
 )
-
-if TYPE_CHECKING:
-    from rich.console import RenderableType
-
-    from holdfast.models.run import Outcome, RunRecord
 
 app = typer.Typer(help="List and follow backups and restores.", no_args_is_help=True)
 
@@ -61,40 +47,6 @@ def list_runs(
         lambda: [run_table(records, with_cluster=not cluster) if records else empty],
         as_json=session.as_json,
     )
-
-
-def run_table(records: "list[RunRecord]", *, with_cluster: bool = False) -> "RenderableType":
-    from rich.text import Text
-
-    rows = (
-        (
-            record.run_id,
-            *((record.cluster_id,) if with_cluster else ()),
-            moment(record.started_at),
-            _kind(record),
-            Text(record.status, style=RUN_STYLES[record.status]),
-            record.outcome.phase if record.outcome else record.progress.phase,
-            _duration(record.outcome),
-            record.outcome.error.display_code if record.outcome and record.outcome.error else "",
-            record.backup_id or "-",
-            moment(record.outcome.finished_at) if record.outcome else "-",
-        )
-        for record in records
-    )
-    cluster = ("CLUSTER",) if with_cluster else ()
-    columns = ("RUN", *cluster, "STARTED", "KIND", "STATUS", "PHASE", "TOOK", "ERROR", "BACKUP", "ENDED")
-    drop = (*cluster, "STARTED", "PHASE", "KIND", "TOOK")
-    return table(columns, rows, right=("TOOK",), drop=drop, wide=("BACKUP", "ENDED"))
-
-
-def _kind(record: "RunRecord") -> str:
-    if record.read_again:
-        return "verification"
-    return record.kind if record.job == "backup" else record.job
-
-
-def _duration(outcome: "Outcome | None") -> str:
-    return format_elapsed(outcome.started_at, outcome.finished_at) if outcome else ""
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
@@ -151,49 +103,3 @@ def watch_backup(session: Session, cluster: str, run: str, *, just_started: bool
     # The error itself goes to standard error, below.
     print_result({"run": public_record(record)}, lambda: run_details(record, with_error=False), as_json=session.as_json)
     raise typer.Exit(report_outcome(record.outcome, as_json=session.as_json))
-
-
-def report_outcome(outcome: "Outcome", *, as_json: bool) -> int:
-    """Print the error of an outcome to standard error, and return the exit code."""
-    if outcome.status == "succeeded":
-        return OK
-    if outcome.error is not None:
-        error = outcome.error
-        show_error(
-            error.code if as_json else error.display_code, error.family, error.message, error.hint, as_json=as_json
-        )
-    return REFUSED if outcome.status == "refused" else FAILED
-
-
-def run_details(record: "RunRecord", *, with_error: bool = True) -> "Iterator[RenderableType]":
-    lines = [*_lines(record)]
-    if with_error and record.outcome and record.outcome.error:
-        error = record.outcome.error
-        lines += [("error", f"[{error.display_code}] {error.message}"), ("hint", error.hint or "-")]
-    yield key_value_table(lines)
-    for warning in record.outcome.warnings if record.outcome else ():
-        yield f"warning: {warning}"
-
-
-def _lines(record: "RunRecord") -> Iterator[tuple[str, str]]:
-    outcome = record.outcome
-    yield "run", record.run_id
-    yield "cluster", record.cluster_id
-    yield "backup", record.backup_id or "-"
-    yield "started", f"{moment(record.started_at)} ({_kind(record)})"
-    if outcome is None:
-        yield "status", f"{record.status}, phase {record.progress.phase}"
-        return
-    yield "status", f"{outcome.status} in {_duration(outcome)}, phase {outcome.phase}"
-    if outcome.followed_by:
-        yield "next", f"a fresh backup has started: holdfast run watch {outcome.followed_by}"
-    if outcome.figures:
-        figures = outcome.figures
-        speed = human_speed(figures.raw_size, figures.snapshot_seconds)
-        yield "size", f"{human_bytes(figures.raw_size)}, compressed {human_bytes(figures.size)}"
-        yield "snapshot", f"{human_seconds(figures.snapshot_seconds)}, {speed}"
-        yield (
-            "verified",
-            f"in {human_seconds(figures.verify_seconds)}: revision {figures.revision}, {figures.live_keys} keys",
-        )
-        yield "sha256", figures.sha256

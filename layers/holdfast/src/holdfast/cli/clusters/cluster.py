@@ -8,6 +8,7 @@ import typer
 
 from holdfast.cli.clusters import cluster_init
 from holdfast.cli.clusters.discover import discover
+from holdfast.cli.clusters.schedule_view import schedule_summary, schedule_text
 from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
@@ -20,7 +21,6 @@ from holdfast.errors import RefusedError
 if TYPE_CHECKING:
     from holdfast.engine.registry.clusters import ApplyResult
     from holdfast.models.cluster import ClusterSpec
-    from holdfast.models.schedule import ScheduleRequest
 
 app = typer.Typer(help="Register clusters and their schedules.", no_args_is_help=True)
 
@@ -105,17 +105,7 @@ def _row(spec: "ClusterSpec") -> tuple[str, str, str, str, str]:
 def _transport_summary(spec: "ClusterSpec") -> str:
     """Return the transport and its number of endpoints."""
     transport = spec.transport
-    if transport.kind == "kubernetes":
-        return f"kubernetes, {transport.via}"
-    return f"{transport.kind}, {len(transport.addresses)}"
-
-
-def schedule_summary(spec: "ClusterSpec") -> str:
-    schedule = spec.schedule
-    if schedule is None:
-        return "none"
-    text = schedule.cron or f"every {schedule.rate}"
-    return f"{text} {schedule.timezone}" + (" (paused)" if schedule.paused else "")
+    return f"{transport.kind}, {transport.method or len(transport.addresses)}"
 
 
 def _storage_summary(spec: "ClusterSpec") -> str:
@@ -125,15 +115,6 @@ def _storage_summary(spec: "ClusterSpec") -> str:
     bucket = storage.bucket or "the stack's buckets"
     folder = f"/{storage.folder}" if storage.folder else ""
     return f"{bucket}{folder}" + (f" at {storage.endpoint}" if storage.endpoint else "")
-
-
-def schedule_text(request: "ScheduleRequest | None") -> str:
-    if request is None:
-        return "none"
-    window = f", within {request.flexible_minutes} min" if request.flexible_minutes else ""
-    note = " (adopts the cluster's own snapshots)" if request.adopt else ""
-    note = " (the whole group)" if request.group else note
-    return f"{request.expression} {request.timezone}{window}{note}" + ("" if request.enabled else " (paused)")
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)

@@ -8,6 +8,7 @@ import typer
 
 from holdfast.cli.clusters.discover_managed import discover_managed, planned_message
 from holdfast.cli.clusters.rancher_sign_in import CaOption, CredentialsOption, sign_in
+from holdfast.cli.clusters.schedule_view import schedule_summary
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import DryRunOption
 from holdfast.cli.errors import FAILED
@@ -169,7 +170,6 @@ def _view(clusters: "Sequence[DiscoveredCluster]") -> "Iterator[RenderableType]"
 
 
 def _row(cluster: "DiscoveredCluster") -> tuple[str, ...]:
-    from holdfast.cli.clusters.cluster import schedule_summary
     from holdfast.planning.lifecycle.retention import summarize_retention
 
     spec = cluster.spec

@@ -1,13 +1,14 @@
 """`holdfast cluster discover --gke-admin`: list the clusters that an admin cluster manages, then register them."""
 
 import secrets
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import typer
 
+from holdfast.cli.clusters.schedule_view import schedule_summary
 from holdfast.cli.context import Session
 from holdfast.cli.dry_run_option import NOTHING_CHANGED
 from holdfast.cli.errors import FAILED
@@ -91,9 +92,10 @@ def _done_message(admin: "ClusterSpec", clusters: "Sequence[ManagedCluster]", fo
 
 def _secret_commands(admin: "ClusterSpec", clusters: "Sequence[ManagedCluster]") -> "Iterator[str]":
     """Yield the commands that create the missing secrets, without which the clusters cannot be registered."""
-    failed = [(each, getattr(each.spec, "transport", None)) for each in clusters if each.state == "failed"]
     with_etcd_namespace = [
-        (each, namespace) for each, transport in failed if (namespace := getattr(transport, "etcd_namespace", None))
+        (each, namespace)
+        for each in clusters
+        if each.state == "failed" and each.spec and (namespace := each.spec.transport.hosted_namespace)
     ]
     if with_etcd_namespace:
         yield f"Run these commands first, with a control-plane node of {admin.id} as HOST:"
@@ -113,7 +115,6 @@ def _incomplete_notes(incomplete: "Sequence[ManagedCluster]", folder: Path | Non
 
 
 def _view(clusters: "Sequence[ManagedCluster]") -> "RenderableType":
-    from holdfast.cli.clusters.cluster import schedule_summary
 
     columns = ("CLUSTER", "STATE", "HOLDFAST ID", "GROUP", "BACKUPS", "NOTE")
     return table(
@@ -124,7 +125,7 @@ def _view(clusters: "Sequence[ManagedCluster]") -> "RenderableType":
                 each.state,
                 each.cluster_id,
                 (each.spec.group if each.spec else None) or "-",
-                _schedule_cell(each.spec, schedule_summary) if each.spec else "-",
+                _schedule_cell(each.spec) if each.spec else "-",
                 each.why if each.state == "failed" else "",
             )
             for each in clusters
@@ -132,5 +133,5 @@ def _view(clusters: "Sequence[ManagedCluster]") -> "RenderableType":
     )
 
 
-def _schedule_cell(spec: "ClusterSpec", summarize_schedule: "Callable[[ClusterSpec], str]") -> str:
-    return "with its group" if spec.schedule is None and spec.group else summarize_schedule(spec)
+def _schedule_cell(spec: "ClusterSpec") -> str:
+    return "with its group" if spec.schedule is None and spec.group else schedule_summary(spec)

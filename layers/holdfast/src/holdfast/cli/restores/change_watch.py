@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from holdfast.cli.backups.run_commands import report_outcome, run_details
+from holdfast.cli.backups.run_view import report_outcome, run_details
 from holdfast.cli.context import Session
 from holdfast.cli.output.render import console, print_result
 from holdfast.cli.restores.approval import may_approve, offer_approval

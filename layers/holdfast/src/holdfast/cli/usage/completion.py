@@ -105,7 +105,7 @@ def _runs(session: Session, context: typer.Context, typed: str) -> Iterator[str]
 
 
 def _contexts(_session: Session, _context: typer.Context, _typed: str) -> Iterable[str]:
-    from holdfast.cli.admin.contexts import load_contexts
+    from holdfast.cli.selected_context import load_contexts
 
     return sorted(load_contexts().named)
 

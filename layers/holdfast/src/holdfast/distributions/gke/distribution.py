@@ -81,10 +81,9 @@ def _managed_cluster(admin: ClusterSpec, cluster: UserCluster, cluster_id: str) 
         return DiscoveredCluster(cluster.name, missing=_ADVANCED)
     if cluster.own_nodes == "true":
         return _draft_with_own_nodes(admin, cluster, cluster_id)
-    secret = f"holdfast/{admin.id}/kubernetes"
     transport = KubernetesTransport(
         kind="kubernetes",
-        credentials=admin.transport.credentials if isinstance(admin.transport, KubernetesTransport) else secret,
+        credentials=admin.transport.api_secret or f"holdfast/{admin.id}/kubernetes",
         etcd_credentials=f"holdfast/{cluster_id}/etcd",
         etcd_namespace=cluster.name,
     )

@@ -23,6 +23,7 @@ from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCl
 from holdfast.planning.restores.planner import RunDetails, no_plan_error
 from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_restore
+from holdfast.planning.text.figures import human_bytes
 
 
 @dataclass(frozen=True)
@@ -199,7 +200,7 @@ def _check_disk_space(target: _Target, backup: ChosenBackup) -> Iterator[Finding
     if target.inspected and target.free_bytes < needed:
         yield refuse(
             "restore_disk_short",
-            f"the fullest member volume has {target.free_bytes} bytes free; {needed} are needed",
+            f"the fullest member volume has {human_bytes(target.free_bytes)} free; {human_bytes(needed)} are needed",
             "Expand the volume's claim, or delete the .holdfast-* directories that earlier restores left in it. A "
             "restore keeps the old data next to the new.",
         )

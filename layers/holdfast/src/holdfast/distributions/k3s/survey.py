@@ -17,6 +17,7 @@ from holdfast.models.node import ApiServerLayout, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding, info
 from holdfast.planning.backups import node_findings as checks
 from holdfast.planning.backups.node_requirements import disk_space_problem
+from holdfast.planning.text.figures import human_bytes
 
 FORMAT = "holdfast-k3s-survey-1"
 ETCD_SUBDIR = "/server/db/etcd"  # relative to the data directory
@@ -145,7 +146,7 @@ def data_disk_problem(survey: NodeSurvey, expected_bytes: int) -> str:
     """Check for free space on etcd's file system, where the server writes its snapshot."""
     if survey.data_on_work_disk or survey.data_free >= expected_bytes:
         return ""
-    return f"{survey.data_free} bytes are free on etcd's file system, {expected_bytes} are needed"
+    return f"{human_bytes(survey.data_free)} are free on etcd's file system, {human_bytes(expected_bytes)} are needed"
 
 
 def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Finding, ...]:

@@ -21,6 +21,7 @@ from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.backups.version_watch import reported_release
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_node_checks import DISK_SPACE_FACTOR, WAL_BYTES
+from holdfast.planning.text.figures import human_bytes
 
 # Expected entries in the data directory (revision.json from 4.18 on). Any others make the vendor's script fail.
 _EXPECTED_ENTRIES = ("member", "revision.json")
@@ -149,7 +150,8 @@ def disk_space(survey: NodeSurvey, size: int) -> Iterator[Finding]:
     if survey.data_free < needed:
         yield refuse(
             "restore_disk_short",
-            f"{survey.node} has {survey.data_free} bytes free on etcd's file system; {needed} are needed",
+            f"{survey.node} has {human_bytes(survey.data_free)} free on etcd's file system; "
+            f"{human_bytes(needed)} are needed",
             "Free up space: the old data is kept. Data from earlier restores is in /var/lib/holdfast-old.",
         )
 

@@ -21,6 +21,7 @@ from holdfast.distributions.openshift.restore_findings import openshift_restore_
 from holdfast.distributions.openshift.restore_steps import quorum_steps, restore_steps
 from holdfast.distributions.openshift.shared_steps import BackupFiles, OpenShiftTask, QuorumTask
 from holdfast.errors import RefusedError
+from holdfast.models.change_tasks import ApproveCsrs, ReplaceMember, RestoreBackup, RestoreQuorum
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.openshift import Generation, OpenShiftCluster
 from holdfast.models.plan import Finding
@@ -45,14 +46,15 @@ class OpenShiftPlanner(Planner):
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
-        if request.replace:
-            return openshift_replacement_findings(spec, observed, request.replace, request, now)
-        if request.quorum:
-            return quorum_findings(spec, observed, request)
-        if request.csrs:
-            return csr_findings(observed, request)
-        if backup and request.backup:
-            return openshift_restore_findings(spec, observed, backup, request)
+        match request.task:
+            case ReplaceMember(node=node):
+                return openshift_replacement_findings(spec, observed, node, request, now)
+            case RestoreQuorum():
+                return quorum_findings(spec, observed, request)
+            case ApproveCsrs():
+                return csr_findings(observed, request)
+            case RestoreBackup() if backup:
+                return openshift_restore_findings(spec, observed, backup, request)
         raise _unsupported_job(request)
 
     def plan(
@@ -66,14 +68,17 @@ class OpenShiftPlanner(Planner):
         """Build the plan. Unsupported topologies are refused even for a manual runbook."""
         if unsupported := next((each for each in run["findings"] if each.code in _UNSUPPORTED_TOPOLOGY_CODES), None):
             raise refusal_error(unsupported)
-        if request.replace:
-            return plan_openshift_replacement(spec, observed, request.replace, request, **run)
-        if request.quorum:
-            return plan_quorum_restore(spec, observed, request, **run)
-        if request.csrs:
-            return plan_csrs(spec, observed, request, run_id=run["run_id"], findings=run["findings"], now=run["now"])
-        if backup and request.backup:
-            return plan_openshift_restore(spec, observed, backup, request, **run)
+        match request.task:
+            case ReplaceMember(node=node):
+                return plan_openshift_replacement(spec, observed, node, request, **run)
+            case RestoreQuorum():
+                return plan_quorum_restore(spec, observed, request, **run)
+            case ApproveCsrs():
+                return plan_csrs(
+                    spec, observed, request, run_id=run["run_id"], findings=run["findings"], now=run["now"]
+                )
+            case RestoreBackup() if backup:
+                return plan_openshift_restore(spec, observed, backup, request, **run)
         raise _unsupported_job(request)
 
     def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:

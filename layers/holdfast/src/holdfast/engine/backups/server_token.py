@@ -11,7 +11,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.etcd.base import EtcdCluster
 from holdfast.models.backup import Manifest, SecretsBundle
-from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.plan import Finding, refuse, warn
@@ -25,12 +25,9 @@ def load_etcd_tls(services: Services, spec: ClusterSpec) -> EtcdTls:
 
 
 def _secret_name(spec: ClusterSpec) -> str:
-    transport = spec.transport
-    if isinstance(transport, EtcdTransport):
-        return transport.credentials
-    if isinstance(transport, KubernetesTransport) and transport.etcd_credentials is not None:
-        return transport.etcd_credentials
-    raise TypeError(f"transport {transport.kind} does not connect to etcd")
+    if spec.transport.etcd_secret is None:
+        raise TypeError(f"transport {spec.transport.kind} does not connect to etcd")
+    return spec.transport.etcd_secret
 
 
 def token_findings(services: Services, spec: ClusterSpec, etcd: EtcdCluster, facts: EtcdFacts) -> tuple[Finding, ...]:

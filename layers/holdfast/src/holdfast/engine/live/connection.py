@@ -8,7 +8,7 @@ from holdfast.distributions import distribution_of
 from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, combine_errors
-from holdfast.models.cluster import ClusterSpec, KubernetesTransport, SshTransport
+from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.transports.node_api import NodeApi, ProgramRunner
 
 
@@ -23,8 +23,8 @@ def connect(services: Services, spec: ClusterSpec) -> Iterator[LiveCluster]:
 
 
 def _routes(services: Services, spec: ClusterSpec, stack: ExitStack) -> Iterator[LiveCluster]:
-    if isinstance(spec.transport, SshTransport) and (kubeconfig := distribution_of(spec.driver).admin_kubeconfig):
-        transport = stack.enter_context(closing(services.nodes(spec.transport)))
+    if spec.transport.streams_programs and (kubeconfig := distribution_of(spec.driver).admin_kubeconfig):
+        transport = stack.enter_context(closing(services.nodes(cast("NodeTransport", spec.transport))))
         for node in transport.nodes:
             yield LiveCluster(NodeApi(cast("ProgramRunner", transport), node, kubeconfig), f"{kubeconfig} on {node}")
     secret = _secret_name(spec)
@@ -62,7 +62,4 @@ def _first_working(spec: ClusterSpec, routes: Iterator[LiveCluster]) -> LiveClus
 
 
 def _secret_name(spec: ClusterSpec) -> str:
-    # With `etcd_namespace`, the transport's credentials belong to the cluster that hosts the control plane.
-    if isinstance(spec.transport, KubernetesTransport) and spec.transport.etcd_namespace is None:
-        return spec.transport.credentials
-    return f"holdfast/{spec.id}/kubernetes"
+    return spec.transport.own_api_secret or f"holdfast/{spec.id}/kubernetes"

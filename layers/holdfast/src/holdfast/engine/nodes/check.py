@@ -9,7 +9,7 @@ from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_tran
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, EtcdTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure, MemberStatus
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info, refuse, warn
@@ -65,7 +65,7 @@ def _snapshot_findings(services: Services, spec: ClusterSpec, endpoint: str) -> 
 def _store_findings(services: Services, spec: ClusterSpec, check_id: str) -> tuple[Finding, ...]:
     """Check the snapshots bucket, and the secrets bucket if backups have a secrets bundle."""
     storage = spec.storage or services.default_storage
-    has_bundle = not isinstance(spec.transport, EtcdTransport) or distribution_of(spec.driver).bundle_needed
+    has_bundle = not spec.transport.reaches_only_etcd or distribution_of(spec.driver).bundle_needed
     sides: tuple[Side, ...] = ("snapshots", "secrets") if has_bundle else ("snapshots",)
     probes = (services.store_probe.look(spec.id, storage, side, check_id) for side in sides)
     needs_lock = spec.lock is not None

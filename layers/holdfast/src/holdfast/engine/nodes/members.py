@@ -6,7 +6,7 @@ from holdfast.distributions import planner_of
 from holdfast.engine.nodes.observe import observe_cluster
 from holdfast.engine.restore.observe import newest_backup_for_node, observe_for_restore
 from holdfast.engine.services import Services
-from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.members import MemberReport
 from holdfast.models.restore import StartedPoll
 from holdfast.models.run import Pending
@@ -18,7 +18,7 @@ def inspect_members(
     services: Services, spec: ClusterSpec, look_id: str, *, wait: Callable[[Pending], None]
 ) -> MemberReport:
     """Query the members without a lease, calling `wait` between polls. Raises an error if none is reachable."""
-    if isinstance(spec.transport, SshTransport | SsmTransport):
+    if spec.transport.can_restore:
         observed = _observe_through_nodes(services, spec, look_id, wait)
         newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}
         files = {node: backup for node, backup in newest.items() if backup}

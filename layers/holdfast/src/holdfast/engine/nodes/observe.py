@@ -2,6 +2,7 @@
 
 from contextlib import closing
 from dataclasses import dataclass
+from typing import cast
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
@@ -94,18 +95,12 @@ def _observe_for_vendor_tool(
 
 def node_transport(transport: Transport) -> NodeTransport | None:
     """Return the transport if it runs commands on nodes, or None if it connects to etcd."""
-    if isinstance(transport, EtcdTransport):
-        return None
-    if isinstance(transport, KubernetesTransport) and transport.via == "port-forward":
-        return None
-    return transport
+    return cast("NodeTransport", transport) if transport.runs_commands else None
 
 
 def etcd_of(services: Services, spec: ClusterSpec) -> EtcdCluster:
-    transport = spec.transport
-    if not isinstance(transport, EtcdTransport | KubernetesTransport):
-        raise TypeError(f"transport {transport.kind} does not connect to etcd")
-    return services.etcd(transport, load_etcd_tls(services, spec))
+    tls = load_etcd_tls(services, spec)  # raises for a transport that does not connect to etcd
+    return services.etcd(cast("EtcdTransport | KubernetesTransport", spec.transport), tls)
 
 
 def _no_bundle_findings() -> tuple[Finding, ...]:

@@ -7,7 +7,6 @@ from holdfast.engine.rancher.rancher_list import list_clusters
 from holdfast.engine.registry.discover import slug
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
-from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.planning.text.name_lists import join_first
 from holdfast.rancher.addresses import split_proxy_url
@@ -26,8 +25,8 @@ def rancher_access(services: Services, cluster_id: str) -> tuple[KubernetesAcces
     """
     spec = services.clusters.get(cluster_id)
     route = f"over {spec.transport.kind}"
-    if isinstance(spec.transport, KubernetesTransport):
-        access = services.credentials.kubernetes(spec.transport.credentials)
+    if spec.transport.api_secret:
+        access = services.credentials.kubernetes(spec.transport.api_secret)
         proxy = split_proxy_url(access.server)
         if proxy is not None:
             return access.model_copy(update={"server": proxy[0]}), proxy[1]

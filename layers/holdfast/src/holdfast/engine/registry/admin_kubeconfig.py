@@ -16,7 +16,6 @@ from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.credentials.writer import SecretWriter
 from holdfast.engine.registry.etcd_client import decode_input, known_transport, script_error
 from holdfast.models.base import ClusterId, Model, Utc
-from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.state.base import ClusterRegistry
 
@@ -47,9 +46,7 @@ def secret_name(clusters: ClusterRegistry, cluster_id: str) -> str:
     hosting cluster.
     """
     transport = known_transport(clusters, cluster_id)
-    if isinstance(transport, KubernetesTransport) and transport.etcd_namespace is None:
-        return transport.credentials
-    return f"holdfast/{cluster_id}/kubernetes"
+    return (transport.own_api_secret if transport else None) or f"holdfast/{cluster_id}/kubernetes"
 
 
 def store_kubeconfig(

@@ -9,7 +9,7 @@ from holdfast.engine.registry.unfinished import refuse_unfinished, registration_
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, SshTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import Purpose, ScheduleRequest
 from holdfast.objects.difference import changed_fields
 from holdfast.planning.installation.cluster_target import same_target
@@ -108,16 +108,12 @@ def _refuse_overlap(others: Sequence[ClusterSpec], spec: ClusterSpec) -> None:
 def secret_readers(services: Services, spec: ClusterSpec) -> Iterator[tuple[str, Callable[[str], object]]]:
     """Yield the name of each secret that a cluster needs, with the function that reads it."""
     credentials, transport = services.credentials, spec.transport
-    if isinstance(transport, EtcdTransport):
-        yield transport.credentials, credentials.etcd_tls
-    elif isinstance(transport, SshTransport):
-        yield transport.credentials, credentials.ssh_key
-        if transport.jump and transport.jump.credentials:
-            yield transport.jump.credentials, credentials.ssh_key
-    elif isinstance(transport, KubernetesTransport):
-        yield transport.credentials, credentials.kubernetes
-        if transport.etcd_credentials:
-            yield transport.etcd_credentials, credentials.etcd_tls
+    for name in transport.ssh_secrets:
+        yield name, credentials.ssh_key
+    if transport.api_secret:
+        yield transport.api_secret, credentials.kubernetes
+    if transport.etcd_secret:
+        yield transport.etcd_secret, credentials.etcd_tls
     if spec.storage is not None and spec.storage.credentials and spec.storage.secrets_credentials:
         yield spec.storage.credentials, credentials.store_keys
         yield spec.storage.secrets_credentials, credentials.store_keys

@@ -21,7 +21,7 @@ from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.base import Model
-from holdfast.models.cluster import ClusterSpec, KubernetesTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.rancher.addresses import proxy_url, split_proxy_url
 from holdfast.rancher.base import Rancher
@@ -97,10 +97,10 @@ def _in_display_order(clusters: Iterable[DiscoveredCluster]) -> tuple[Discovered
 
 
 def _known_cluster(services: Services, spec: ClusterSpec) -> _KnownCluster:
-    if not isinstance(spec.transport, KubernetesTransport):
+    if not spec.transport.api_secret:
         return _KnownCluster(spec, detail=f"over {spec.transport.kind}")
     try:
-        access = services.credentials.kubernetes(spec.transport.credentials)
+        access = services.credentials.kubernetes(spec.transport.api_secret)
     except TransientError:
         raise
     except HoldfastError as error:
@@ -289,13 +289,13 @@ def register(
 
     def register_one(cluster: DiscoveredCluster) -> DiscoveredCluster:
         spec = cluster.spec
-        if spec is None or not isinstance(spec.transport, KubernetesTransport) or cluster.state not in _WRITABLE_STATES:
+        if spec is None or not spec.transport.api_secret or cluster.state not in _WRITABLE_STATES:
             return cluster
         key = cluster.key
         try:
             if key == "missing" or (renew and key == "other"):
                 secret = build_kubeconfig(spec.id, rancher.access(cluster.rancher_id))
-                writer.put(spec.transport.credentials, secret, replace=True)
+                writer.put(spec.transport.api_secret, secret, replace=True)
                 key = "same"
             if cluster.state == "new":
                 save(spec) if save else apply_cluster(services, spec)

@@ -17,7 +17,7 @@ from holdfast.credentials.formats import parse_etcd_tls
 from holdfast.credentials.writer import SecretWriter, secret_exists
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, none_on
 from holdfast.models.base import ClusterId, Model, Utc
-from holdfast.models.cluster import EtcdTransport, KubernetesTransport, Transport
+from holdfast.models.cluster import Transport
 from holdfast.models.credentials import EtcdTls
 from holdfast.state.base import ClusterRegistry
 
@@ -77,11 +77,7 @@ def known_transport(clusters: ClusterRegistry, cluster_id: str) -> Transport | N
 def secret_name(clusters: ClusterRegistry, cluster_id: str) -> str:
     """Return the secret named in the cluster's file, or the default name."""
     transport = known_transport(clusters, cluster_id)
-    if isinstance(transport, EtcdTransport):
-        return transport.credentials
-    if isinstance(transport, KubernetesTransport) and transport.etcd_credentials:
-        return transport.etcd_credentials
-    return f"holdfast/{cluster_id}/etcd"
+    return (transport.etcd_secret if transport else None) or f"holdfast/{cluster_id}/etcd"
 
 
 def refuse_existing(writer: SecretWriter, name: str, *, replace: bool) -> None:

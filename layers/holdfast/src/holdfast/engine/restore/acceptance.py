@@ -7,6 +7,7 @@ from holdfast.distributions import planner_of
 from holdfast.engine.restore.observe import load_chosen_backup, transport_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
+from holdfast.models.change_tasks import RestoreObjects
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import ErrorInfo
@@ -16,7 +17,7 @@ from holdfast.planning.restores.restore_backup_checks import check_backup_state,
 
 def require_spec_allows(spec: ClusterSpec, request: ChangeRequest) -> None:
     """Raise RefusedError `restore_needs_nodes` or `mode_unsupported` if the cluster file rules out the request."""
-    if request.objects:
+    if isinstance(request.task, RestoreObjects):
         return  # an object restore uses the Kubernetes API, so it works with any distribution and transport
     planner_of(spec.driver).precheck(spec, request)
     transport_of(spec)

@@ -4,6 +4,7 @@ import hashlib
 import json
 from contextlib import closing
 from dataclasses import replace
+from typing import cast
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.verification import find_report
@@ -16,7 +17,7 @@ from holdfast.engine.restore.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.models.backup import Manifest
-from holdfast.models.cluster import ClusterSpec, KubernetesTransport, SshTransport, SsmTransport
+from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
 from holdfast.models.command import Command
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeSurvey
@@ -41,14 +42,14 @@ _UNUSABLE_BACKUP_CODES = (
 
 def transport_of(spec: ClusterSpec) -> SshTransport | SsmTransport:
     """Return the transport. Raises RefusedError `restore_needs_nodes` unless it is ssh or ssm."""
-    if isinstance(spec.transport, SshTransport | SsmTransport):
-        return spec.transport
+    if spec.transport.can_restore:
+        return cast("SshTransport | SsmTransport", spec.transport)
     text = f"a restore runs commands on the nodes, but Holdfast reaches {spec.id} only through etcd's port"
     extra_hint = ""
-    if isinstance(spec.transport, KubernetesTransport):
+    if spec.transport.api_secret:
         text = f"Holdfast reaches {spec.id} through its Kubernetes API, which is down during a restore"
         extra_hint = f" If Rancher provisioned the cluster: holdfast rancher restore {spec.id}."
-        if spec.transport.etcd_namespace is not None:
+        if spec.transport.hosted_namespace:
             extra_hint = " For a control plane that runs as pods, see docs/distributions/gke-kubeception.md."
     raise RefusedError(
         "restore_needs_nodes",

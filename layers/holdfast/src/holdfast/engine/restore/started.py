@@ -24,6 +24,7 @@ from holdfast.engine.restore.run_state import (
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
+from holdfast.models.change_tasks import AbortRun, ApproveCsrs, ReplaceMember, RestoreBackup, RestoreObjects, ResumeRun
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding
@@ -44,7 +45,8 @@ def start(
 
     Raises RefusedError with the code of the first failed check, before anything is changed.
     """
-    if request.resume or request.abort:
+    task = request.task
+    if isinstance(task, ResumeRun | AbortRun):
         return resume_or_abort(services, request, execution, rebuilt_record(services, request, execution))
     run = _new_run(request, execution, started_at)
     now = services.clock()
@@ -62,14 +64,14 @@ def start(
     if poll is not None and poll.emergency is not None:
         return _poll_emergency_backup(services, spec, run, poll, poll.emergency)
     backup = _choose_backup(services, request)
-    if request.objects:
-        plan = plan_objects(services, spec, request, request.objects, backup, run_id=run.run_id)
+    if isinstance(task, RestoreObjects):
+        plan = plan_objects(services, spec, request, task.objects, backup, run_id=run.run_id)
         raise_if_refused(plan.findings)
         return _ready_for_approval(services, run, plan)
-    observed = observe_for_restore(services, spec, run.run_id, poll, backup, omit_backup_layout=request.backup is None)
+    observed = _observe(services, spec, request, run.run_id, poll, backup)
     if isinstance(observed, StartedPoll):
         return ChangeState(run=run, look=observed)
-    emergency_backup = None if request.csrs else emergency.emergency_plan(services, spec, observed, run)
+    emergency_backup = _emergency_plan(services, spec, request, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
     raise_if_refused(findings)
     plan = plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
@@ -91,9 +93,10 @@ def findings_of(
     emergency_id = emergency_backup.backup_id if isinstance(emergency_backup, BackupPlan) else None
     failure = emergency_backup if isinstance(emergency_backup, EndpointFailure) else None
     driver_findings = planner_of(spec.driver).findings(spec, observed, backup, request, now)
-    data_loss = written_since(observed, backup) if request.backup else ()
-    # Approving certificate requests changes nothing in etcd, so it needs no emergency backup.
-    emergency_notes = () if request.csrs else emergency_findings(observed, emergency_id, failure, request.allow)
+    data_loss = written_since(observed, backup) if isinstance(request.task, RestoreBackup) else ()
+    emergency_notes = (
+        emergency_findings(observed, emergency_id, failure, request.allow) if _changes_etcd(request) else ()
+    )
     return override_and_sort((), (*driver_findings, *emergency_notes, *data_loss))
 
 
@@ -135,29 +138,53 @@ def preview(
     """
     require_spec_allows(spec, request)
     now = services.clock()
-    backup, omit_backup_layout = _choose_backup(services, request), request.backup is None
-    if request.objects:
-        return plan_objects(services, spec, request, request.objects, backup, run_id=run_id, preview=True)
-    observed: StartedPoll | ObservedCluster = observe_for_restore(
-        services, spec, run_id, None, backup, omit_backup_layout=omit_backup_layout
-    )
+    task, backup = request.task, _choose_backup(services, request)
+    if isinstance(task, RestoreObjects):
+        return plan_objects(services, spec, request, task.objects, backup, run_id=run_id, preview=True)
+    observed = _observe(services, spec, request, run_id, None, backup)
     while isinstance(observed, StartedPoll):
         wait(observed)
-        observed = observe_for_restore(services, spec, run_id, observed, backup, omit_backup_layout=omit_backup_layout)
+        observed = _observe(services, spec, request, run_id, observed, backup)
     run = _new_run(request, run_id, now)
-    emergency_backup = None if request.csrs else emergency.emergency_plan(services, spec, observed, run)
+    emergency_backup = _emergency_plan(services, spec, request, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
     return plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
 
 
 def _choose_backup(services: Services, request: ChangeRequest) -> ChosenBackup | None:
     """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
-    if request.objects and request.objects.undo:
-        return None
-    if request.backup:
-        source = request.objects and request.objects.from_cluster
-        return load_chosen_backup(services, source or request.cluster, request.backup)
-    return newest_backup_for_node(services, request.cluster, request.replace) if request.replace else None
+    match request.task:
+        case RestoreBackup(backup=backup):
+            return load_chosen_backup(services, request.cluster, backup)
+        case RestoreObjects(backup=backup, objects=objects) if not objects.undo:
+            return load_chosen_backup(services, objects.from_cluster or request.cluster, backup)
+        case ReplaceMember(node=node):
+            return newest_backup_for_node(services, request.cluster, node)
+        case _:
+            return None
+
+
+def _observe(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    run_id: str,
+    poll: StartedPoll | None,
+    backup: ChosenBackup | None,
+) -> StartedPoll | ObservedCluster:
+    restores_backup = isinstance(request.task, RestoreBackup)
+    return observe_for_restore(services, spec, run_id, poll, backup, omit_backup_layout=not restores_backup)
+
+
+def _changes_etcd(request: ChangeRequest) -> bool:
+    """Return whether a job on the nodes changes etcd's data or members, and so needs an emergency backup."""
+    return not isinstance(request.task, ApproveCsrs)
+
+
+def _emergency_plan(
+    services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster, run: ChangeRun
+) -> BackupPlan | EndpointFailure | None:
+    return emergency.emergency_plan(services, spec, observed, run) if _changes_etcd(request) else None
 
 
 def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> ChangeRun:

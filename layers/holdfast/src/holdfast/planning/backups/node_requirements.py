@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from holdfast.models.node import NodeSurvey
+from holdfast.planning.text.figures import human_bytes
 
 # A node needs all of _TOOLS, but only one of _COMPRESSORS and one of _RUNTIMES.
 _TOOLS = ("curl", "sha256sum", "setsid")
@@ -17,10 +18,10 @@ def disk_space_problem(survey: NodeSurvey, expected_bytes: int, *, beside_data: 
     snapshot next to etcd's data. If the data is on a separate disk, that disk also needs space for one copy.
     """
     if survey.work_free < 2 * expected_bytes:
-        return f"{survey.work_free} bytes are free in the work directory, {2 * expected_bytes} are needed"
+        return _shortage(survey.work_free, "in the work directory", 2 * expected_bytes)
     in_container = survey.etcd is not None and survey.etcd.container
     if beside_data and in_container and not survey.data_on_work_disk and survey.data_free < expected_bytes:
-        return f"{survey.data_free} bytes are free on etcd's file system, {expected_bytes} are needed"
+        return _shortage(survey.data_free, "on etcd's file system", expected_bytes)
     return ""
 
 
@@ -55,3 +56,7 @@ def why_unusable(
         return "commands do not run as root there"
     problem = tools_problem(survey) or etcdctl_check(survey) or extra_check(survey)
     return problem or disk_space_problem(survey, expected_bytes, beside_data=beside_data)
+
+
+def _shortage(free: int, place: str, needed: int) -> str:
+    return f"{human_bytes(free)} are free {place}, {human_bytes(needed)} are needed"

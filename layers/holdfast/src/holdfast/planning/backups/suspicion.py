@@ -16,6 +16,7 @@ from typing import Literal
 from holdfast.models.backup import BackupEntry
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.plan import Finding
+from holdfast.planning.text.figures import human_bytes
 
 type Level = Literal["refuse", "warn"]
 
@@ -179,7 +180,7 @@ def _check_size(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding 
     usual = int(median(each.raw_size for each in baseline))
     if entry.raw_size >= usual * MIN_SIZE_RATIO:
         return None
-    text = f"the database shrank to {entry.raw_size} bytes from the usual {usual}"
+    text = f"the database shrank to {human_bytes(entry.raw_size)} from the usual {human_bytes(usual)}"
     caveat = " but kept its keys, as after a defragmentation" if _kept_its_keys(entry, baseline) else ""
     return _finding(entry, "backup_size_fell", text + caveat)
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Hashable
 
-from holdfast.models.cluster import ClusterSpec, KubernetesTransport, SshTransport, SsmTransport, Transport
+from holdfast.models.cluster import ClusterSpec, Transport
 from holdfast.planning.installation.storage_locations import storage_locations
 
 
@@ -16,8 +16,7 @@ def same_target(one: ClusterSpec, other: ClusterSpec) -> bool:
 
 
 def _target(spec: ClusterSpec) -> Hashable:
-    via = spec.transport.via if isinstance(spec.transport, KubernetesTransport) else ""
-    return spec.driver, spec.transport.kind, via, storage_locations(spec)
+    return spec.driver, spec.transport.kind, spec.transport.method, storage_locations(spec)
 
 
 def _same_nodes(one: Transport, other: Transport) -> bool:
@@ -27,7 +26,7 @@ def _same_nodes(one: Transport, other: Transport) -> bool:
     node.
     """
     names, other_names = _names(one), _names(other)
-    if not isinstance(one, SshTransport):
+    if not one.addresses_may_change:
         return names == other_names
     unchanged = names.keys() & other_names.keys()
     same_names = set(names.values()) == set(other_names.values())
@@ -36,6 +35,6 @@ def _same_nodes(one: Transport, other: Transport) -> bool:
 
 def _names(transport: Transport) -> dict[str, str]:
     """Map node addresses to names, or to "" if the transport has no names."""
-    if isinstance(transport, SshTransport | SsmTransport):
-        return dict(zip(transport.addresses, (node.name for node in transport.nodes), strict=True))
+    if transport.node_names:
+        return dict(zip(transport.addresses, transport.node_names, strict=True))
     return dict.fromkeys(transport.addresses, "")

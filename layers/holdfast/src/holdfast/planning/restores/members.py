@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 
-from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import Member, MemberStatus
 from holdfast.models.members import Health, MemberReport, MemberRow, Replacement
 from holdfast.models.restore import ChangeRequest
@@ -35,7 +35,7 @@ def member_report(
     `planner` is None if the nodes cannot be inspected, in which case the report lists no replacements. `file_backups`
     maps each node in `nodes_without_files` to a backup that has its files.
     """
-    has_node_transport = isinstance(spec.transport, SshTransport | SsmTransport)
+    has_node_transport = spec.transport.can_restore
     member_nodes = _member_nodes(planner, spec, observed)
     counts = _count_voters(spec, observed)
     voters, healthy = counts.voters, counts.healthy

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from holdfast.models.backup import Manifest, SecretsBundle, State, VerificationReport
-from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure, EtcdFacts, Member
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan
@@ -73,9 +73,7 @@ class ObservedCluster:
 
 def node_names(spec: ClusterSpec, observed: ObservedCluster) -> tuple[str, ...]:
     """Return the nodes in the cluster file, or the discovered nodes if the file lists none."""
-    if isinstance(spec.transport, SshTransport | SsmTransport):
-        return tuple(node.name for node in spec.transport.nodes)
-    return tuple(survey.node for survey in observed.surveys)
+    return spec.transport.node_names or tuple(survey.node for survey in observed.surveys)
 
 
 def survey_after_restore(mode: RestoreMode, survey: NodeSurvey, backup: ChosenBackup) -> NodeSurvey:

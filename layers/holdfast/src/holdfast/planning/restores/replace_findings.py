@@ -22,6 +22,7 @@ from holdfast.planning.restores.restore_node_checks import (
     why_unreachable,
 )
 from holdfast.planning.restores.restore_task import RestoreDriver
+from holdfast.planning.text.figures import human_bytes
 
 _RESTORE_HINT = "Recover more voting members, or restore the cluster from a backup: holdfast restore run."
 _REPLACE_MANUALLY = (
@@ -220,7 +221,7 @@ def check_disk_space(observed: ObservedCluster, node: str, free: int) -> Iterato
     if free < needed:
         yield refuse(
             "restore_disk_short",
-            f"{node} has {free} bytes free on etcd's file system; {needed} are needed",
+            f"{node} has {human_bytes(free)} free on etcd's file system; {human_bytes(needed)} are needed",
             "Free up space on the node: the old data is kept next to the new.",
         )
 

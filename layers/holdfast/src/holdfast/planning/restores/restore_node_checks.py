@@ -10,6 +10,7 @@ from holdfast.planning.backups import node_findings
 from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, survey_after_restore
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.text.figures import human_bytes
 
 # The old data, the new data and the downloaded snapshot are on disk at the same time.
 DISK_SPACE_FACTOR = 3
@@ -214,8 +215,10 @@ def check_disk_space(observed: ObservedCluster, backup: ChosenBackup, request: C
     if low_on_space:
         yield refuse(
             "restore_disk_short",
-            "; ".join(f"{node} has {free} bytes free on etcd's file system" for node, free in low_on_space.items())
-            + f"; {needed} are needed",
+            "; ".join(
+                f"{node} has {human_bytes(free)} free on etcd's file system" for node, free in low_on_space.items()
+            )
+            + f"; {human_bytes(needed)} are needed",
             "Free up space: the old data is kept next to the new. You can delete *.holdfast-* from earlier restores.",
         )
 
