@@ -4,6 +4,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import get_args
 
@@ -32,7 +33,7 @@ def fetch_etcd(project: Path, progress: Callable[[str], None], mirror: str | Non
         if not failures.exists():
             progress("downloading etcd (first run only)")
             reasons = []
-            for source in (lambda: _from_debian(project, folder), lambda: _from_release(folder, mirror)):
+            for source in (partial(_from_debian, project, folder), partial(_from_release, folder, mirror)):
                 try:
                     source()
                 except HoldfastError as error:
