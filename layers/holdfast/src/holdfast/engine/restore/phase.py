@@ -79,7 +79,8 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
     # Over Systems Manager a poll cannot block, so there is no time to gain.
     ahead = _AHEAD.get(state.phase, ()) if run_ahead and plan.transport == "ssh" and not plan.objects else ()
     if record.progress.phase in ahead and progress.done == progress.total:
-        progress = record.progress  # the previous phase's execution ran past this phase
+        # An earlier call ran past this phase. Hand over, so that later steps do not use up this call's retries.
+        progress, ahead = record.progress, ()
     before = _with_node_progress(progress, state.pending)
     try:
         enter_phase(services, run, before)
