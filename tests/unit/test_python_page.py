@@ -36,8 +36,9 @@ def installation(client: Any) -> None:
     client("cloudformation").create_stack(StackName="holdfast", TemplateBody=json.dumps(template))
 
 
+@pytest.mark.parametrize("path_type", ["Path", "str"])
 def test_every_example_runs(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    path_type: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
     for name, value in {"ACCESS_KEY_ID": "test", "SECRET_ACCESS_KEY": "test", "DEFAULT_REGION": "eu-central-1"}.items():
@@ -47,7 +48,8 @@ def test_every_example_runs(
     with moto_aws() as client:
         installation(client)
         for example in EXAMPLES:
-            exec(compile(example, str(PAGE), "exec"), {})  # noqa: S102 - our own page
+            code = re.sub(r"(?<!file = )\bPath\(", f"{path_type}(", example)
+            exec(compile(code, str(PAGE), "exec"), {})  # noqa: S102 - our own page
         monkeypatch.setenv("HOLDFAST_STACK", "other")
         with pytest.raises(holdfast.HoldfastError, match=r"no stack other in .* region us-west-2"):
             holdfast.connect(region="us-west-2")

@@ -15,7 +15,11 @@ DATABASE = "snapshot.db"
 
 
 def download(
-    services: Services, cluster_id: str, backup: str, directory: Path, progress: Callable[[int], None] | None = None
+    services: Services,
+    cluster_id: str,
+    backup: str,
+    directory: Path | str,
+    progress: Callable[[int], None] | None = None,
 ) -> tuple[Path, SignedManifest]:
     """Write `snapshot.db` (mode 0600), its manifest and any valid signature.
 
@@ -24,6 +28,7 @@ def download(
     """
     signed = load_signed(services, cluster_id, backup)
     reader, manifest = services.reader, signed.manifest
+    directory = Path(directory)
     directory.mkdir(parents=True, exist_ok=True)
     target = refuse_existing(directory)
     require_disk_space(directory, manifest.snapshot.raw_size)

@@ -73,12 +73,12 @@ class OpenSnapshot:
     hash_verified: bool
 
 
-def inspect_file(path: Path, *, work_dir: Path | None = None) -> DatabaseSummary:
+def inspect_file(path: Path | str, *, work_dir: Path | str | None = None) -> DatabaseSummary:
     """Read a whole snapshot.
 
     Raises the same errors as `open_file`, and DamagedError (MissingHashError if only the hash is missing).
     """
-    with open_file(path, work_dir=work_dir) as snapshot:
+    with open_file(Path(path), work_dir=None if work_dir is None else Path(work_dir)) as snapshot:
         return _summary(snapshot)
 
 

@@ -118,7 +118,7 @@ def verify_backup(
     backup: str,
     *,
     signing: Signing,
-    work_dir: Path,
+    work_dir: Path | str,
     clock: Clock,
     progress: Callable[[int], None] | None = None,
 ) -> VerificationReport:
@@ -127,7 +127,7 @@ def verify_backup(
     Raises DamagedError, or RefusedError `disk_short` or `manifest_signature_invalid`. An invalid signature does not
     count as damage, so it never causes the backup to be removed.
     """
-    with _read_and_check(reader, cluster_id, backup, signing, work_dir, clock, progress) as (_, report, _):
+    with _read_and_check(reader, cluster_id, backup, signing, Path(work_dir), clock, progress) as (_, report, _):
         return report
 
 
