@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from builders.stored_v1 import STORED
 from holdfast.deployment.decisions import (
     MAX_NAME_LENGTH,
     check_combination,
@@ -22,6 +23,9 @@ DECLARED: dict[str, dict[str, Any]] = {
     "LogRetentionDays": {"Type": "Number", "AllowedValues": [1, 90]},
     "SlackSecret": {"Type": "String", "AllowedPattern": "^$|^holdfast-notify/[a-z]+$", "Description": "A secret."},
     "SubnetIds": {"Type": "CommaDelimitedList"},
+    "LargestMemory": {"Type": "Number", "MinValue": 1769, "MaxValue": 10240},
+    "Storage": {"Type": "String", "MaxLength": 2000},
+    "TrustedKeys": {"Type": "String"},
 }
 
 
@@ -80,6 +84,15 @@ def test_parameter_values_may_be_empty_or_contain_commas() -> None:
     }
 
 
+def test_readable_storage_and_trusted_keys_are_passed_on_unchanged() -> None:
+    key = f"-----BEGIN PUBLIC KEY----- {STORED['public_key']} -----END PUBLIC KEY-----"
+    for values in (
+        {"Storage": '{"attempts": 3}', "TrustedKeys": f"{key}\n{key}", "LargestMemory": "10240"},
+        {"Storage": "", "TrustedKeys": "", "LargestMemory": "1769"},
+    ):
+        assert read_parameters([f"{name}={value}" for name, value in values.items()], DECLARED) == values
+
+
 @pytest.mark.parametrize(
     ("texts", "code", "expected"),
     [
@@ -88,6 +101,15 @@ def test_parameter_values_may_be_empty_or_contain_commas() -> None:
         (["LogLevel=info"], "parameter_invalid", "INFO, DEBUG"),
         (["LogRetentionDays=2"], "parameter_invalid", "1, 90"),
         (["SlackSecret=https://hooks.example.com/secret"], "parameter_invalid", "does not match"),
+        (["SubnetIds=subnet-1 LogLevel=DEBUG"], "parameter_invalid", "repeat --parameter"),
+        (["SubnetIds=subnet-1,LogLevel=DEBUG"], "parameter_invalid", "repeat --parameter"),
+        (["LargestMemory=4GB"], "parameter_invalid", "whole number"),
+        (["LargestMemory=512"], "parameter_invalid", "at least 1769"),
+        (["LargestMemory=16384"], "parameter_invalid", "at most 10240"),
+        ([f"Storage={{{' ' * 2000}}}"], "parameter_invalid", "at most 2000 characters"),
+        (["Storage={bucket:etcd}"], "parameter_invalid", "double quotes"),  # the shell removed them
+        (['Storage={"buckett": "etcd"}'], "parameter_invalid", "buckett"),
+        (["TrustedKeys=holdfast.pem"], "parameter_invalid", "PEM blocks"),
         (["SubnetId=subnet-1"], "parameter_unknown", "did you mean SubnetIds?"),
         (["X=1"], "parameter_unknown", "LogLevel, LogRetentionDays"),
     ],
@@ -134,11 +156,17 @@ def test_signing_key_must_be_in_the_region_of_the_stack() -> None:
 
 def test_tags_are_added_changed_kept_and_removed() -> None:
     previous = {"team": "ops", "stage": "test", "old": "x"}
-    tags = read_tags(["Cost Center=a=b", "stage=prod", "old="], previous)
+    tags = read_tags(["Cost Center=a=b", "stage = prod", "old="], previous)
     assert tags == {"team": "ops", "stage": "prod", "Cost Center": "a=b"}
 
 
-@pytest.mark.parametrize("text", ["team", "=ops", "AWS:team=ops", "a=1,b=2", f"team={'x' * 257}"])
+@pytest.mark.parametrize("text", ["team", "=ops", " =ops", "AWS:team=ops", "a=1,b=2", "a=1 b=2", f"team={'x' * 257}"])
 def test_invalid_tags_are_refused(text: str) -> None:
     with pytest.raises(InvalidInputError, match="tag_invalid"):
         read_tags([text], {})
+
+
+def test_tag_keys_must_differ_in_more_than_case() -> None:
+    with pytest.raises(InvalidInputError, match="team and Team differ only in case"):
+        read_tags(["Team=ops"], {"team": "ops"})
+    assert read_tags(["Team=ops", "team="], {"team": "ops"}) == {"Team": "ops"}

@@ -1,11 +1,15 @@
 """Pure functions that decide whether the stack can be changed, and with which parameters."""
 
+import math
 import re
+import shlex
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any, Literal
 
 from holdfast.errors import InvalidInputError, RefusedError
+from holdfast.settings import Settings
+from holdfast.signing.public_keys import read_trusted
 
 type ChangeKind = Literal["CREATE", "UPDATE"]
 
@@ -97,7 +101,10 @@ def read_parameters(texts: Iterable[str], declared: Mapping[str, Mapping[str, An
             similar = get_close_matches(name, declared, n=1, cutoff=0.5)
             hint = f"did you mean {similar[0]}?" if similar else f"valid parameters: {', '.join(declared)}"
             raise InvalidInputError("parameter_unknown", f"the template has no parameter {name}", hint=hint)
-        if violation := _violation(value, declared[name]):
+        if (second := re.search(r"[\s,](\w+)=", value)) and second[1] in declared:
+            hint = "repeat --parameter for each one"
+            raise InvalidInputError("parameter_invalid", f"{name} and {second[1]} are in one argument", hint=hint)
+        if violation := _violation(value, declared[name]) or _unreadable(name, value):
             hint = str(declared[name].get("Description", ""))
             raise InvalidInputError("parameter_invalid", f"{name} {violation}", hint=hint)
         parameters[name] = value
@@ -111,6 +118,27 @@ def _violation(value: str, rules: Mapping[str, Any]) -> str:
         return f"must be one of {', '.join(allowed)}"
     if not re.fullmatch(rules.get("AllowedPattern", r"(?s:.*)"), value):
         return f"does not match {rules['AllowedPattern']}"
+    if len(value) > rules.get("MaxLength", math.inf):
+        return f"must have at most {rules['MaxLength']} characters"
+    if rules.get("Type") == "Number":
+        if not re.fullmatch(r"-?[0-9]{1,18}", value):
+            return "must be a whole number"
+        if int(value) < rules.get("MinValue", -math.inf):
+            return f"must be at least {rules['MinValue']}"
+        if int(value) > rules.get("MaxValue", math.inf):
+            return f"must be at most {rules['MaxValue']}"
+    return ""
+
+
+def _unreadable(name: str, value: str) -> str:
+    """Describe why the functions could not read the value. CloudFormation would deploy it, and backups would fail."""
+    try:
+        if name == "Storage":
+            Settings.from_outputs({name: value})
+        elif name == "TrustedKeys":
+            read_trusted(value)
+    except InvalidInputError as error:
+        return f"cannot be read: {error.message}"
     return ""
 
 
@@ -138,7 +166,7 @@ def read_tags(texts: Iterable[str], previous: Mapping[str, str]) -> dict[str, st
     tags = dict(previous)
     for text in texts:
         # The characters and lengths that IAM, Lambda and S3 all accept.
-        match = re.fullmatch(r"(?!(?i:aws):)([\w .:/+@-]{1,128})=([\w .:/=+@-]{0,256})", text)
+        match = re.fullmatch(r"(?! *(?i:aws):)(?! *=)([\w .:/+@-]{1,128})=([\w .:/=+@-]{0,256})", text)
         if match is None:
             raise InvalidInputError(
                 "tag_invalid",
@@ -146,8 +174,19 @@ def read_tags(texts: Iterable[str], previous: Mapping[str, str]) -> dict[str, st
                 hint="write KEY=VALUE with up to 128 and 256 letters, digits, spaces and _.:/+@-; "
                 "keys that start with aws: are reserved",
             )
-        tags[match[1]] = match[2]
-    return {key: value for key, value in tags.items() if value}
+        if re.search(r"\S +[^ =]+=", match[2]):
+            raise InvalidInputError("tag_invalid", f"{text[:100]!r} has several tags", hint="repeat --tag for each one")
+        tags[match[1].strip()] = match[2].strip()
+    tags = {key: value for key, value in tags.items() if value}
+    spellings: dict[str, str] = {}
+    for key in tags:
+        if (other := spellings.setdefault(key.lower(), key)) != key:
+            raise InvalidInputError(
+                "tag_invalid",
+                f"the tags {other} and {key} differ only in case, which IAM does not allow",
+                hint=f"use one spelling; to remove the other, add --tag {shlex.quote(f'{other}=')}",
+            )
+    return tags
 
 
 def parameters_for(
