@@ -93,6 +93,14 @@ def test_update_keeps_parameters_that_are_not_given(aws: Callable[[str], Any], t
     assert levels(aws) == {"mine": "DEBUG"}
 
 
+@pytest.mark.parametrize("output", ["human", "json"])
+def test_losing_a_bucket_is_reported_in_every_format(aws: Callable[[str], Any], output: str) -> None:
+    template = TEMPLATE.replace("Outputs:", "  Snapshots: {Type: AWS::S3::Bucket}\nOutputs:")
+    aws("cloudformation").create_stack(StackName="holdfast", TemplateBody=template)
+    result = holdfast("deploy", "--dry-run", "-o", output)
+    assert "loses access to their data: Snapshots" in " ".join(result.stderr.split())
+
+
 def test_tags_are_set_on_the_stack(aws: Callable[[str], Any]) -> None:
     result = holdfast("deploy", "--yes", "--tag", "team=ops")
     assert result.code == 0, result.stderr

@@ -69,6 +69,8 @@ def deploy(
         if changes.needs_update and not session.as_json:
             for part in _changes_view(changes):
                 echo(screen, part)
+        if lost := _lost_resources(changes):  # in every output format
+            echo(screen, f"These resources are not deleted, but Holdfast loses access to their data: {', '.join(lost)}")
         if changes.needs_update and not dry_run:
             if not yes:
                 _confirm(session, target)
@@ -107,7 +109,7 @@ def _confirm(session: Session, target: "Target") -> None:
 
     question = f"Change the stack {target.stack} in the account {target.account}, {target.region}? Type yes"
     if session.ask(question).strip().lower() != "yes":
-        raise RefusedError("deploy_declined", "not confirmed: nothing was changed")
+        raise RefusedError("deploy_declined", "not confirmed: nothing was deployed")
 
 
 def _execute(changes: "ChangeSet", progress: Callable[[str], None]) -> dict[str, str]:
@@ -128,15 +130,15 @@ def _changes_view(changes: "ChangeSet") -> "Iterator[RenderableType]":
         yield table(("CHANGE", "RESOURCE", "KIND"), [_row(each) for each in changes.changes])
     else:
         yield "only the stack's outputs change; its resources stay the same"
-    lost = [
+    yield ""
+
+
+def _lost_resources(changes: "ChangeSet") -> list[str]:
+    return [
         each.resource
         for each in changes.changes
         if each.type in _STATEFUL_TYPES and (each.replaced or each.action == "Remove")
     ]
-    if lost:
-        yield ""
-        yield f"These resources are not deleted, but Holdfast loses access to their data: {', '.join(lost)}"
-    yield ""
 
 
 def _row(change: "Change") -> tuple[str, str, str]:
