@@ -10,11 +10,13 @@ from builders.etcd_facts import endpoint, etcd_facts, status
 from builders.fake_nodes import FakeNodes, failure, nodes_spec
 from builders.openshift_facts import openshift_survey
 from builders.services import START, MemoryServices, services_with
+from builders.single_backup import rewrite_manifest
 from builders.specs import cluster_spec
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import put_manifest, start
 from holdfast.engine.backups.node_snapshot import poll_node_snapshot
 from holdfast.engine.backups.secrets import bundle_secrets, nodes_with_secrets
+from holdfast.engine.catalogue.signing import load_signed
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.command import Command
 from holdfast.models.plan import BackupPlan, MemberChoice
@@ -151,6 +153,21 @@ def test_the_manifest_records_the_release_and_that_the_backup_was_forced() -> No
     assert manifest.possibly_dirty
     assert manifest.source.platform_version == "4.18.12"
     assert any("possibly dirty" in warning for warning in manifest.warnings)
+
+
+def test_a_seal_that_is_retried_after_an_update_keeps_the_manifest_of_the_earlier_build() -> None:
+    site = Site()
+    site.snapshots()
+    state = site.secrets()
+    assert state.snapshot
+    put_manifest(site.services, site.plan, state, state.snapshot, plan_sha256="0" * 64)
+    rewrite_manifest(site.services, BACKUP, holdfast_version="0.1.0")
+    earlier = load_signed(site.services, CLUSTER, BACKUP)
+    assert put_manifest(site.services, site.plan, state, state.snapshot, plan_sha256="0" * 64) == earlier.manifest
+    with pytest.raises(RefusedError) as caught:
+        put_manifest(site.services, site.plan, state, state.snapshot, plan_sha256="1" * 64)
+    assert caught.value.code == "object_exists"
+    assert load_signed(site.services, CLUSTER, BACKUP) == earlier
 
 
 def test_the_release_is_unknown_after_a_rollout_during_the_backup() -> None:

@@ -8,6 +8,8 @@ from contextlib import closing
 from dataclasses import replace
 from datetime import datetime
 
+from pydantic import ValidationError
+
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.node_snapshot import poll_node_snapshot
 from holdfast.engine.backups.own_snapshots import fetch_own_snapshot
@@ -273,13 +275,26 @@ def put_manifest(
     )
     body = manifest.model_dump_json(indent=2).encode()
     key = backup_key(run.cluster_id, run.backup_id, MANIFEST)
-    # If a different manifest is already stored, leave its signature alone. The put below then fails.
-    if read_or_none(services.reader, key) in (None, body):
+    stored = read_or_none(services.reader, key)
+    # If a different manifest is already stored, leave its signature alone. The put below then fails, unless only an
+    # update of Holdfast between two attempts made the difference.
+    if stored is None or stored == body:
         put_signature(services, run.cluster_id, run.backup_id, body)
+    elif earlier := _of_another_build(stored, manifest):
+        manifest, body = earlier, stored
     services.writer.put_if_absent(key, body)
     # Write the catalogue entry last, so that the catalogue never lists a backup that does not exist.
     mark_sealed(services.writer, manifest)
     return manifest
+
+
+def _of_another_build(stored: bytes, manifest: Manifest) -> Manifest | None:
+    """Return the stored manifest if it differs from `manifest` only in Holdfast's release."""
+    try:
+        earlier = Manifest.model_validate_json(stored)
+    except ValidationError:
+        return None
+    return earlier if earlier == manifest.model_copy(update={"holdfast_version": earlier.holdfast_version}) else None
 
 
 def _source(plan: BackupPlan, database: DatabaseHead, *, settled: bool) -> SnapshotSource:
