@@ -285,3 +285,10 @@ def test_secret_under_the_key_of_another_stack_is_reported(
     found = [(each.code, each.hint.partition(": ")[2]) for each in findings_for(stack=state, secrets=secrets)]
     command = f"aws secretsmanager update-secret --secret-id {name} --kms-key-id {OWN_KEY}"
     assert found == ([("secret_key_foreign", command)] if is_reported else [])
+
+
+def test_key_of_a_stored_kubeconfig_is_checked_although_no_cluster_file_names_it() -> None:
+    secret = SecretState(name="holdfast/prod-1/kubernetes", key="alias/other-secrets")
+    assert secret.name not in prod().model_dump_json()
+    (finding,) = findings_for(stack=stack_state(outputs=outputs(SecretsKeyArn=OWN_KEY)), secrets=(secret,))
+    assert (finding.code, secret.name in finding.text) == ("secret_key_foreign", True)

@@ -15,17 +15,20 @@ def secret_key_findings(facts: InstallationFacts, specs: Sequence[ClusterSpec]) 
     if stack is None or not (key := stack.outputs.get("SecretsKeyArn")):
         return
     settings = "\n".join([*(spec.model_dump_json() for spec in specs), *stack.parameters.values()])
+    # An object restore may use a cluster's kubeconfig, which the cluster file does not name.
+    others = {*stack.parameters.values(), *(f"holdfast/{spec.id}/kubernetes" for spec in specs)}
     names = sorted(
         secret.name
         for secret in facts.secrets
-        if (json.dumps(secret.name) in settings or secret.name in stack.parameters.values())
+        if (json.dumps(secret.name) in settings or secret.name in others)
         and not _is_readable(secret, facts.stack_name, stack, key)
     )
     if names:
         yield warn(
             "secret_key_foreign",
             f"the functions may be unable to decrypt secrets that do not use this stack's key: {summarize(names)}",
-            f"Re-encrypt each one: aws secretsmanager update-secret --secret-id {names[0]} --kms-key-id {key}",
+            "Re-encrypt each one, unless another stack still uses it: "
+            f"aws secretsmanager update-secret --secret-id {names[0]} --kms-key-id {key}",
         )
 
 
