@@ -38,6 +38,12 @@ def test_each_path_that_a_page_names_exists(page: str) -> None:
     assert missing == []
 
 
+def test_each_resource_that_the_contributors_guide_names_is_in_the_template() -> None:
+    names = set(re.findall(r"`((?:[A-Z][a-z]+){2,})`", (ROOT / "CONTRIBUTING.md").read_text()))
+    assert "SnapshotsBucketPolicy" in names
+    assert names <= set(re.findall(r"(\w+):", (ROOT / "template.yaml").read_text()))
+
+
 def test_the_architecture_names_most_packages() -> None:
     named = {path.split("/")[0] for path, _ in paths("docs/architecture.md")}
     assert {"engine", "planning", "distributions", "transports", "storage", "statemachine", "functions"} <= named
