@@ -137,7 +137,7 @@ def test_a_run_that_is_aborted_before_its_point_of_no_return_leaves_the_cluster_
     backup, kept, added = changed_since(restoring)
     execution = restoring.start(backup=backup, mode="etcd", allow=["cluster_healthy"])
     restoring.approve(execution.name)
-    restoring.wait_for_step(execution.name, "stop-etcd")
+    restoring.wait_for_step(execution.name, "stop-api")  # by stop-etcd, the swap would overtake the stop
     restoring.stop(execution, execution.name)
     restoring.wait(restoring.start(abort=execution.name))
     restoring.wait_for_api()

@@ -251,9 +251,11 @@ def idle(restores: Restores) -> Restores:
 def test_a_run_without_a_record_is_aborted_and_a_new_one_restores(idle: Restores, operator: Operator) -> None:
     execution = idle.start(**HEALTHY)
     run = name_of(execution)
-    idle.approve(run)
-    idle.wait_for_step(run, "stop-api")
-    empty_table(idle.site)
+    idle.wait_for_approval_request(run)
+    with idle.holding_shutdown():
+        idle.approve(run)
+        idle.wait_for_step(run, "stop-api")
+        empty_table(idle.site)
     assert idle.end_of(execution)["error"] == "run_record_lost"
     assert run in operator.follow("The table is lost")
     operator.type(f"holdfast restore abort {run} --cluster {CLUSTER}")

@@ -7,7 +7,8 @@ leaves the cluster healthy.
 import json
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urljoin
@@ -94,6 +95,16 @@ class Restores:
         """Wait until the step has started on a node."""
         prefix = run_key(CLUSTER, run, f"steps/{step}.")
         wait_for(lambda: any(self.site.services.reader.list(prefix)) or None, f"{step} of {run}", DEADLINE_S)
+
+    @contextmanager
+    def holding_shutdown(self) -> Iterator[None]:
+        """Keep `stop-api` from finishing. Otherwise the swap follows within seconds, and a test would race it."""
+        node = self.site.cluster.nodes[-1]
+        node.run("systemctl", "stop", "kubelet")
+        try:
+            yield
+        finally:
+            node.run("systemctl", "start", "kubelet")
 
     def wait_for_outcome(self, run: str) -> Outcome:
         def outcome() -> Outcome | None:
@@ -263,15 +274,17 @@ def test_restore_aborted_while_stopping_the_cluster_is_rolled_back(
     path = f"{RUNS}/{run}"
     approval = {"cluster": CLUSTER, "digest": callers["manager"].get(path).value["digest"]}
     assert callers["lead"].post(f"{path}/approval", approval).value["code"] == "access_denied"
-    assert callers["manager"].post(f"{path}/approval", approval).status == 200
-    restores.wait_for_step(run, "stop-etcd")
 
     def try_abort() -> str | None:
         response = callers["manager"].post(f"{path}/abort")
         assert response.status in (200, 504), response.text
         return str(response.value["execution"]) if response.status == 200 else None
 
-    result = restores.end_of(restores.arn(wait_for(try_abort, f"the abort of {run}", DEADLINE_S)))
+    with restores.holding_shutdown():
+        assert callers["manager"].post(f"{path}/approval", approval).status == 200
+        restores.wait_for_step(run, "stop-api")
+        rollback = wait_for(try_abort, f"the abort of {run}", DEADLINE_S)
+    result = restores.end_of(restores.arn(rollback))
     assert (result["status"], result["error"]) == ("FAILED", "run_aborted")
     assert "the cluster is as it was" in error_message(result)
     restores.assert_healthy()

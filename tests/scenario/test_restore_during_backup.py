@@ -60,9 +60,7 @@ def test_approved_restore_waits_for_the_running_backup() -> None:
     assert find_approval(services, run) == approval
 
     services.leases.release(run.cluster_id, "a-backup")
-    with pytest.raises(
-        PermanentError, match="stop-api"
-    ):  # the step started, but the node doubles do not know its script
+    with pytest.raises(PermanentError, match="fetch"):  # the step started, but the node doubles do not know its script
         advance(services, waiting)
     assert list(services.bucket.list(steps))
 

@@ -83,6 +83,7 @@ def execute_restore(site: ChatSite, run: ChangeRun) -> Iterator[None]:
         while work.pending:
             yield
             work = phase.advance(services, work)
+        yield
     outcome.finish(services, run)
     services.restore_executions.finish(run.run_id)
 
