@@ -169,6 +169,8 @@ def test_stored_runbook_covers_nodes_that_lost_their_files() -> None:
     page = PAGES["beside a backup"]
     assert "## Nodes that lost their files" in page
     assert "### swap-files" in page
+    assert "after step `stop-etcd` and before step `swap`" in page
+    assert "Skip `stop" not in page, "an etcd that systemd runs has no manifest, but must stop"
     bare = backup(Shape(), bundles=[])
     assert "## Nodes that lost" not in (runbook_of_backup(spec(Shape()), bare, NOW) or "")
 

@@ -194,8 +194,9 @@ def _lost_files(plan: RestorePlan, secrets: str) -> Iterator[str]:
     yield (
         "Use this section only on nodes that lost certificates, keys or manifests. This includes new hosts with the "
         "old names and addresses. First make sure that kubelet, a container runtime and the etcd image "
-        "(`crictl pull`) are installed. Complete this section before step `swap`. Skip `stop-api` and `stop-etcd` "
-        "on a node that has no manifests."
+        "(`crictl pull`) are installed. Complete this section after step `stop-etcd` and before step `swap`. On such "
+        "a node, a stop block may report a missing manifest or unit. Continue only if neither etcd nor an API server "
+        "runs there."
     )
     if any(step.name == "enable-units" for step in steps):
         yield "systemd runs etcd here, so install `etcd`, `etcdctl` and `etcdutl` at their old paths, not an image."
