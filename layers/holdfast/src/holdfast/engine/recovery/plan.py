@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from pydantic import BaseModel, ValidationError
 
-from holdfast.engine.catalogue.catalog import newest_verified, read_catalog
+from holdfast.engine.catalogue.catalog import newest_verified, read_catalog, stored_backup_ids
 from holdfast.engine.evidence.recording import expected_subjects
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.recovery.backups import in_place_findings, plan_backups
@@ -127,8 +127,8 @@ class _Planner:
         if old is not None and old.id != cluster_id:
             old, recorded = None, None
         spec = self._specs.get(cluster_id) or old
-        if self._source and old and spec and not _is_same_cluster(old, spec):
-            self._findings.append(_other_cluster_finding(cluster_id, is_named=is_named))
+        if reason := self._why_another_cluster(cluster_id, old, spec):
+            self._findings.append(_other_cluster_finding(cluster_id, reason, is_named=is_named))
             if not is_named:
                 return None
         if spec is None:
@@ -151,6 +151,24 @@ class _Planner:
         cluster, findings = plan_backups(self._services, self._source, cluster, self._newest)
         self._findings += findings
         return cluster
+
+    def _why_another_cluster(self, cluster_id: str, old: ClusterSpec | None, spec: ClusterSpec | None) -> str:
+        """Return why the source's cluster may not be the one that is registered with this id, or "".
+
+        The files alone cannot rule that out: the source may have none, and different clusters can share an address.
+        """
+        if self._source and old and spec and not _is_same_cluster(old, spec):
+            return "is registered with another driver or other addresses than the source has recorded"
+        folder = self._folder(old, spec)
+        if self._source is None or folder is None or cluster_id not in self._registered:
+            return ""
+        if spec is not None:
+            pin_storage(self._services, spec)
+        ours = stored_backup_ids(self._services.reader, cluster_id)
+        theirs = stored_backup_ids(Folder(self._source.snapshots, folder), cluster_id)
+        if ours and theirs and ours.isdisjoint(theirs) and max(theirs) > min(ours):
+            return "has no backup in common with the source, which has newer ones"
+        return ""
 
     def _folder(self, old: ClusterSpec | None, spec: ClusterSpec | None) -> str | None:
         """Return the cluster's folder in the source, or None if there is nothing to copy."""
@@ -185,9 +203,9 @@ def _is_same_cluster(old: ClusterSpec, spec: ClusterSpec) -> bool:
     return old.driver == spec.driver and bool(set(old.transport.addresses) & set(spec.transport.addresses))
 
 
-def _other_cluster_finding(cluster_id: str, *, is_named: bool) -> Finding:
+def _other_cluster_finding(cluster_id: str, reason: str, *, is_named: bool) -> Finding:
     """Report a shared id. Retention would remove the registered cluster's backups in favour of newer foreign ones."""
-    text = f"{cluster_id} is registered with another driver or other addresses than the source has recorded"
+    text = f"{cluster_id} {reason}"
     if is_named:
         return warn("cluster_exists", text, "If it is another cluster, do not continue: their backups would be mixed.")
     hint = f"If it is the same cluster, name it: holdfast recover {cluster_id} --from …"
