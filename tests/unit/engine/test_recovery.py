@@ -15,7 +15,7 @@ from builders.fake_node_backups import three_node_cluster, with_advancing_clock
 from builders.fake_node_restores import RestorableNodes, run_started_state
 from builders.fake_nodes import nodes_spec
 from builders.machine import BackupMachine
-from builders.phases import CLUSTER, STEPS, phase_scene
+from builders.phases import CLUSTER, STEPS, PhaseScene, phase_scene
 from builders.restore_machine import ChangeMachine
 from builders.s3_server import client_of, new_bucket
 from builders.services import START, MemoryServices, services_with
@@ -33,13 +33,22 @@ from holdfast.engine.permission import authorize
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
-from holdfast.engine.restore.outcome import finish
+from holdfast.engine.restore.approval import decline
+from holdfast.engine.restore.outcome import end, finish, stop_unreported
 from holdfast.engine.restore.plan_signature import sign_plan
 from holdfast.errors import HoldfastError, TransientError, none_on
 from holdfast.models.access import AccessSpec, Caller
 from holdfast.models.audit import ACCESS
 from holdfast.models.evidence import InstallationFacts
-from holdfast.models.restore import ChangePhase, ChangeRequest
+from holdfast.models.restore import (
+    ChangeEndedEvent,
+    ChangePhase,
+    ChangeRequest,
+    EndedState,
+    ExecutionContext,
+    Failure,
+    FailureDecision,
+)
 from holdfast.planning.naming import run_key
 from holdfast.signing.base import Signing
 from holdfast.signing.memory import MemorySigningKey
@@ -441,3 +450,81 @@ def test_the_command_reads_another_s3_store_with_a_profile(
 def test_a_wrong_argument_is_named(arguments: str, message: str) -> None:
     result = holdfast("recover", *arguments.split(), services=services_with())
     assert (result.code != 0, message in result.stderr) == (True, True), result.stderr
+
+
+def outlived_restore(*, record_lost: bool = False) -> tuple[MemoryServices, PhaseScene]:
+    """Return a restore that was stopped before its swap, on a cluster that has run and been backed up since."""
+    services, _ = old_installation(0)
+    transport, scene = services.transport, phase_scene(restore_plan(steps=STEPS), services)
+    sign_plan(services, CLUSTER, RUN, services.bucket.read(run_key(CLUSTER, RUN, "plan.json")))
+    scene.run_phase("Shutdown")
+    services.restore_executions.stop(RUN, "stopped in the console")
+    stop_unreported(services, scene.run, None)
+    if record_lost:
+        services.runs = MemoryRuns()
+    services.transport = transport
+    services.clock.advance(timedelta(days=90))
+    assert with_advancing_clock(BackupMachine(services)).execute(CLUSTER, services.clock()).status == "succeeded"
+    services.transport = scene.transport
+    return services, scene
+
+
+@pytest.mark.parametrize("record_lost", [False, True])
+def test_an_outlived_restore_is_never_resumed(*, record_lost: bool) -> None:
+    services, scene = outlived_restore(record_lost=record_lost)
+    if record_lost:  # an abort rebuilds the record, even if it is then declined
+        declining = ChangeMachine(
+            services, on_wait=lambda _: None, approve=lambda *_: decline(services, CLUSTER, RUN, declined_by="anna")
+        )
+        declining.execute(f"{RUN}-2", ChangeRequest(cluster=CLUSTER, abort=RUN))
+    machine = ChangeMachine(services, on_wait=lambda _: None)
+    resumed = machine.execute(f"{RUN}-3", ChangeRequest(cluster=CLUSTER, resume=RUN))
+    assert (resumed.error and resumed.error.code, "swap" in dict(scene.nodes.ran)) == ("nothing_to_resume", False)
+    for options in ((), ("--dry-run",)):
+        assert "newer data" in holdfast("restore", "resume", RUN, *options, services=services).stderr
+    aborted = machine.execute(f"{RUN}-4", ChangeRequest(cluster=CLUSTER, abort=RUN))
+    assert (aborted.error and aborted.error.code) == "run_aborted"
+
+
+def test_a_restore_is_not_resumed_over_a_later_one() -> None:
+    services, (backup,) = old_installation()
+    services.clock.advance(timedelta(days=1))
+    scene = phase_scene(restore_plan(steps=STEPS), services)
+    mark_restored(services, CLUSTER, backup)
+    scene.run_phase("Shutdown")
+    stop_unreported(services, scene.run, None)
+    assert holdfast("restore", "resume", RUN, "--dry-run", services=services).code == 0
+    services.clock.advance(timedelta(minutes=10))
+    mark_restored(services, CLUSTER, backup)
+    assert "has been restored since" in holdfast("restore", "resume", RUN, services=services).stderr
+
+
+def test_an_outlived_restore_is_not_redriven() -> None:
+    services, scene = outlived_restore()
+    execution = {"Name": RUN, "StartTime": START, "Input": {"cluster": CLUSTER, "resume": RUN}, "RedriveCount": 1}
+    failure = {"error": {"code": "run_aborted", "family": "permanent", "message": "stopped"}, "phase": "Shutdown"}
+    state = EndedState(
+        run=scene.run, decided=FailureDecision(told=Failure.model_validate(failure | {"goes_back": False}))
+    )
+    with pytest.raises(HoldfastError, match="newer data"):
+        end(services, ChangeEndedEvent(execution=ExecutionContext.model_validate(execution), state=state))
+
+
+@pytest.mark.parametrize("source_has", ["the same addresses", "a removed cluster", "no audit trail"])
+def test_newer_backups_with_no_common_history_are_copied_only_if_the_cluster_is_named(source_has: str) -> None:
+    """Addresses do not always tell: private ones repeat, and the name of a kubeconfig's secret comes from the id."""
+    (new, own), (old, _) = old_installation(), old_installation(0)
+    foreign = with_advancing_clock(BackupMachine(old)).execute(CLUSTER, START + timedelta(days=1)).backup_id
+    if source_has == "a removed cluster":
+        record_configuration(old, CLUSTER, None)
+    elif source_has == "no audit trail":
+        old.bucket.remove([key for key in old.bucket.objects if key.startswith("_evidence/")])
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["cluster_exists"], own)
+    recover(new, plan_recovery(new, source_of(old), clusters=[CLUSTER]), source_of(old))
+    assert backups_of(new) == [foreign, *own]
+
+
+def test_older_backups_are_copied_to_a_cluster_that_has_been_backed_up_again() -> None:
+    (old, backups), (new, _) = old_installation(), old_installation(0)
+    own = with_advancing_clock(BackupMachine(new)).execute(CLUSTER, START + timedelta(days=1)).backup_id
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == ([], [own, *backups])

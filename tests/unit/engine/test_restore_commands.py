@@ -51,6 +51,19 @@ def test_an_abort_past_the_point_of_no_return_is_refused_and_the_restore_continu
     assert list(services.restore_executions.payloads) == [RUN]
 
 
+def test_an_abort_that_the_swap_overtakes_does_not_promise_a_rollback() -> None:
+    services = running()
+
+    def swap_then_end(_: float) -> None:
+        record_step(services, "swap")
+        end(services, code="run_aborted", phase="Restore")
+
+    with pytest.raises(RefusedError, match="no longer running") as raised:
+        abort(services, swap_then_end)
+    assert (raised.value.code, f"holdfast restore resume {RUN}" in raised.value.hint) == ("past_no_return", True)
+    assert list(services.restore_executions.payloads) == [RUN]
+
+
 def test_a_successful_run_cannot_be_aborted() -> None:
     services = running("swap")
     end(services)

@@ -4,7 +4,8 @@ from pydantic import ValidationError
 
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.journal import Journal
-from holdfast.engine.restore.lost_record import later_backup, reported_success
+from holdfast.engine.restore.lost_record import reported_success
+from holdfast.engine.restore.outlived import later_backup
 from holdfast.engine.restore.rollback import is_rolled_back, is_step_finished
 from holdfast.engine.restore.run_state import PLAN, find_record, record_lost_error
 from holdfast.engine.services import Services

@@ -13,6 +13,7 @@ from holdfast.engine.restore.acceptance import require_spec_allows
 from holdfast.engine.restore.approval import approval_hint, decline, recovery_notes
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.outcome import stop_unreported
+from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error
 from holdfast.engine.restore.run_state import (
     ChangeStatus,
@@ -79,8 +80,8 @@ def resume_change(
 ) -> StartedRun:
     """Resume a run that failed or was stopped.
 
-    Raises RefusedError `nothing_to_resume` if it succeeded or has no plan, `run_at_work` if it is running, and
-    `run_taken_back` if it was rolled back. Any other refusal is reported later by the new execution.
+    Raises RefusedError `nothing_to_resume` if it succeeded, has no plan or is outdated, `run_at_work` if it is running,
+    and `run_taken_back` if it was rolled back. Any other refusal is reported later by the new execution.
 
     If the run's record is lost, the run needs a new approval, and any error of `rebuilt_record` is raised too.
     `unsigned_plan` overrides `plan_unsigned`.
@@ -97,8 +98,9 @@ def resume_change(
         if _is_running(_execution(services, record)):
             raise run_in_progress_error(record)
         _wait_for_outcome(services, record, sleep)
-    plan = plan_to_resume(services, run_of(record), record)
-    refuse_rolled_back(plan, Journal(services, run_of(record)))
+    plan, journal = plan_to_resume(services, run_of(record), record), Journal(services, run_of(record))
+    refuse_rolled_back(plan, journal)
+    refuse_outlived(services.reader, plan, journal)
     return _start_execution(services, ChangeRequest(cluster=cluster_id, resume=run), run)
 
 
@@ -114,7 +116,8 @@ def abort_change(
     """Stop a run and roll it back. Return None if it was still planning or awaiting approval.
 
     If the run is past its point of no return, raises RefusedError `past_no_return` and does not stop the run. Raises
-    `nothing_to_resume` if the run succeeded, and `run_taken_back` if it was already rolled back.
+    the same if the run gets there while it is being stopped. Raises `nothing_to_resume` if the run succeeded, and
+    `run_taken_back` if it was already rolled back.
 
     If the run's record is lost, the rollback needs a new approval, as in `resume_change`.
     """
@@ -138,8 +141,17 @@ def abort_change(
         if _is_running(_execution(services, record)):
             restore_executions(services).stop(owning_execution(record), f"{aborted_by} aborted it")
         _wait_for_outcome(services, record, sleep)
-        if find_plan(services, run_of(record)) is None:
+        plan = find_plan(services, run_of(record))
+        if plan is None:
             return None
+        # A phase continues until the outcome is recorded, and may have run ahead meanwhile.
+        if not plan.objects and past_no_return(plan, Journal(services, run_of(record))):
+            raise RefusedError(
+                "past_no_return",
+                f"the run {run} passed its point of no return while it was being stopped; it is no longer running, and "
+                "the control plane may be down",
+                hint=f"The old data is kept on the nodes. To finish the run: holdfast restore resume {run}",
+            )
     return _start_execution(services, ChangeRequest(cluster=cluster_id, abort=run), run)
 
 

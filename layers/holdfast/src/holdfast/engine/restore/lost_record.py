@@ -8,16 +8,16 @@ import hashlib
 
 from pydantic import ValidationError
 
-from holdfast.engine.catalogue.catalog import newest_verified, read_or_none
+from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.outlived import later_backup, refuse_outlived
 from holdfast.engine.restore.plan_signature import plan_signature
 from holdfast.engine.restore.run_state import PLAN, REPORT, find_record, is_record_lost, record_of
-from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.restore import ChangeReport, ChangeRequest, ChangeRun, ExecutionContext, RestorePlan
 from holdfast.models.run import Outcome, Recovery, RunRecord
-from holdfast.planning.naming import parse_backup_id, run_key
+from holdfast.planning.naming import run_key
 from holdfast.planning.restores.restore_advice import rerun_command
 from holdfast.storage.base import ObjectReader
 
@@ -54,9 +54,9 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
         text = f"the run {run_id} has already succeeded, according to {run_key(cluster_id, run_id, REPORT)}"
         raise RefusedError("nothing_to_resume", text, hint=f"To repeat it, start a new one: {rerun_command(plan)}")
     journal = Journal(services, run)
+    if request.resume:
+        refuse_outlived(services.reader, plan, journal, record_lost=True)
     later = later_backup(services.reader, plan, journal)
-    if later and request.resume and not past_no_return(plan, journal):
-        raise _outdated_error(plan, later)
     recovery = Recovery(action="abort" if request.abort else "resume", signed=signed, later_backup=later)
     kept = {"execution": remains.execution, "status": remains.status, "outcome": remains.outcome} if remains else {}
     bound = {PLAN: hashlib.sha256(body).hexdigest()}
@@ -72,26 +72,6 @@ def reported_success(reader: ObjectReader, cluster_id: str, run_id: str) -> Outc
         return None
     is_own = (outcome.cluster_id, outcome.run_id) == (cluster_id, run_id)
     return outcome if is_own and outcome.status == "succeeded" else None
-
-
-def later_backup(reader: ObjectReader, plan: RestorePlan, journal: Journal) -> str | None:
-    """Return the newest verified backup if it was taken after the run's last step, which shows that etcd ran since."""
-    try:
-        last_step = max((record.at for record in journal.records()), default=plan.made_at)
-    except ValidationError:
-        last_step = plan.made_at
-    newest = newest_verified(reader, plan.cluster_id)
-    return newest if newest and newest != plan.emergency and parse_backup_id(newest)[0] > last_step else None
-
-
-def _outdated_error(plan: RestorePlan, later: str) -> RefusedError:
-    return RefusedError(
-        "nothing_to_resume",
-        f"{plan.cluster_id} has run since the last step of {plan.run_id} (backup {later}), so resuming would replace "
-        "newer data without a new emergency backup",
-        hint=f"Roll it back: holdfast restore abort {plan.run_id}. If you still need it, start a new one: "
-        f"{rerun_command(plan)}",
-    )
 
 
 def _parse_plan(body: bytes, cluster_id: str, run_id: str) -> RestorePlan:

@@ -15,6 +15,7 @@ from holdfast.engine.restore.emergency import clear_urls
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.lost_record import run_without_record
+from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import current_step_name, refuse_rolled_back
 from holdfast.engine.restore.run_state import (
     REPORT,
@@ -110,7 +111,9 @@ def _continue_redriven(services: Services, run: ChangeRun, execution: ExecutionC
     plan = plan_to_resume(services, run)
     abort = ChangeRequest.model_validate(execution.input).abort is not None
     if not abort:
-        refuse_rolled_back(plan, Journal(services, run))
+        journal = Journal(services, run)
+        refuse_rolled_back(plan, journal)
+        refuse_outlived(services.reader, plan, journal)
     take_over(services, record, run)
     return ChangeState(run=run, approved=is_approved(services, run, plan), abort=abort)
 

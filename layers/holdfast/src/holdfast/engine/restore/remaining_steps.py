@@ -2,6 +2,7 @@
 
 from holdfast.engine.optional_services import restore_executions
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import is_rolled_back, refuse_rolled_back, rolled_back_error, steps_to_undo
 from holdfast.engine.restore.run_state import (
     find_plan,
@@ -36,6 +37,7 @@ def steps_if_resumed(services: Services, cluster_id: str, run: str) -> tuple[Res
             raise run_in_progress_error(record)
     plan, journal = plan_to_resume(services, run_of(record), record), Journal(services, run_of(record))
     refuse_rolled_back(plan, journal)
+    refuse_outlived(services.reader, plan, journal)
     done = {state.step.name for state in step_states(plan, journal.marks) if state.state == "done"}
     return tuple(step for step in plan.steps if step.name not in done)
 

@@ -14,6 +14,7 @@ from typing import Any
 from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.leases import take_lease
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import refuse_rolled_back
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.engine.run_spec import pin_run_storage
@@ -262,7 +263,9 @@ def resume_or_abort(
     if record.outcome is None and owning_execution(record) != execution:
         raise run_in_progress_error(record)
     if request.resume:
-        refuse_rolled_back(plan, Journal(services, run))
+        journal = Journal(services, run)
+        refuse_rolled_back(plan, journal)
+        refuse_outlived(services.reader, plan, journal, record_lost=needs_new_approval(record))
     if request.abort:
         refuse_past_no_return(services, record)
     take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
