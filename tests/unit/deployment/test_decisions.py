@@ -103,6 +103,7 @@ def test_readable_storage_and_trusted_keys_are_passed_on_unchanged() -> None:
         (["SlackSecret=https://hooks.example.com/secret"], "parameter_invalid", "does not match"),
         (["SubnetIds=subnet-1 LogLevel=DEBUG"], "parameter_invalid", "repeat --parameter"),
         (["SubnetIds=subnet-1,LogLevel=DEBUG"], "parameter_invalid", "repeat --parameter"),
+        (["ParameterKey=LogLevel,ParameterValue=DEBUG"], "parameter_invalid", "NAME=VALUE"),
         (["LargestMemory=4GB"], "parameter_invalid", "whole number"),
         (["LargestMemory=512"], "parameter_invalid", "at least 1769"),
         (["LargestMemory=16384"], "parameter_invalid", "at most 10240"),

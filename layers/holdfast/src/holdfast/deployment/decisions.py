@@ -97,6 +97,9 @@ def read_parameters(texts: Iterable[str], declared: Mapping[str, Mapping[str, An
         if not equals or name in parameters:
             problem = "is given twice" if equals else "must have the form NAME=VALUE"
             raise InvalidInputError("parameter_invalid", f"{name} {problem}")
+        if name == "ParameterKey":  # the syntax of SAM and the AWS CLI
+            hint = "write --parameter NAME=VALUE"
+            raise InvalidInputError("parameter_invalid", "ParameterKey=…,ParameterValue=… is not supported", hint=hint)
         if name not in declared:
             similar = get_close_matches(name, declared, n=1, cutoff=0.5)
             hint = f"did you mean {similar[0]}?" if similar else f"valid parameters: {', '.join(declared)}"
