@@ -50,6 +50,13 @@ def test_every_example_runs(
         for example in EXAMPLES:
             code = re.sub(r"(?<!file = )\bPath\(", f"{path_type}(", example)
             exec(compile(code, str(PAGE), "exec"), {})  # noqa: S102 - our own page
+        services = holdfast.connect()
+        with pytest.raises(holdfast.HoldfastError, match=r"file_failed: cluster\.yaml"):
+            holdfast.download(services, "prod-1", BACKUP, "cluster.yaml")
+        with pytest.raises(holdfast.HoldfastError, match="file_failed: missing is not a directory"):
+            holdfast.verify_backup(
+                services.reader, "prod-1", BACKUP, signing=services.signing, work_dir="missing", clock=services.clock
+            )
         monkeypatch.setenv("HOLDFAST_STACK", "other")
         with pytest.raises(holdfast.HoldfastError, match=r"no stack other in .* region us-west-2"):
             holdfast.connect(region="us-west-2")

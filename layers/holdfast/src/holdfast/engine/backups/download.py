@@ -29,7 +29,11 @@ def download(
     signed = load_signed(services, cluster_id, backup)
     reader, manifest = services.reader, signed.manifest
     directory = Path(directory)
-    directory.mkdir(parents=True, exist_ok=True)
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        hint = "Check the path and its permissions."
+        raise PermanentError("file_failed", f"{directory}: {error.strerror}", hint=hint) from error
     target = refuse_existing(directory)
     require_disk_space(directory, manifest.snapshot.raw_size)
     part = directory / f".{DATABASE}.part"

@@ -127,6 +127,8 @@ def verify_backup(
     Raises DamagedError, or RefusedError `disk_short` or `manifest_signature_invalid`. An invalid signature does not
     count as damage, so it never causes the backup to be removed.
     """
+    if not Path(work_dir).is_dir():
+        raise PermanentError("file_failed", f"{work_dir} is not a directory", hint="Create it, or choose another.")
     with _read_and_check(reader, cluster_id, backup, signing, Path(work_dir), clock, progress) as (_, report, _):
         return report
 
