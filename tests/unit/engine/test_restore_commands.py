@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from datetime import timedelta
 
 import pytest
 
@@ -16,9 +17,10 @@ from builders.changes import (
     set_progress,
     wait_for_approval,
 )
+from builders.runs import NOON
 from builders.services import MemoryServices, services_with
 from holdfast.engine.restore.commands import abort_change, resume_change
-from holdfast.errors import PermanentError, RefusedError
+from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.models.run import StartedRun
 from holdfast.planning.naming import run_key
 
@@ -174,3 +176,16 @@ def test_a_backup_cannot_be_aborted_as_a_restore() -> None:
     with pytest.raises(PermanentError, match="not_a_change"):
         abort(services)
     assert services.restore_executions.view(RUN).status == "RUNNING"
+
+
+@pytest.mark.parametrize(
+    ("step", "hours", "is_refused"), [("fetch", 23, False), ("fetch", 25, True), ("stop-api", 25, False)]
+)
+def test_a_run_that_left_the_cluster_running_can_be_resumed_for_a_day(
+    step: str, hours: int, *, is_refused: bool
+) -> None:
+    """No backup shows that the cluster has run if its schedule is paused, as it is after a recovery."""
+    services = running(step)
+    end(services, code="run_aborted", phase="Shutdown")
+    services.clock.now = NOON + timedelta(hours=hours)
+    assert (none_on("nothing_to_resume", lambda: resume(services)) is None) == is_refused

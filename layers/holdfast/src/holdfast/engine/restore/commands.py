@@ -100,7 +100,7 @@ def resume_change(
         _wait_for_outcome(services, record, sleep)
     plan, journal = plan_to_resume(services, run_of(record), record), Journal(services, run_of(record))
     refuse_rolled_back(plan, journal)
-    refuse_outlived(services.reader, plan, journal)
+    refuse_outlived(services, plan, journal)
     return _start_execution(services, ChangeRequest(cluster=cluster_id, resume=run), run)
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from itertools import dropwhile
 
 from holdfast.distributions import distribution_of
+from holdfast.engine.restore.step_states import PREPARATIONS
 from holdfast.models.restore import RestorePlan, RestoreStep
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import impact
@@ -11,8 +12,6 @@ from holdfast.planning.restores.restore_loss import WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 
 UNKNOWN_LOSS = "everything written since the backup (amount unknown)"
-# Steps that run while the control plane is still up, if the plan begins with them.
-_PREPARATIONS = ("fetch", "fetch-bundle", "rebuild", "check-server", "check-hosts")
 
 
 def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
@@ -55,4 +54,4 @@ def _downtime_steps(plan: RestorePlan) -> tuple[RestoreStep, ...]:
     api_start = next(
         (number for number, step in enumerate(steps, start=1) if step.script.endswith("start_api")), len(steps)
     )
-    return tuple(dropwhile(lambda step: step.name in _PREPARATIONS, steps[:api_start]))
+    return tuple(dropwhile(lambda step: step.name in PREPARATIONS, steps[:api_start]))

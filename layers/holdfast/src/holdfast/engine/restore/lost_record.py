@@ -55,7 +55,7 @@ def rebuilt_record(services: Services, request: ChangeRequest, execution: str) -
         raise RefusedError("nothing_to_resume", text, hint=f"To repeat it, start a new one: {rerun_command(plan)}")
     journal = Journal(services, run)
     if request.resume:
-        refuse_outlived(services.reader, plan, journal, record_lost=True)
+        refuse_outlived(services, plan, journal, record_lost=True)
     later = later_backup(services.reader, plan, journal)
     recovery = Recovery(action="abort" if request.abort else "resume", signed=signed, later_backup=later)
     kept = {"execution": remains.execution, "status": remains.status, "outcome": remains.outcome} if remains else {}

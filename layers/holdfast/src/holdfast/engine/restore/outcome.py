@@ -113,7 +113,7 @@ def _continue_redriven(services: Services, run: ChangeRun, execution: ExecutionC
     if not abort:
         journal = Journal(services, run)
         refuse_rolled_back(plan, journal)
-        refuse_outlived(services.reader, plan, journal)
+        refuse_outlived(services, plan, journal)
     take_over(services, record, run)
     return ChangeState(run=run, approved=is_approved(services, run, plan), abort=abort)
 

@@ -265,7 +265,7 @@ def resume_or_abort(
     if request.resume:
         journal = Journal(services, run)
         refuse_rolled_back(plan, journal)
-        refuse_outlived(services.reader, plan, journal, record_lost=needs_new_approval(record))
+        refuse_outlived(services, plan, journal, record_lost=needs_new_approval(record))
     if request.abort:
         refuse_past_no_return(services, record)
     take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
