@@ -101,6 +101,20 @@ def test_losing_a_bucket_is_reported_in_every_format(aws: Callable[[str], Any], 
     assert "loses access to their data: Snapshots" in " ".join(result.stderr.split())
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "warns"),
+    [("{}", '{"folder": "etcd"}', True), ("{}", '{"attempts": 3}', False), ("{folder:etcd}", "{}", False)],
+)
+def test_moving_the_storage_is_reported(
+    aws: Callable[[str], Any], tmp_path: Path, old: str, new: str, warns: bool
+) -> None:
+    template = TEMPLATE.replace("Resources:", f"  Storage: {{Type: String, Default: '{old}'}}\nResources:")
+    (tmp_path / "template.yaml").write_text(template)
+    aws("cloudformation").create_stack(StackName="holdfast", TemplateBody=template)
+    result = holdfast("deploy", "--dry-run", "--parameter", f"Storage={new}")
+    assert (result.code, "loses access to the backups" in result.stderr) == (0, warns)
+
+
 def test_tags_are_set_on_the_stack(aws: Callable[[str], Any]) -> None:
     result = holdfast("deploy", "--yes", "--tag", "team=ops")
     assert result.code == 0, result.stderr

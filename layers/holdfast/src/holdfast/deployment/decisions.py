@@ -164,6 +164,18 @@ def check_combination(overrides: Mapping[str, str], previous: Mapping[str, str],
         )
 
 
+def moves_storage(overrides: Mapping[str, str], previous: Mapping[str, str]) -> bool:
+    """Whether a new `Storage` names another location. CloudFormation shows this only as modified functions."""
+
+    def location(values: Mapping[str, str]) -> tuple[str | None, ...]:
+        storage = Settings.from_outputs({"Storage": values.get("Storage", "")}).storage
+        return storage.endpoint, storage.bucket, storage.secrets_bucket, storage.folder
+
+    if "Storage" not in overrides or _unreadable("Storage", previous.get("Storage", "")):
+        return False
+    return location(overrides) != location(previous)
+
+
 def read_tags(texts: Iterable[str], previous: Mapping[str, str]) -> dict[str, str]:
     """Apply `KEY=VALUE` arguments to the stack's tags; `KEY=` removes one. Raises InvalidInputError `tag_invalid`."""
     tags = dict(previous)

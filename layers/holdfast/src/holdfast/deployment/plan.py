@@ -13,6 +13,7 @@ from holdfast.deployment.decisions import (
     check_name,
     check_partition,
     kind_of_change,
+    moves_storage,
     parameters_for,
     read_parameters,
     read_tags,
@@ -68,6 +69,8 @@ def plan_deployment(
         delete_stack(target, progress)
         stack = None
     kind = kind_of_change(target.stack, stack)
+    if kind == "UPDATE" and moves_storage(overrides, previous):
+        progress("warning: Storage names another location; Holdfast loses access to the backups you do not copy there")
     content, files = deploy.build(home.template, home.builds, progress)
     if kind == "UPDATE":
         content["Resources"] |= log_groups_to_retain(target, content["Resources"])
