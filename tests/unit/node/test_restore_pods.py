@@ -39,6 +39,21 @@ def test_stopping_and_starting_are_idempotent(node: RestoreNode, script: str) ->
     assert node.run_ok(script) == first
 
 
+@pytest.mark.parametrize("script", ["start_pods", "put_pods_back"])
+def test_kubelet_is_restarted_only_if_a_pod_has_two_manifests(node: RestoreNode, script: str) -> None:
+    """A running kubelet starts neither of two manifests of one pod that arrive together."""
+    calls, manifest, copy = node.folder / "systemctl-calls", node.manifests / "etcd.yaml", node.manifests / "etcd.bak"
+    node.stubs = {"systemctl": f'echo "$*" >>{calls}'}
+    node.run_ok("stop_pods")
+    node.run_ok(script)
+    copy.write_text(manifest.read_text())
+    pods = f"etcd {manifest}\netcd {copy}"
+    node.run_ok("stop_pods", pods=pods)
+    assert not calls.exists()
+    node.run_ok(script, pods=pods)
+    assert (calls.read_text(), manifest.exists(), copy.exists()) == ("restart kubelet\n", True, True)
+
+
 def test_stop_killed_between_two_manifests_can_be_finished_or_rolled_back(node: RestoreNode) -> None:
     node.aside.mkdir()
     (node.manifests / FILES[0]).rename(node.aside / FILES[0])

@@ -162,6 +162,11 @@ move_pods() { # out | back: move the manifests to $aside, or back
 		back) rm -f "$aside/.holdfast.new" && put "$aside/${path##*/}" "$path" ;;
 		esac
 	done || exit 1
+	# If two manifests of one pod arrive together, such as etcd.yaml and etcd.yaml.bak, kubelet starts neither until it
+	# is restarted. The caller's wait reports a pod that stays down.
+	if [ "$1" = back ] && printf '%s\n' "$pods" | awk 'seen[$1]++ { twice = 1 } END { exit !twice }'; then
+		systemctl restart kubelet </dev/null >&2 || true
+	fi
 }
 
 answers() { # RUNTIME: whether it is usable; crictl must support --label, or it may miss running containers
