@@ -132,7 +132,7 @@ def test_a_restore_that_left_nothing_unfinished_blocks_no_change(
 @each_change
 def test_a_failed_restore_can_be_abandoned_by_id_but_a_running_one_cannot(change: Change) -> None:
     assert refusal(restoring("stop-api"), change, abandon=RUN).code == "cluster_at_work"
-    assert f"--abandon {RUN}" in refusal(failed("stop-api"), change, abandon="another").hint
+    assert f"--abandon {RUN} to holdfast cluster apply" in refusal(failed("stop-api"), change, abandon="another").hint
     change(failed("stop-api"), abandon=RUN)
 
 

@@ -141,7 +141,10 @@ def _halfway_status(services: Services, record: RunRecord) -> tuple[str, str] | 
     from holdfast.engine.run_spec import pin_run_storage
 
     run = run_of(record)
-    abandon_hint = f"If the cluster was fixed another way or no longer exists, pass --abandon {run.run_id}"
+    abandon_hint = (
+        f"If the cluster was fixed another way or no longer exists, pass --abandon {run.run_id} to holdfast cluster "
+        "apply or remove"
+    )
     pin_run_storage(services, record)
     try:
         plan, journal = plan_if_intact(services, run, record), Journal(services, run)
