@@ -34,7 +34,7 @@ class RunbookText:
     The defaults suit members that are restored individually. `old_data` says where the old data is kept.
     """
 
-    old_data: str = "`*.holdfast-*` next to etcd's data directory"
+    old_data: str = "`*.holdfast-*` next to etcd's data directory, or `.holdfast-*` inside it if it is a mount point"
 
     def opening(self, plan: RestorePlan) -> Iterable[str]:
         """Return what the operator must know before starting."""
