@@ -142,12 +142,6 @@ UNUSED: tuple[UnusedGrant, ...] = (
     ),
     UnusedGrant(
         "BackupRetainRole",
-        "s3:GetObject(LegalHold|Retention)",
-        r".*/catalog/\*\.d\.\*",
-        "no damaged backup is removed here (tests/scenario/test_retention.py)",
-    ),
-    UnusedGrant(
-        "BackupRetainRole",
         "s3:GetObject",
         r".*/damaged\.json",
         "a backup that an older release marked as damaged is checked before removal (tests/unit/engine/test_damage.py)",
