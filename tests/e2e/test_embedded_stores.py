@@ -61,6 +61,9 @@ def test_call_outside_the_role_is_denied_and_recorded(probe: Probe) -> None:
     assert refused == "Unhandled"
     assert "AccessDenied" in response["errorMessage"]
     records = [json.loads(line) for line in probe.home.iam_log.read_text().splitlines()]
+    # Other stacks share the log, and their scheduled functions may run at any time.
+    (role,) = {record["role"] for record in records if record["resource"].endswith("/elsewhere/a")}
+    records = [record for record in records if record["role"] == role]
     decisions = {record["resource"].rpartition(":")[2]: record["decision"] for record in records}
     bucket = probe.info.outputs["Bucket"]
     assert decisions[f"{bucket}/allowed/a"] == "allowed"
