@@ -7,6 +7,8 @@
     page, meta, bolt    bbolt's pages and B+tree
     record, crc, keyspace    etcd's records in that tree, and their totals and checksums
     head, inventory    the quick check (head) and the full scan (inventory)
+    events, log_file    etcd's events, and the files of the continuous log
+    writer, merge    a new snapshot from records, or from a snapshot and a log
 
 The input is untrusted: every offset, count and length is checked before it is used.
 """

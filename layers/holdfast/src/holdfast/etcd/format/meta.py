@@ -60,6 +60,15 @@ def read_meta(source: PageSource) -> Meta:
     return meta
 
 
+def meta_pages(page_size: int, root: int, high_water: int) -> bytes:
+    """Return the two meta pages of a new database that stores no freelist."""
+    images = []
+    for page_id in (0, 1):
+        body = _FIELDS.pack(_MAGIC, _VERSION, page_size, 0, root, 0, NO_FREELIST, high_water, page_id)
+        images.append(HEADER.pack(page_id, META, 0, 0) + body + _CHECKSUM.pack(fnv1a_64(body)))
+    return b"".join(image.ljust(page_size, b"\0") for image in images)
+
+
 def _invalid_meta(reason: str) -> DamagedError:
     hint = "Check that the file is what `etcdctl snapshot save` wrote. Otherwise use another backup."
     return DamagedError("snapshot_meta_invalid", reason, hint=hint)

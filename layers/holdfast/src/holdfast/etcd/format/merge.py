@@ -1,0 +1,74 @@
+"""Merge a snapshot and the events that followed it into the snapshot of a later revision.
+
+The merge makes one pass from the newest event to the oldest record of the base, and keeps the first record that it sees
+of each key. It needs about 16 bytes of memory per key. Replaying the events into an etcd would be far slower, and that
+etcd would expire leases meanwhile, which shifts its revisions.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import BinaryIO
+
+from holdfast.errors import DamagedError
+from holdfast.etcd.format.bolt import BoltFile
+from holdfast.etcd.format.events import Event, record_key, revision_key
+from holdfast.etcd.format.head import read_head
+from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES
+from holdfast.etcd.format.seen import SeenKeys
+from holdfast.etcd.format.source import PageSource
+from holdfast.etcd.format.writer import Record, write_snapshot
+
+
+def merge(
+    file: BinaryIO, base: PageSource, events: Iterable[Event], *, revision: int, lease_ttls: Mapping[int, int]
+) -> None:
+    """Write the snapshot of `revision`. Raises the same errors as `merged_records`."""
+    write_snapshot(file, merged_records(base, events, revision), revision=revision, lease_ttls=lease_ttls, base=base)
+
+
+def merged_records(base: PageSource, events: Iterable[Event], revision: int) -> Iterator[Record]:
+    """Yield the live records at `revision`, newest first, and the tombstones of that revision.
+
+    `etcdutl` bumps the revision from the last record, so those tombstones must stay.
+
+    `events` are newest first, from `revision` down to the one after the base's. If they go on to the base's own
+    revision, they prove that the base and the log come from the same history. Raises DamagedError `log_mismatch` if
+    they do not, or if a revision is missing.
+    """
+    base_revision = read_head(base).revision
+    is_new = SeenKeys().add
+    overlap: set[Record] = set()
+    lowest = revision + 1
+    for event in events:
+        number, _, deleted, data = event
+        if number != lowest and number != lowest - 1:
+            raise _mismatch(f"the log has revision {number} in place of {lowest - 1}")
+        lowest = number
+        if number < base_revision:
+            break
+        if number == base_revision:
+            overlap.update(() if deleted else (event.record,))
+        elif is_new(record_key(data)) and (not deleted or number == revision):
+            yield event.record
+    if not lowest - 1 <= base_revision <= revision:
+        raise _mismatch(f"the base is at revision {base_revision}, but the log covers {lowest} to {revision}")
+    compared = lowest <= base_revision
+    last, target = revision_key(base_revision), revision_key(revision)
+    found: set[Record] = set()
+    for data, elements in BoltFile(base).leaves(b"key"):
+        for position, start, end in reversed(elements):
+            value = data[start:end]
+            deleted = len(position) == TOMBSTONE_KEY_BYTES
+            if position >= last and not deleted:
+                found.add((position, value))
+            if is_new(record_key(value)) and (not deleted or position >= target):
+                yield position, value
+    if compared and found != overlap:
+        raise _mismatch(f"the base and the log disagree about revision {base_revision}")
+
+
+def _mismatch(reason: str) -> DamagedError:
+    return DamagedError(
+        "log_mismatch",
+        reason,
+        hint="Use a backup, or a point in another range. To list the ranges: holdfast timeline CLUSTER",
+    )
