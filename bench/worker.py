@@ -38,6 +38,7 @@ from holdfast.signing.base import Signing
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.state.memory import (
     MemoryAccess,
+    MemoryCaptures,
     MemoryChatNotes,
     MemoryClusters,
     MemoryFreshnessNotes,
@@ -112,6 +113,7 @@ class BenchServices:
         self.own_snapshots = lambda _: MemoryBucket()
         self.clusters, self.leases, self.runs = MemoryClusters(), MemoryLeases(), MemoryRuns()
         self.freshness_notes, self.access = MemoryFreshnessNotes(), MemoryAccess()
+        self.captures = MemoryCaptures()
         self.chat_notes, self.chat_channel = MemoryChatNotes(), ""
         self.credentials = MemoryCredentials({SECRET: json.dumps(job.tls)})
         self.schedules, self.executions = MemorySchedules(), MemoryExecutions()

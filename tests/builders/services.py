@@ -32,6 +32,7 @@ from holdfast.signing.base import Signing
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.state.memory import (
     MemoryAccess,
+    MemoryCaptures,
     MemoryChatNotes,
     MemoryClusters,
     MemoryFreshnessNotes,
@@ -98,6 +99,7 @@ class MemoryServices:
     four_eyes: bool = False
     chat_notes: MemoryChatNotes = field(default_factory=MemoryChatNotes)
     chat_channel: str = ""
+    captures: MemoryCaptures = field(default_factory=MemoryCaptures)
     chat_client: Chat | None = None
     member: FakeEtcdCluster = field(
         default_factory=lambda: FakeEtcdCluster(facts_result=etcd_facts(), snapshot_file=small_snapshot())

@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from builders.moto_aws import TABLE, SerializedClient, create_table, moto_aws
-from holdfast.state.base import AccessFile, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
+from holdfast.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
 from holdfast.state.dynamodb import (
     DynamoAccess,
+    DynamoCaptures,
     DynamoChatNotes,
     DynamoClusters,
     DynamoFreshnessNotes,
@@ -16,6 +17,7 @@ from holdfast.state.dynamodb import (
 )
 from holdfast.state.memory import (
     MemoryAccess,
+    MemoryCaptures,
     MemoryChatNotes,
     MemoryClusters,
     MemoryFreshnessNotes,
@@ -32,6 +34,7 @@ class State:
     notes: FreshnessNotes
     access: AccessFile
     chat: ChatNotes
+    captures: Captures = field(default_factory=MemoryCaptures)
 
 
 @contextmanager
@@ -54,4 +57,5 @@ def dynamodb() -> Iterator[State]:
             DynamoFreshnessNotes(serialized, TABLE),
             DynamoAccess(serialized, TABLE),
             DynamoChatNotes(serialized, TABLE),
+            DynamoCaptures(serialized, TABLE),
         )

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from holdfast.planning.runbooks.runbook import Buckets
     from holdfast.schedules.base import Schedules
     from holdfast.signing.base import Signing
-    from holdfast.state.base import AccessFile, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
+    from holdfast.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, ObjectRemover, ObjectWriter, UploadGrants
     from holdfast.storage.probing import StoreProbe
     from holdfast.testbed.base import Testbed
@@ -55,6 +55,9 @@ class Services(Protocol):
 
     @property
     def freshness_notes(self) -> FreshnessNotes: ...
+
+    @property
+    def captures(self) -> Captures: ...
 
     @property
     def reader(self) -> ObjectReader: ...

@@ -9,6 +9,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, StringConstraints, 
 
 from holdfast.models.addresses import etcd_endpoint, server_name, ssh_host
 from holdfast.models.base import ClusterId, Model
+from holdfast.models.continuous_spec import Continuous
 from holdfast.models.drill_schedule import DrillSpec
 from holdfast.models.host_key import as_fingerprint
 from holdfast.models.numbers import WholeNumber
@@ -424,6 +425,7 @@ class ClusterSpec(Model):
     gkectl: GkectlSpec | None = None
     compare_members: bool = True  # compare every new backup's HashKV with each member's
     drill: DrillSpec = DrillSpec()
+    continuous: Continuous = None
 
     @model_validator(mode="after")
     def _check_lock(self) -> Self:

@@ -12,6 +12,7 @@ from holdfast.models.access import AccessSpec
 from holdfast.models.approval import ApprovalRequest, RunDecision
 from holdfast.models.chat import ChatMessage
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import CaptureState
 from holdfast.models.run import Outcome, Progress, RunRecord
 
 
@@ -77,6 +78,20 @@ class FreshnessNotes(Protocol):
 
     def remember(self, cluster_id: str, codes: tuple[str, ...]) -> None:
         """Replace the cluster's reported codes. If `codes` is empty, remove the cluster's entry."""
+
+
+class Captures(Protocol):
+    """How far each cluster's continuous log has got."""
+
+    def get(self, cluster_id: str) -> CaptureState | None: ...
+
+    def all(self) -> dict[str, CaptureState]:
+        """Map the id of each cluster that has a state to that state."""
+
+    def advance(self, state: CaptureState) -> bool:
+        """Store the state and return True if its serial follows the stored one's, or is 1 and none is stored."""
+
+    def remove(self, cluster_id: str) -> None: ...
 
 
 class ChatNotes(Protocol):

@@ -18,9 +18,10 @@ from holdfast.models.run import Outcome, Progress, RunRecord
 from holdfast.state import failures, items
 from holdfast.state.stored_spec import stored_text
 
-if TYPE_CHECKING:  # most commands need neither model, so both are imported on first use
+if TYPE_CHECKING:  # most commands need none of these models, so they are imported on first use
     from holdfast.models.access import AccessSpec
     from holdfast.models.chat import ChatMessage
+    from holdfast.models.continuous import CaptureState
 
 _ERRORS = AwsErrors(
     unavailable="state_unavailable",
@@ -199,6 +200,43 @@ class DynamoFreshnessNotes(_Table):
                 self._client.put_item(TableName=self._table, Item=items.reported_item(cluster_id, codes))
             else:
                 self._client.delete_item(TableName=self._table, Key=items.key(items.REPORTED, cluster_id))
+
+
+class DynamoCaptures(_Table):
+    """Captures on DynamoDB. A conditional put ensures that only one of two captures advances a state."""
+
+    def get(self, cluster_id: str) -> CaptureState | None:
+        with self._call(f"read the capture state of {cluster_id}"):
+            response = self._client.get_item(
+                TableName=self._table, Key=items.key(items.CAPTURES, cluster_id), ConsistentRead=True
+            )
+        return items.capture_from(response["Item"]) if "Item" in response else None
+
+    def all(self) -> dict[str, CaptureState]:
+        with self._call("read the capture states"):
+            entries = self._query(
+                KeyConditionExpression="pk = :captures", ExpressionAttributeValues={":captures": {"S": items.CAPTURES}}
+            )
+            return {state.cluster_id: state for state in map(items.capture_from, entries)}
+
+    def advance(self, state: CaptureState) -> bool:
+        condition: dict[str, Any] = {"ConditionExpression": "attribute_not_exists(pk)"}
+        if state.serial != 1:
+            condition = {
+                "ConditionExpression": "#serial = :previous",
+                "ExpressionAttributeNames": {"#serial": "serial"},
+                "ExpressionAttributeValues": {":previous": {"N": str(state.serial - 1)}},
+            }
+        with self._call(f"store the capture state of {state.cluster_id}"):
+            try:
+                self._client.put_item(TableName=self._table, Item=items.capture_item(state), **condition)
+            except self._client.exceptions.ConditionalCheckFailedException:
+                return False
+        return True
+
+    def remove(self, cluster_id: str) -> None:
+        with self._call(f"remove the capture state of {cluster_id}"):
+            self._client.delete_item(TableName=self._table, Key=items.key(items.CAPTURES, cluster_id))
 
 
 class DynamoChatNotes(_Table):

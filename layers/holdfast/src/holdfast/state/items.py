@@ -5,6 +5,7 @@
 | spec      | `CLUSTERS`     | `<id>`          | spec (JSON)                                                       |
 | lease     | `CLUSTER#<id>` | `LEASE`         | owner, expires_at (epoch seconds)                                 |
 | findings  | `FRESHNESS`    | `<id>`          | codes (JSON list of findings already reported)                    |
+| capture   | `CAPTURES`     | `<id>`          | state (JSON), serial                                              |
 | run       | `CLUSTER#<id>` | `RUN#<run>`     | record, progress, question, outcome, spec (all JSON), execution,  |
 |           |                |                 | started_at, remove_after, `bound:<name>`                          |
 | decisions | `DECIDED#<id>` | `<run>`         | `<time> <decision>` for each decision (JSON), remove_after        |
@@ -36,15 +37,17 @@ from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.run import Outcome, Progress, RunRecord
 
-if TYPE_CHECKING:  # most commands need neither model, so both are imported on first use
+if TYPE_CHECKING:  # most commands need none of these models, so they are imported on first use
     from holdfast.models.access import AccessSpec
     from holdfast.models.chat import ChatMessage
+    from holdfast.models.continuous import CaptureState
 
 type Item = dict[str, dict[str, str]]
 
 SPECS = "CLUSTERS"
 LEASE = "LEASE"
 REPORTED = "FRESHNESS"
+CAPTURES = "CAPTURES"
 BY_START = "by_start"
 # One attribute per object, so that concurrent writes do not overwrite each other.
 BOUND = "bound:"
@@ -70,6 +73,17 @@ def reported_item(cluster_id: str, codes: tuple[str, ...]) -> Item:
 
 def reported_from(item: Item) -> tuple[str, tuple[str, ...]]:
     return item["sk"]["S"], tuple(json.loads(item["codes"]["S"]))
+
+
+def capture_item(state: CaptureState) -> Item:
+    attributes: Item = {"state": {"S": state.model_dump_json()}, "serial": {"N": str(state.serial)}}
+    return key(CAPTURES, state.cluster_id) | attributes
+
+
+def capture_from(item: Item) -> CaptureState:
+    from holdfast.models.continuous import CaptureState
+
+    return CaptureState.model_validate_json(item["state"]["S"])
 
 
 def run_key(cluster_id: str, run_id: str) -> Item:

@@ -9,6 +9,7 @@ from holdfast.models.access import AccessSpec
 from holdfast.models.approval import ApprovalRequest, RunDecision
 from holdfast.models.chat import ChatMessage
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import CaptureState
 from holdfast.models.run import Outcome, Progress, RunRecord
 from holdfast.state import failures, items
 
@@ -117,6 +118,36 @@ class MemoryFreshnessNotes(FaultInjector):
         self._reported.pop(cluster_id, None)
         if codes:
             self._reported[cluster_id] = codes
+
+
+class MemoryCaptures(FaultInjector):
+    """Captures in a dict."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._lock = Lock()
+        self._states: dict[str, CaptureState] = {}
+
+    def get(self, cluster_id: str) -> CaptureState | None:
+        self._raise_injected("get")
+        return self._states.get(cluster_id)
+
+    def all(self) -> dict[str, CaptureState]:
+        self._raise_injected("all")
+        return dict(self._states)
+
+    def advance(self, state: CaptureState) -> bool:
+        self._raise_injected("advance")
+        with self._lock:
+            stored = self._states.get(state.cluster_id)
+            follows = state.serial == (stored.serial if stored else 0) + 1
+            if follows:
+                self._states[state.cluster_id] = state
+        return follows
+
+    def remove(self, cluster_id: str) -> None:
+        self._raise_injected("remove")
+        self._states.pop(cluster_id, None)
 
 
 class MemoryChatNotes(FaultInjector):

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from holdfast.schedules.base import Schedules
     from holdfast.settings import Settings
     from holdfast.signing.base import Signing
-    from holdfast.state.base import AccessFile, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
+    from holdfast.state.base import AccessFile, Captures, ChatNotes, ClusterRegistry, FreshnessNotes, Leases, Runs
     from holdfast.storage.base import Bucket, ObjectLocks, ObjectReader, ObjectRemover, ObjectWriter, UploadGrants
     from holdfast.storage.probing import StoreProbe
     from holdfast.storage.routing import RoutedBucket
@@ -149,6 +149,12 @@ class AwsServices:
         from holdfast.state.dynamodb import DynamoFreshnessNotes
 
         return DynamoFreshnessNotes(self._dynamodb, self._settings.require("table"))
+
+    @cached_property
+    def captures(self) -> Captures:
+        from holdfast.state.dynamodb import DynamoCaptures
+
+        return DynamoCaptures(self._dynamodb, self._settings.require("table"))
 
     @cached_property
     def _stores(self) -> WiredStores:

@@ -1,0 +1,167 @@
+"""The continuous log of a cluster: its files, its cursor, and the points that it can recover.
+
+A *timeline* is an unbroken series of captures. Whatever interrupts it, such as a compaction or a restore, starts a new
+one. A file covers the revisions in (`after`, `last`].
+"""
+
+from typing import Annotated, Literal, Self
+
+from pydantic import Field, StringConstraints, model_validator
+
+from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex, StoredModel, Utc
+
+TimelineReason = Literal["start", "gap", "backlog", "restore", "upgrade"]
+GapReason = Literal["start", "gap", "backlog", "restore", "upgrade", "missing", "mismatch"]
+LogFileKind = Literal["segment", "rollup", "mismatch"]
+TimelineId = Annotated[
+    str, StringConstraints(pattern=r"^\d{8}T\d{6}Z-(?:start|gap|backlog|restore|upgrade)-[0-9a-f]{6}$")
+]
+_MAX_RAW_BYTES = 1 << 29
+
+
+class Poll(StoredModel):
+    """etcd was at `revision` at some moment between the two times."""
+
+    revision: int
+    started_at: Utc
+    finished_at: Utc
+
+
+class LogFrame(StoredModel):
+    """The revisions after the previous frame's, up to `last`. `chain` is the link of that revision."""
+
+    last: int
+    size: int = Field(ge=0)
+    raw_size: int = Field(ge=0, le=_MAX_RAW_BYTES)
+    chain: Sha256Hex
+
+
+class LogIndex(StoredModel):
+    size: int = Field(ge=0)
+    raw_size: int = Field(ge=0, le=_MAX_RAW_BYTES)
+    sha256: Sha256Hex
+
+
+class LogHeader(StoredModel):
+    """The start of a log file. It covers the rest of the file, through the links and the index's hash."""
+
+    schema_version: Literal[1] = 1
+    cluster_id: ClusterId
+    timeline: TimelineId
+    etcd_cluster_id: str
+    etcd_version: str
+    after: int
+    chain_before: Sha256Hex  # the link of revision `after`
+    until: Utc  # every write before this time is in this file or an earlier one
+    polls: tuple[Poll, ...] = ()
+    leases: dict[int, int] = Field(default_factory=dict)  # the granted TTL in seconds of each new lease, by unsigned id
+    frames: tuple[LogFrame, ...] = ()
+    index: LogIndex | None = None
+
+    @property
+    def last(self) -> int:
+        return self.frames[-1].last if self.frames else self.after
+
+    @property
+    def chain(self) -> str:
+        return self.frames[-1].chain if self.frames else self.chain_before
+
+
+class LogFile(Model):
+    """One row of a listing. A `mismatch` file marks its revisions as unusable, because they contradict a snapshot."""
+
+    key: str
+    size: int
+    timeline: TimelineId
+    kind: LogFileKind
+    after: int
+    last: int
+    until: Utc
+
+
+class CaptureState(StoredModel):
+    """How far a cluster's log has got. `serial` counts the updates, so that only one of two captures advances it."""
+
+    cluster_id: ClusterId
+    serial: int = 1
+    timeline: TimelineId
+    revision: int
+    chain: Sha256Hex  # the link of `revision`; it vouches for the segments that are not signed yet
+    until: Utc  # every write before this time is in the log
+
+
+class LogBase(Model):
+    """A verified backup from which the log can be followed."""
+
+    backup_id: BackupId
+    revision: int
+    taken_at: Utc
+
+
+class LogRange(Model):
+    """Revisions that can all be recovered. `bases` is oldest first, and the first one starts the range."""
+
+    timeline: TimelineId
+    first_revision: int
+    last_revision: int
+    start: Utc
+    end: Utc
+    bases: tuple[LogBase, ...]
+
+    def base_for(self, revision: int) -> LogBase:
+        """Return the newest base at or before a revision of this range."""
+        return [base for base in self.bases if base.revision <= revision][-1]
+
+
+class LogGap(Model):
+    """A period that cannot be recovered. `end` is None until a backup starts the next range."""
+
+    start: Utc
+    end: Utc | None
+    reason: GapReason
+
+
+class Timeline(Model):
+    """What a cluster's log can recover, oldest first."""
+
+    cluster_id: ClusterId
+    ranges: tuple[LogRange, ...] = ()
+    gaps: tuple[LogGap, ...] = ()
+
+
+class RecoveryTarget(Model):
+    """The point that the operator asked for: exactly one of `at`, `revision` and `before_deletion` (KIND/NAME)."""
+
+    at: Utc | None = None
+    revision: int | None = Field(default=None, ge=1, lt=1 << 63)
+    before_deletion: Annotated[str, StringConstraints(min_length=1, max_length=600)] | None = None
+    namespace: Annotated[str, StringConstraints(max_length=63)] = ""  # of the deleted object
+
+    @model_validator(mode="after")
+    def _require_one(self) -> Self:
+        if (self.at, self.revision, self.before_deletion).count(None) != 2:
+            raise ValueError("give exactly one of at, revision and before_deletion")
+        return self
+
+
+class NextChange(StoredModel):
+    """A change after a recovery point, which a restore to that point undoes. `subject` names the object."""
+
+    revision: int
+    at: Utc
+    action: Literal["create", "update", "delete"]
+    subject: str
+    manager: str = ""
+
+
+class RecoveryPoint(StoredModel):
+    """A target, resolved to one revision and the backup from which it is reached."""
+
+    cluster_id: ClusterId
+    timeline: TimelineId
+    revision: int
+    at: Utc  # when etcd was at that revision, as far as the log shows
+    base: BackupId
+    base_revision: int
+    next_changes: tuple[NextChange, ...] = ()
+    notes: tuple[str, ...] = ()

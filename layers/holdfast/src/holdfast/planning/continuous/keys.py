@@ -1,0 +1,58 @@
+"""The keys of the continuous log. They carry enough to work out its ranges from a listing alone.
+
+<cluster>/log/<timeline>/<after>-<last>-<until>.<segment|rollup|mismatch>
+"""
+
+import hashlib
+import re
+from datetime import UTC, datetime
+from typing import cast
+
+from holdfast.models.continuous import LogFile, LogFileKind, TimelineReason
+
+_KEY = re.compile(
+    r"[^/]+/log/([0-9]{8}T[0-9]{6}Z-(?:start|gap|backlog|restore|upgrade)-[0-9a-f]{6})/"
+    r"([0-9]{19})-([0-9]{19})-([0-9]{8}T[0-9]{6}\.[0-9]{3}Z)\.(segment|rollup|mismatch)"
+)
+
+
+def timeline_id(moment: datetime, reason: TimelineReason, revision: int) -> str:
+    """Return an id such as `20261120T154300Z-gap-1a2b3c`, for a timeline that starts after `revision`."""
+    return f"{moment.astimezone(UTC):%Y%m%dT%H%M%SZ}-{reason}-{hashlib.sha256(str(revision).encode()).hexdigest()[:6]}"
+
+
+def parse_timeline_id(timeline: str) -> tuple[datetime, TimelineReason]:
+    stamp, reason, _ = timeline.split("-")
+    return datetime.fromisoformat(stamp), cast("TimelineReason", reason)
+
+
+def log_prefix(cluster_id: str, timeline: str = "") -> str:
+    return f"{cluster_id}/log/{timeline}/" if timeline else f"{cluster_id}/log/"
+
+
+def log_key(cluster_id: str, timeline: str, kind: LogFileKind, after: int, last: int, until: datetime) -> str:
+    moment = until.astimezone(UTC)
+    stamp = f"{moment:%Y%m%dT%H%M%S}.{moment.microsecond // 1000:03}Z"
+    return f"{log_prefix(cluster_id, timeline)}{after:019}-{last:019}-{stamp}.{kind}"
+
+
+def parse_log_key(key: str, size: int) -> LogFile | None:
+    """Return the file with this key, or None for any other key, such as a signature's."""
+    match = _KEY.fullmatch(key)
+    if match is None or match[2] > match[3]:
+        return None
+    timeline, after, last, until, kind = match.groups()
+    try:
+        parse_timeline_id(timeline)
+        moment = datetime.fromisoformat(until)
+    except ValueError:
+        return None
+    return LogFile(
+        key=key,
+        size=size,
+        timeline=timeline,
+        kind=cast("LogFileKind", kind),
+        after=int(after),
+        last=int(last),
+        until=moment,
+    )

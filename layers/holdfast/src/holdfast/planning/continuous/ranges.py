@@ -1,0 +1,106 @@
+"""Work out which revisions a log can recover, and which files hold them."""
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from itertools import groupby
+
+from holdfast.models.continuous import GapReason, LogBase, LogFile, LogGap, LogRange, Timeline
+from holdfast.planning.continuous.keys import parse_timeline_id
+
+
+@dataclass
+class _Span:
+    """Consecutive revisions of one timeline. `reason` is why the previous span ended."""
+
+    timeline: str
+    after: int
+    last: int
+    until: datetime
+    reason: GapReason
+
+
+def build_timeline(cluster_id: str, files: Iterable[LogFile], bases: Sequence[LogBase]) -> Timeline:
+    """Return the ranges and the gaps between them. A range starts with a backup and ends where the log breaks off."""
+    ranges: list[LogRange] = []
+    gaps: list[LogGap] = []
+    reason: GapReason | None = None
+    ordered = sorted(files, key=lambda file: (file.timeline, file.after, file.last, file.until))
+    for _, group in groupby(ordered, key=lambda file: file.timeline):
+        for span in _spans(list(group)):
+            found = _range(span, bases)
+            if ranges and span.until > ranges[-1].end:
+                reason = reason or span.reason
+            if found is None:
+                continue
+            if ranges and found.start > ranges[-1].end:
+                gaps.append(LogGap(start=ranges[-1].end, end=found.start, reason=reason or span.reason))
+            ranges.append(found)
+            reason = None
+    if reason is not None:
+        gaps.append(LogGap(start=ranges[-1].end, end=None, reason=reason))
+    return Timeline(cluster_id=cluster_id, ranges=tuple(ranges), gaps=tuple(gaps))
+
+
+def covering_files(files: Iterable[LogFile], after: int, last: int) -> list[tuple[LogFile, int, int]]:
+    """Choose the files of one timeline that hold (`after`, `last`], oldest first, each with the part that it supplies.
+
+    Roll-ups are preferred, because they are signed. The result ends before the first revision that is missing.
+    """
+    usable = sorted((file for file in files if file.kind != "mismatch"), key=lambda file: file.after)
+    starts = [file.after for file in usable]
+    chosen: list[tuple[LogFile, int, int]] = []
+    candidates: list[LogFile] = []
+    seen = 0
+    while after < last:
+        reached = bisect_right(starts, after)
+        candidates, seen = [file for file in (*candidates, *usable[seen:reached]) if file.last > after], reached
+        if not candidates:
+            break
+        best = max(candidates, key=lambda file: (file.kind == "rollup", file.last))
+        chosen.append((best, after, min(best.last, last)))
+        after = best.last
+    return chosen
+
+
+def _spans(files: list[LogFile]) -> Iterator[_Span]:
+    """Join a timeline's files, which are sorted, and cut out the revisions that contradict a snapshot."""
+    data = [file for file in files if file.kind != "mismatch"]
+    joined: list[_Span] = []
+    for file in data:
+        if joined and file.after <= joined[-1].last:
+            joined[-1].last, joined[-1].until = max(joined[-1].last, file.last), max(joined[-1].until, file.until)
+        else:
+            reason = "missing" if joined else parse_timeline_id(file.timeline)[1]
+            joined.append(_Span(file.timeline, file.after, file.last, file.until, reason))
+    for span in joined:
+        for marker in (file for file in files if file.kind == "mismatch"):
+            if marker.last <= span.after or marker.after >= span.last:
+                continue
+            if marker.after >= span.after:
+                earlier = (file.until for file in data if file.last <= marker.after)
+                until = max(earlier, default=parse_timeline_id(span.timeline)[0])
+                yield _Span(span.timeline, span.after, marker.after, until, span.reason)
+            span.after, span.reason = marker.last, "mismatch"
+        yield span
+
+
+def _range(span: _Span, bases: Sequence[LogBase]) -> LogRange | None:
+    """Return the part of a span from its first base on.
+
+    A restore can reuse revisions, so a base must also have been taken while the timeline lasted.
+    """
+    started = parse_timeline_id(span.timeline)[0]
+    inside = [base for base in bases if span.after <= base.revision <= span.last and started <= base.taken_at]
+    usable = sorted((base for base in inside if base.taken_at <= span.until), key=lambda base: base.revision)
+    if not usable:
+        return None
+    return LogRange(
+        timeline=span.timeline,
+        first_revision=usable[0].revision,
+        last_revision=span.last,
+        start=usable[0].taken_at,
+        end=span.until,
+        bases=tuple(usable),
+    )
