@@ -1,6 +1,6 @@
 """Store and read the files of a cluster's continuous log."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import accumulate
@@ -155,8 +155,8 @@ class Log:
         return self._reader.read(opened.file.key, start=offset, end=offset + size)
 
 
-def open_log(services: Services, cluster_id: str, timeline: str) -> Log:
-    """Open a timeline in order to recover from it."""
+def open_log(services: Services, cluster_id: str, timeline: str, allow: Collection[str] = ()) -> Log:  # noqa: ARG001
+    """Open a timeline in order to recover from it. `allow` holds the codes that the operator gave to `--allow`."""
     return Log(services.reader, cluster_id, list_log(services.reader, cluster_id, timeline))
 
 
