@@ -47,7 +47,7 @@ from holdfast.storage.probing import MemoryProbe
 from holdfast.testbed.base import Testbed
 from holdfast.testbed.local import LocalTestbed
 from holdfast.transports.base import Transport
-from holdfast.transports.cluster_api import ClusterApi
+from holdfast.transports.cluster_api import DirectApi
 
 START = datetime(2026, 11, 20, 15, 43, 0, tzinfo=UTC)
 
@@ -112,8 +112,8 @@ class MemoryServices:
     store_probe: MemoryProbe = field(default_factory=MemoryProbe)
     default_storage: StorageSpec = field(default_factory=StorageSpec)
     transport: Transport | None = None
-    api_server: ClusterApi | None = None
-    other_api_servers: dict[str, ClusterApi] = field(default_factory=dict)  # by URL
+    api_server: DirectApi | None = None
+    other_api_servers: dict[str, DirectApi] = field(default_factory=dict)  # by URL
     pinned_specs: dict[str, ClusterSpec] = field(default_factory=dict)
 
     def pin_storage(self, spec: ClusterSpec) -> None:
@@ -179,8 +179,8 @@ class MemoryServices:
         return self.chat_client
 
     @property
-    def cluster_api(self) -> Callable[[KubernetesAccess], ClusterApi]:
-        def connect(access: KubernetesAccess) -> ClusterApi:
+    def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
+        def connect(access: KubernetesAccess) -> DirectApi:
             server = self.other_api_servers.get(access.server, self.api_server)
             assert server, "the test has no API server"
             return server

@@ -18,7 +18,7 @@ NEED_A_WORKSTATION = ("gke-onprem-advanced", "gke-onprem-kubeception")
 NEED_A_TOKEN = ("k3s", "rke2")
 
 
-@pytest.mark.parametrize("driver", [each for each in get_args(Driver) if each not in NEED_A_WORKSTATION])
+@pytest.mark.parametrize("driver", sorted(set(get_args(Driver)) - {*NEED_A_WORKSTATION, "kubernetes"}))
 def test_driver_is_backed_up_over_transport_etcd(driver: str) -> None:
     services = services_with(cluster_spec(driver=driver))
     outcome = BackupMachine(services).execute("prod-1", START)

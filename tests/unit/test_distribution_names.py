@@ -19,8 +19,8 @@ from holdfast.moved import RENAMED
 
 PROJECT = Path(__file__).parents[2]
 SOURCE = PROJECT / "layers/holdfast/src/holdfast"
-# Rancher manages clusters, but is not a distribution itself; "other" stands for any.
-NAMES = sorted({driver.partition("-")[0] for driver in get_args(Driver)} - {"rancher", "other"})
+# Rancher manages clusters, but is not a distribution itself; "kubernetes" and "other" stand for any.
+NAMES = sorted({driver.partition("-")[0] for driver in get_args(Driver)} - {"rancher", "kubernetes", "other"})
 # "OpenShiftWords" matches openshift, but "marker" does not match rke1.
 NAMED = re.compile(rf"(?<![a-z])(?:{'|'.join(NAMES)})", re.IGNORECASE)
 # Files and folders that may name a distribution.

@@ -39,7 +39,7 @@ REFUSED = [
 
 
 def test_the_examples_are_found() -> None:
-    assert (len(FILES), len(CONVERTED)) == (5, 3)
+    assert (len(FILES), len(CONVERTED)) == (6, 3)
 
 
 @pytest.mark.parametrize("text", FILES)

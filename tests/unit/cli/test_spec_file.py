@@ -199,12 +199,12 @@ def test_valid_file_of_each_transport_is_parsed(text: str) -> None:
             SSH,
             "ssh\n  user",
             "shh\n  user",
-            "4:9: transport.kind: ... etcd, ssh, ssm or kubernetes ... ssh?",
+            "4:9: transport.kind: ... etcd, ssh, ssm, kubernetes or api ... ssh?",
         ),
-        (SSH, "kind: ssh", "kind: [ssh]", "4:9: transport.kind: must be etcd, ssh, ssm or kubernetes"),
-        (SSH, "kind: ssh", "kind: telepathy", "4:9: transport.kind: must be etcd, ssh, ssm or kubernetes"),
-        (SSH, "kind: ssh", "kind:", "4:8: transport.kind: is empty (etcd, ssh, ssm or kubernetes)"),
-        (SSH, "  kind: ssh\n", "", "4:3: transport.kind: is missing (etcd, ssh, ssm or kubernetes)"),
+        (SSH, "kind: ssh", "kind: [ssh]", "4:9: transport.kind: must be etcd, ssh, ssm, kubernetes or api"),
+        (SSH, "kind: ssh", "kind: telepathy", "4:9: transport.kind: must be etcd, ssh, ssm, kubernetes or api"),
+        (SSH, "kind: ssh", "kind:", "4:8: transport.kind: is empty (etcd, ssh, ssm, kubernetes or api)"),
+        (SSH, "  kind: ssh\n", "", "4:3: transport.kind: is missing (etcd, ssh, ssm, kubernetes or api)"),
         (SSH, "  user: core\n", "", "4:3: transport.user: ... missing ... root ... sudo"),
         (SSH, "user:", "user: core\n  usr:", "6:3: transport.usr: ... no such field ... user?"),
         (
@@ -354,7 +354,9 @@ def test_unsupported_version_watch_is_an_error(old: str, new: str) -> None:
 
 @pytest.mark.parametrize("written", ["KUBEADM", "kubeadm.", "\uff4b\uff55\uff42\uff45\uff41\uff44\uff4d"])
 def test_keyword_in_another_case_or_width_gets_a_suggestion(written: str) -> None:
-    assert mistakes(changed("kubeadm", written))[0].endswith("k3s, rancher or other (did you mean kubeadm?)")
+    assert mistakes(changed("kubeadm", written))[0].endswith(
+        "k3s, kubernetes, rancher or other (did you mean kubeadm?)"
+    )
 
 
 def test_rke_suggests_rke1() -> None:

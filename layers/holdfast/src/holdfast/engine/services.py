@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from holdfast.storage.probing import StoreProbe
     from holdfast.testbed.base import Testbed
     from holdfast.transports.base import Transport
-    from holdfast.transports.cluster_api import ClusterApi
+    from holdfast.transports.cluster_api import DirectApi
 
 
 class Services(Protocol):
@@ -189,7 +189,7 @@ class Services(Protocol):
         """Connect to the etcd members over gRPC, directly or through the cluster's API."""
 
     @property
-    def cluster_api(self) -> Callable[[KubernetesAccess], ClusterApi]:
+    def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         """Open a direct connection to an API server. The caller closes it."""
 
     @property

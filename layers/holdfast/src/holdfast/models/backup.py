@@ -10,7 +10,7 @@ from holdfast.models.node import Certificate
 from holdfast.models.signature import SignatureState
 
 Kind = Literal["recurring", "manual"]
-TransportKind = Literal["etcd", "ssh", "ssm", "kubernetes"]
+TransportKind = Literal["etcd", "ssh", "ssm", "kubernetes", "api"]
 Compression = Literal["zstd", "gzip"]
 State = Literal["unsealed", "sealed", "verified", "damaged"]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]

@@ -28,6 +28,7 @@ Driver = Literal[
     "rke1",
     "rke2",
     "k3s",
+    "kubernetes",
     "rancher",
     "other",
 ]
@@ -135,7 +136,7 @@ class _Transport(Model):
 
     @property
     def own_api_secret(self) -> str | None:
-        """`api_secret`, unless that belongs to the cluster that hosts the control plane."""
+        """The secret with which objects are restored: `api_secret`, unless that is another cluster's or read-only."""
         return None if self.hosted_namespace else self.api_secret
 
 
@@ -319,8 +320,34 @@ class KubernetesTransport(_Transport):
         return self
 
 
+class ApiTransport(_Transport):
+    """Access to nothing but the objects that the Kubernetes API serves, for driver `kubernetes`.
+
+    Both secrets hold a kubeconfig or {"server", "ca", "token"}. Backups use `credentials`, which needs only the verb
+    `list`. Object restores use `restore_credentials`.
+    """
+
+    kind: Literal["api"]
+    credentials: SecretName
+    restore_credentials: SecretName | None = None
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        return (self.credentials,)
+
+    @property
+    def api_secret(self) -> str:
+        return self.credentials
+
+    @property
+    def own_api_secret(self) -> str | None:
+        return self.restore_credentials
+
+
 NodeTransport = SshTransport | SsmTransport | KubernetesTransport
-Transport = Annotated[EtcdTransport | SshTransport | SsmTransport | KubernetesTransport, Field(discriminator="kind")]
+Transport = Annotated[
+    EtcdTransport | SshTransport | SsmTransport | KubernetesTransport | ApiTransport, Field(discriminator="kind")
+]
 
 
 def _default_window(cron: str | None, rate: str | None) -> int:
@@ -428,6 +455,18 @@ class ClusterSpec(Model):
     continuous: Continuous = None
 
     @model_validator(mode="after")
+    def _check_objects_only(self) -> Self:
+        if self.objects_only != (self.transport.kind == "api"):
+            raise ValueError("driver kubernetes and transport api require each other")
+        if self.objects_only and self.continuous is not None:
+            raise ValueError(
+                "continuous backup watches etcd, which driver kubernetes cannot reach: use a more frequent schedule"
+            )
+        if self.objects_only and self.own_snapshots is not None:
+            raise ValueError("own_snapshots does not apply to driver kubernetes: use driver other to adopt snapshots")
+        return self
+
+    @model_validator(mode="after")
     def _check_lock(self) -> Self:
         if self.lock is not None and self.storage is not None and not self.storage.object_lock:
             raise ValueError("`lock` requires S3 Object Lock, but the storage has `object_lock: false`")
@@ -474,6 +513,11 @@ class ClusterSpec(Model):
                 "own_snapshots only for k3s, rke2 or rke1, with a transport that runs commands on the nodes"
             )
         return self
+
+    @property
+    def objects_only(self) -> bool:
+        """Whether backups list the objects through the Kubernetes API, because etcd is out of reach."""
+        return self.driver == "kubernetes"
 
     @property
     def can_adopt(self) -> bool:

@@ -1,6 +1,8 @@
 """The contract for requests to a cluster's API server."""
 
 import json
+from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Any, Literal, Protocol, Self
 
@@ -46,6 +48,29 @@ class ClusterApi(Protocol):
         """
 
     def close(self) -> None: ...
+
+
+@dataclass(frozen=True)
+class ApiStream:
+    """A response whose body is still arriving. `retry_after` is the header's value in seconds, if it was sent."""
+
+    status: int
+    chunks: Iterator[bytes]
+    retry_after: float | None = None
+
+
+class DirectApi(ClusterApi, Protocol):
+    """A connection of Holdfast's own to an API server, not one through a node."""
+
+    @property
+    def server(self) -> str:
+        """The host and port, for messages."""
+
+    def stream(self, path: str) -> AbstractContextManager[ApiStream]:
+        """Send a GET request, without retries, and read the response piece by piece, whatever its status.
+
+        Raises TransientError `kubernetes_unreachable`, also while the body is read.
+        """
 
 
 def content_type(method: Method, body: Body | None) -> str:

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from holdfast.storage.routing import RoutedBucket
     from holdfast.testbed.base import Testbed
     from holdfast.transports.base import Transport
-    from holdfast.transports.cluster_api import ClusterApi
+    from holdfast.transports.cluster_api import DirectApi
     from holdfast.transports.ssh.connection import SshDeadlines
     from holdfast.wiring.stores import WiredStores
 
@@ -88,7 +88,7 @@ class AwsServices:
         return GrpcEtcdCluster(transport.endpoints, tls, server_name=transport.server_name)
 
     @property
-    def cluster_api(self) -> Callable[[KubernetesAccess], ClusterApi]:
+    def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         from holdfast.transports.kubernetes.client import KubernetesApi
 
         return KubernetesApi

@@ -3,7 +3,7 @@
 from holdfast.cli.files.file_kind import FileKind
 from holdfast.models.cluster import ClusterSpec
 
-_TRANSPORT_KINDS = "etcd, ssh, ssm or kubernetes"
+_TRANSPORT_KINDS = "etcd, ssh, ssm, kubernetes or api"
 _ID_RULE = "up to 48 lower-case letters, digits and hyphens, not starting or ending with a hyphen"
 _HINTS = {
     "id": _ID_RULE,

@@ -112,6 +112,8 @@ def secret_readers(services: Services, spec: ClusterSpec) -> Iterator[tuple[str,
         yield name, credentials.ssh_key
     if transport.api_secret:
         yield transport.api_secret, credentials.kubernetes
+    if transport.own_api_secret not in (None, transport.api_secret):
+        yield str(transport.own_api_secret), credentials.kubernetes
     if transport.etcd_secret:
         yield transport.etcd_secret, credentials.etcd_tls
     if spec.storage is not None and spec.storage.credentials and spec.storage.secrets_credentials:

@@ -6,7 +6,8 @@ Requests are not retried: a second POST could create a duplicate, and Step Funct
 
 import json
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Self
 from urllib.parse import urlencode, urlsplit
@@ -17,13 +18,16 @@ from kubernetes.client import ApiClient, ApiException, Configuration
 
 from holdfast.errors import PermanentError
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.transports.cluster_api import ApiResponse, Body, Method, content_type
+from holdfast.transports.cluster_api import ApiResponse, ApiStream, Body, Method, content_type
 from holdfast.transports.kubernetes import websocket
 from holdfast.transports.kubernetes.failures import connection_error, is_proxy_error, response_error
 from holdfast.transports.kubernetes.tls import tls_context
 
 # Connect and read timeouts.
 TIMEOUTS_S = (10.0, 20.0)
+# An API server gives up on a list after 60 seconds, and its own error is more useful than a timeout.
+_STREAM_TIMEOUT = urllib3.Timeout(connect=TIMEOUTS_S[0], read=70.0)
+_CHUNK_BYTES = 1 << 18
 
 type Object = dict[str, Any]
 
@@ -43,7 +47,7 @@ class KubernetesApi:
         if access.token is not None:
             self._headers["Authorization"] = f"Bearer {access.token.get_secret_value()}"
         self._client = ApiClient(Configuration(host=access.server))
-        self._client.rest_client.pool_manager = pool(access, self._tls)
+        self._client.rest_client.pool_manager = self._pool = pool(access, self._tls)
 
     @property
     def server(self) -> str:
@@ -98,6 +102,27 @@ class KubernetesApi:
         if status == 404 and is_proxy_error(content):
             raise response_error("reach the API server", status, content)
         return ApiResponse.parse(status, content)
+
+    @contextmanager
+    def stream(self, path: str) -> Iterator[ApiStream]:
+        """Implement `DirectApi` (transports/cluster_api.py)."""
+        try:
+            response = self._pool.request(
+                "GET", self._server + path, headers=self._headers, timeout=_STREAM_TIMEOUT, preload_content=False
+            )
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            raise connection_error(self.server, error) from None
+        delay = response.headers.get("Retry-After", "").strip()
+        try:
+            yield ApiStream(response.status, self._chunks(response), float(delay) if delay.isdecimal() else None)
+        finally:
+            response.close()  # a connection whose response was read to the end is already back in the pool
+
+    def _chunks(self, response: urllib3.BaseHTTPResponse) -> Iterator[bytes]:
+        try:
+            yield from response.stream(_CHUNK_BYTES)
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            raise connection_error(self.server, error) from None
 
     def close(self) -> None:
         self._client.close()  # type: ignore[no-untyped-call]  # untyped client

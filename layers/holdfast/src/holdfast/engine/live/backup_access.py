@@ -1,0 +1,12 @@
+"""The read-only API access of a cluster whose backups list its objects."""
+
+from holdfast.engine.services import Services
+from holdfast.models.cluster import ApiTransport, ClusterSpec
+from holdfast.transports.cluster_api import DirectApi
+
+
+def open_backup_api(services: Services, spec: ClusterSpec) -> DirectApi:
+    """Connect with the credentials for backups, which may only list. The caller closes the connection."""
+    if not isinstance(spec.transport, ApiTransport):
+        raise TypeError(f"transport {spec.transport.kind} does not list objects")
+    return services.cluster_api(services.credentials.kubernetes(spec.transport.credentials))
