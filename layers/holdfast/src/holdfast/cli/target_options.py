@@ -1,0 +1,41 @@
+"""The options that choose a point in a cluster's continuous log."""
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+if TYPE_CHECKING:
+    from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
+
+AtOption = Annotated[
+    str | None,
+    typer.Option("--at", metavar="TIME", help="Point in time, such as 14:09:30 or '10m ago' (default zone: local)."),
+]
+RevisionOption = Annotated[int | None, typer.Option("--revision", metavar="N", help="Point at this etcd revision.")]
+BeforeDeletionOption = Annotated[
+    str | None,
+    typer.Option("--before-deletion", metavar="KIND/NAME", help="Point just before this object was deleted."),
+]
+
+
+def recovery_target(
+    at: str | None,
+    revision: int | None,
+    before_deletion: str | None,
+    namespace: str | Sequence[str] | None = None,
+    *,
+    now: datetime,
+) -> "RecoveryTarget | None":
+    """Return the target that the options name, if any. Raises the same errors as `parse_target`."""
+    from holdfast.planning.continuous.targets import parse_target
+
+    return parse_target(at, revision, before_deletion, namespace, now=now, zone=None)
+
+
+def point_lines(point: "RecoveryPoint") -> list[str]:
+    """Describe a point in the local time zone."""
+    from holdfast.planning.continuous.targets import describe_point
+
+    return describe_point(point, None)
