@@ -58,6 +58,7 @@ class LoggedCluster:
         self.services.clock.advance(timedelta(seconds=1))
         outcome = BackupMachine(self.services).execute(CLUSTER, self.services.clock())
         assert outcome.status == "succeeded", outcome
+        assert outcome.backup_id is not None
         return outcome.backup_id
 
     def start_timeline(self, reason: TimelineReason = "start") -> LogHeader:

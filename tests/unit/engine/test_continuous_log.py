@@ -63,7 +63,7 @@ def test_a_changed_byte_is_detected_or_changes_no_event() -> None:
     cluster = _busy(3)
     key = list_log(cluster.services.bucket, CLUSTER)[2].key
     body, choices = cluster.services.bucket.read(key), random.Random(1)
-    results = []
+    results: list[bool | str] = []
     for _ in range(300):
         changed = bytearray(body)
         changed[choices.randrange(len(body))] ^= 1 << choices.randrange(8)

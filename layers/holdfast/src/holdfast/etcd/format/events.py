@@ -62,6 +62,8 @@ def record_key(data: bytes) -> bytes:
 
 def lease_of(data: bytes) -> int:
     """Return a record's lease id as an unsigned number, or 0 if it has none."""
+    if _LEASE_TAG not in data[-11:]:  # the lease is the last field, so most records need no parsing
+        return 0
     end = read_key_value(data, 0, len(data))[3]
     if end == len(data) or data[end] != _LEASE_TAG:
         return 0
