@@ -24,7 +24,7 @@ _SUFFIX_LENGTH = 6
 _DATE_LENGTH = len("20261120")
 _TIMESTAMP_LENGTH = len("20261120T154300Z")
 _DATE_PREFIX = re.compile(r"\d{8}t")
-_BACKUP_ID_PREFIX = re.compile(r"\d{1,8}|\d{8}T\d{0,6}|\d{8}T\d{6}Z(-([rm](-[0-9a-f]{0,6})?)?)?")
+_BACKUP_ID_PREFIX = re.compile(r"\d{1,8}|\d{8}T\d{0,6}|\d{8}T\d{6}Z(-([rmp](-[0-9a-f]{0,6})?)?)?")
 _ID_SUFFIX = re.compile(rf"[0-9a-f]{{{_SUFFIX_LENGTH}}}")
 
 
@@ -107,7 +107,7 @@ def _newest_backup(services: "Services", cluster: str, on_doubtful: Callable[[st
 
 
 def _match_backup(services: "Services", cluster: str, typed: str) -> str:
-    stored = stored_backup_ids(services.reader, cluster)
+    stored = stored_backup_ids(services.reader, cluster, merged=True)
     matches = _matches(stored, typed)
     if matches:
         return _single_match(matches, typed, f"backups of {cluster}")

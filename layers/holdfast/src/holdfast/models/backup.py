@@ -5,6 +5,7 @@ from typing import Literal
 from pydantic import Field
 
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Sha256Hex, StoredModel, Utc
+from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.database import DatabaseHead, DatabaseSummary
 from holdfast.models.node import Certificate
 from holdfast.models.signature import SignatureState
@@ -66,6 +67,13 @@ class SecretsBundle(StoredModel):
     lists_all_keys: bool = False  # older releases omitted unusual names from `encryption_keys`
 
 
+class MergeOrigin(StoredModel):
+    """How a backup was merged from the continuous log. `allowed` has the codes of the checks that were overridden."""
+
+    point: RecoveryPoint
+    allowed: tuple[str, ...] = ()
+
+
 class Manifest(StoredModel):
     """`manifest.json`, without which a backup does not exist. It is written after the data, and never overwritten."""
 
@@ -87,6 +95,8 @@ class Manifest(StoredModel):
     # The backup was forced while the cluster may have been changing. Its database and files may be inconsistent, so it
     # is never verified.
     possibly_dirty: bool = False
+    # Set if the backup was merged from the continuous log. Its `bundles` then belong to another backup.
+    merge: MergeOrigin | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class DamageReport(StoredModel):

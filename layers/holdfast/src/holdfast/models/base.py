@@ -55,6 +55,11 @@ Utc = Annotated[AwareDatetime, AfterValidator(_in_utc)]
 
 # A cluster id becomes part of S3 keys, schedule names and execution names (at most 80 characters with the backup id).
 ClusterId = Annotated[str, StringConstraints(pattern=r"^[a-z0-9](?:[a-z0-9-]{0,46}[a-z0-9])?$")]
-BackupId = Annotated[str, StringConstraints(pattern=r"^\d{8}T\d{6}Z-[rm]-[0-9a-f]{6}$")]
+BackupId = Annotated[str, StringConstraints(pattern=r"^\d{8}T\d{6}Z-[rmp]-[0-9a-f]{6}$")]
 RunId = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_-]{1,80}$")]
 Sha256Hex = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{64}$")]
+
+
+def is_merged(backup: str | None) -> bool:
+    """Return whether a backup was merged from the continuous log. Its id has the letter `p`, for point."""
+    return backup is not None and "Z-p-" in backup

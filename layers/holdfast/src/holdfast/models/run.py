@@ -8,7 +8,17 @@ from pydantic import Field, StringConstraints, model_validator
 from holdfast.errors import HoldfastError
 from holdfast.models.approval import ApprovalRequest
 from holdfast.models.backup import Compression, Kind, SecretsBundle, SnapshotObject
-from holdfast.models.base import BackupId, ClusterId, ExecutionInput, Model, RunId, Sha256Hex, StoredModel, Utc
+from holdfast.models.base import (
+    BackupId,
+    ClusterId,
+    ExecutionInput,
+    Model,
+    RunId,
+    Sha256Hex,
+    StoredModel,
+    Utc,
+    is_merged,
+)
 from holdfast.models.cluster import LockSpec
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeEtcd, NodeStep, NodeSurvey, SnapshotName, StepKey
@@ -265,6 +275,11 @@ class Outcome(StoredModel):
     warnings: tuple[str, ...] = ()
     read_again: bool = False  # the run verified an existing backup instead of taking one
     followed_by: str = ""  # the backup run started after a restore, or ""
+
+    @property
+    def is_merge(self) -> bool:
+        """Whether the run only worked on a point of the continuous log, and so says nothing about the cluster."""
+        return self.job == "backup" and is_merged(self.backup_id)
 
 
 class UnreachableNode(StoredModel):

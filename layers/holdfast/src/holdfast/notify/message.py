@@ -60,6 +60,8 @@ _ENDINGS = {"failed": "failed", "refused": "was refused by a guardrail", "runnin
 
 
 def _job(outcome: Outcome) -> str:
+    if outcome.is_merge and not outcome.read_again:
+        return "merge"
     return "verification" if outcome.read_again else JOB_NAMES[outcome.job]
 
 

@@ -7,10 +7,10 @@ from pydantic import TypeAdapter
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import Compression, Kind
-from holdfast.models.base import BackupId
+from holdfast.models.base import BackupId, is_merged
 from holdfast.models.schedule import Purpose
 
-_KIND_BY_LETTER: dict[str, Kind] = {"r": "recurring", "m": "manual"}
+_KIND_BY_LETTER: dict[str, Kind] = {"r": "recurring", "m": "manual", "p": "manual"}
 _BACKUP_ID: TypeAdapter[str] = TypeAdapter(BackupId)
 _BACKUP_ID_LENGTH = len("20261120T154300Z-r-1a2b3c")
 
@@ -36,6 +36,11 @@ def backup_id(moment: datetime, kind: Kind, seed: str) -> str:
     """Return an id such as `20261120T154300Z-r-1a2b3c`. It is deterministic, so a retry gets the same id."""
     letter = next(letter for letter, name in _KIND_BY_LETTER.items() if name == kind)
     return f"{moment.astimezone(UTC):%Y%m%dT%H%M%SZ}-{letter}-{hashlib.sha256(seed.encode()).hexdigest()[:6]}"
+
+
+def merged_backup_id(moment: datetime, seed: str) -> str:
+    """Return the id of a backup that is merged from the continuous log, such as `20261120T140930Z-p-1a2b3c`."""
+    return backup_id(moment, "manual", seed).replace("-m-", "-p-")
 
 
 def parse_backup_id(text: str) -> tuple[datetime, Kind]:
@@ -99,7 +104,7 @@ def backup_id_of_run(cluster_id: str, run: str, started_at: datetime, kind: Kind
     named with a bare backup id (no cluster prefix) gets a derived id too, so that two runs never share a backup.
     """
     candidate = run.removeprefix(f"{cluster_id}-")
-    if candidate != run and _is_backup_id(candidate):
+    if candidate != run and _is_backup_id(candidate) and not is_merged(candidate):
         return candidate
     return backup_id(started_at, kind, run)
 

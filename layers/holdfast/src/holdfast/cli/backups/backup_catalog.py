@@ -117,6 +117,10 @@ def backup_table(
 
 
 def _state(entry: "BackupEntry") -> str:
+    from holdfast.models.base import is_merged
+
+    if is_merged(entry.backup_id):
+        return f"{entry.state}, merged"
     if entry.failed_drill and entry.state != "damaged":
         return f"{entry.state}, drill failed"
     return f"{entry.state}, possibly dirty" if entry.possibly_dirty else entry.state

@@ -1,6 +1,9 @@
 """Listing a cluster's backups with LIST calls only, either from the catalogue or from the backups' own objects.
 
 The catalogue is a fast index that may be lost. `scan_objects` and `find_backup` are authoritative.
+
+Backups that were merged from the continuous log are listed only with `merged=True`. They repeat an earlier state, so
+they never count as the newest backup, as a base of the log, or for freshness, retention and evidence.
 """
 
 from collections.abc import Iterable
@@ -10,6 +13,7 @@ from pydantic import ValidationError
 
 from holdfast.errors import DamagedError, PermanentError, RefusedError, none_on
 from holdfast.models.backup import BackupEntry, Manifest, State, VerificationReport
+from holdfast.models.base import is_merged
 from holdfast.planning.lifecycle.catalog_key import (
     Catalog,
     backup_keys_prefix,
@@ -43,9 +47,10 @@ UNUSABLE_MANIFEST = ("manifest_invalid", "manifest_newer", "backup_of_other_clus
 MAX_SPOT_CHECKS = 20
 
 
-def list_backups(reader: ObjectReader, cluster_id: str) -> list[BackupEntry]:
+def list_backups(reader: ObjectReader, cluster_id: str, *, merged: bool = False) -> list[BackupEntry]:
     """Return the catalogue's entries, newest first. Unsealed backups are never in it."""
-    return list(read_catalog(reader, cluster_id).entries)
+    catalog = read_catalog(reader, cluster_id)
+    return catalog.all_entries if merged else list(catalog.entries)
 
 
 def read_catalog(reader: ObjectReader, cluster_id: str) -> Catalog:
@@ -61,11 +66,11 @@ def _read_keys(reader: ObjectReader, cluster_id: str, prefix: str) -> Catalog:
     """
     keys = [info.key for info in reader.list(prefix)]
     catalog = parse_catalog_keys(cluster_id, keys)
-    damaged = {entry.backup_id for entry in catalog.entries if entry.state == "damaged"}
+    damaged = {entry.backup_id for entry in catalog.all_entries if entry.state == "damaged"}
     others = parse_catalog_keys(cluster_id, (key for key in catalog.superseded if not is_damaged_key(key)))
     intact = tuple(
         backup_keys_prefix(cluster_id, entry.backup_id)
-        for entry in others.entries
+        for entry in others.all_entries
         if entry.backup_id in damaged and inspect_backup(reader, entry).state != "damaged"
     )
     wrong = {key for key in keys if key.startswith(intact) and is_damaged_key(key)}
@@ -75,12 +80,13 @@ def _read_keys(reader: ObjectReader, cluster_id: str, prefix: str) -> Catalog:
     return replace(corrected, superseded=(*corrected.superseded, *sorted(wrong)))
 
 
-def scan_objects(reader: ObjectReader, cluster_id: str) -> list[BackupEntry]:
+def scan_objects(reader: ObjectReader, cluster_id: str, *, merged: bool = False) -> list[BackupEntry]:
     """List the backups from their objects, newest first, with statistics and markers from the catalogue.
 
     An entry without a manifest is `unsealed`: it was left by a failed run, or its run is still in progress.
     """
-    return _entries(cluster_id, reader.list(backups_prefix(cluster_id)), read_catalog(reader, cluster_id))
+    entries = _entries(cluster_id, reader.list(backups_prefix(cluster_id)), read_catalog(reader, cluster_id))
+    return [entry for entry in entries if merged or not is_merged(entry.backup_id)]
 
 
 def find_backup(reader: ObjectReader, cluster_id: str, backup: str) -> BackupEntry | None:
@@ -92,10 +98,10 @@ def find_backup(reader: ObjectReader, cluster_id: str, backup: str) -> BackupEnt
     return next(iter(_entries(cluster_id, objects, catalog)), None)
 
 
-def stored_backup_ids(reader: ObjectReader, cluster_id: str) -> frozenset[str]:
+def stored_backup_ids(reader: ObjectReader, cluster_id: str, *, merged: bool = False) -> frozenset[str]:
     """Return the ids of all backups that have at least one object. Makes one LIST call per 1,000 backups."""
     ids = (backup_of_folder(cluster_id, folder) for folder in reader.folders(backups_prefix(cluster_id)))
-    return frozenset(backup for backup in ids if backup)
+    return frozenset(backup for backup in ids if backup and (merged or not is_merged(backup)))
 
 
 def newest_verified(reader: ObjectReader, cluster_id: str) -> str | None:
@@ -134,7 +140,7 @@ def _entries(cluster_id: str, objects: Iterable[ObjectInfo], catalog: Catalog) -
         # Ignore files that Holdfast did not create.
         if parts and parts[0] == cluster_id and parts[2] in FILES:
             files.setdefault(parts[1], {})[parts[2]] = info.size
-    indexed = {entry.backup_id: entry for entry in catalog.entries}
+    indexed = {entry.backup_id: entry for entry in catalog.all_entries}
     return [
         _entry(cluster_id, backup, files[backup], catalog, indexed.get(backup))
         for backup in sorted(files, reverse=True)

@@ -67,10 +67,10 @@ def rebuild_catalog(services: Services, cluster_id: str) -> RebuildResult:
     If the Retain state removes a backup at the same time, its entry may remain until the next rebuild.
     """
     keys = [info.key for info in services.reader.list(catalog_prefix(cluster_id))]
-    indexed_states = {entry.backup_id: entry.state for entry in parse_catalog_keys(cluster_id, keys).entries}
+    indexed_states = {entry.backup_id: entry.state for entry in parse_catalog_keys(cluster_id, keys).all_entries}
     stored = [
         _damaged_if_unsealed(entry) if entry.backup_id in indexed_states else entry
-        for entry in scan_objects(services.reader, cluster_id)
+        for entry in scan_objects(services.reader, cluster_id, merged=True)
         if entry.state != "unsealed" or entry.backup_id in indexed_states
     ]
     written, unreadable = [], []

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from itertools import takewhile
 
 from holdfast.engine.catalogue.catalog import list_backups, read_catalog, scan_objects, stored_backup_ids
@@ -41,8 +42,8 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
         empty = f"no backup objects found under {cluster}/"
     else:
         catalog = read_catalog(reader, cluster)
-        entries, notes = list(catalog.entries), _unrecognized_key_notes(catalog.unrecognized)
-        unindexed = [] if entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
+        entries, notes = catalog.all_entries, _unrecognized_key_notes(catalog.unrecognized)
+        unindexed = [] if catalog.entries else _unindexed_notes(cluster, len(stored_backup_ids(reader, cluster)))
         empty = f"the catalogue has no backups of {cluster}" if unindexed else f"cluster {cluster} has no backups yet"
         notes += unindexed
         defects = held_defects(reader, entries, services.clock())
@@ -61,7 +62,7 @@ def backups_of(services: Services, cluster: str, *, scan_bucket: bool = False) -
 
 def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
     """List the backups of all clusters. An unreachable store affects only its own clusters."""
-    list_entries = _scan if scan_bucket else list_backups
+    list_entries = _scan if scan_bucket else partial(list_backups, merged=True)
     specs, unreadable = services.clusters.readable()
 
     def entries_or_error(cluster: str) -> list[BackupEntry] | HoldfastError:
@@ -83,10 +84,10 @@ def backups_of_all(services: Services, *, scan_bucket: bool = False) -> Listing:
 
 def _scan(reader: ObjectReader, cluster: str) -> list[BackupEntry]:
     """List the bucket. A snapshot whose size differs from the catalogue's is damaged."""
-    sizes = {entry.backup_id: entry.size for entry in list_backups(reader, cluster)}
+    sizes = {entry.backup_id: entry.size for entry in list_backups(reader, cluster, merged=True)}
     return [
         each if each.size == sizes.get(each.backup_id, each.size) else each.model_copy(update={"state": "damaged"})
-        for each in scan_objects(reader, cluster)
+        for each in scan_objects(reader, cluster, merged=True)
     ]
 
 

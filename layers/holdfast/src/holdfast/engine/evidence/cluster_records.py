@@ -107,6 +107,7 @@ def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_
     uploaded = dict(_report_keys(reader, cluster_id, window))
     reports = loader.load(reader, _RunReport, uploaded)
     runs = [each.outcome for each in reports if each.outcome.job == "backup" and each.outcome.started_at in window]
+    runs = [each for each in runs if not each.is_merge]
     drills = takewhile(lambda entry: entry.requested_at >= window.start, list_drills(reader, cluster_id))
     of_runs = {run.backup_id for run in runs}  # an adopted snapshot may be older than the window
     in_window = [entry for entry in existing if entry.taken_at in window or entry.backup_id in of_runs]

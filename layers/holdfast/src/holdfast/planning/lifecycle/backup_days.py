@@ -58,7 +58,7 @@ def _verified_by_runs(runs: Sequence[RunRecord]) -> list[datetime]:
     return [
         parse_backup_id(run.backup_id)[0]
         for run in runs
-        if run.backup_id and run.job == "backup" and run.outcome and run.outcome.figures
+        if run.backup_id and run.job == "backup" and run.outcome and run.outcome.figures and not run.outcome.is_merge
         if run.outcome.status == "succeeded" and run.outcome.figures.verify_seconds
     ]
 

@@ -28,6 +28,7 @@ from datetime import datetime
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import BackupEntry, State
+from holdfast.models.base import is_merged
 from holdfast.planning.naming import parse_backup_id
 
 # If a backup has several keys, the state listed last here wins. "damaged" is final unless the damage report was
@@ -46,7 +47,7 @@ class Catalog:
     """A parsed catalogue, with one entry per backup, newest first.
 
     `held` and `accepted` contain backup ids. `superseded` lists outdated keys, and `unrecognized` lists keys that
-    Holdfast did not write.
+    Holdfast did not write. Backups that were merged from the continuous log are in `merged`, not in `entries`.
     """
 
     entries: tuple[BackupEntry, ...]
@@ -54,6 +55,12 @@ class Catalog:
     accepted: frozenset[str] = frozenset()
     superseded: tuple[str, ...] = ()
     unrecognized: tuple[str, ...] = ()
+    merged: tuple[BackupEntry, ...] = ()
+
+    @property
+    def all_entries(self) -> list[BackupEntry]:
+        """The entries including merged backups, newest first."""
+        return sorted((*self.entries, *self.merged), key=lambda entry: entry.backup_id, reverse=True)
 
 
 def catalog_prefix(cluster_id: str) -> str:
@@ -119,15 +126,15 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             unrecognized.append(key)
     undone = _undone(best, restores)
     held, accepted = frozenset(marked[_HOLD]), frozenset(marked[_ACCEPT])
+    entries = [
+        entry.model_copy(update={"held": backup in held, "accepted": backup in accepted, "undone": backup in undone})
+        if backup in held or backup in accepted or backup in undone
+        else entry
+        for backup, (_, _, entry) in sorted(best.items(), key=lambda each: each[0], reverse=True)
+    ]
     return Catalog(
-        entries=tuple(
-            entry.model_copy(
-                update={"held": backup in held, "accepted": backup in accepted, "undone": backup in undone}
-            )
-            if backup in held or backup in accepted or backup in undone
-            else entry
-            for backup, (_, _, entry) in sorted(best.items(), key=lambda each: each[0], reverse=True)
-        ),
+        entries=tuple(entry for entry in entries if not is_merged(entry.backup_id)),
+        merged=tuple(entry for entry in entries if is_merged(entry.backup_id)),
         held=held,
         accepted=accepted,
         superseded=tuple(superseded),

@@ -41,7 +41,7 @@ _ACCEPTED_OPTIONS = {"restore": (*_OPTIONS, *_FLAGS), "backup": ("wait",), "dril
 _PUNCTUATION = "\"'`*_~<>()[]{},;:.!?\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb\u2039\u203a"
 # The timestamp in backup ids and run ids.
 _STAMP = re.compile(r"\d{8}t\d{0,6}z?")
-_RUN = re.compile(r"[a-z0-9-]+-\d{8}t\d{6}z-[rm]-[0-9a-f]{6}", re.IGNORECASE)
+_RUN = re.compile(r"[a-z0-9-]+-\d{8}t\d{6}z-[rmp]-[0-9a-f]{6}", re.IGNORECASE)
 _DASHES = re.compile("[\u2010-\u2015\u2212\u2e3a\u2e3b]")
 # A phone may also drop the space before a long dash: "latest\u2014new-hosts".
 _DASH_WITHOUT_SPACE = re.compile(r"(?<=\w)[\u2013-\u2015](?=(?:allow|mode|new\Whosts|wait)\b)", re.IGNORECASE)

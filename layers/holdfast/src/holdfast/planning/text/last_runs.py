@@ -27,10 +27,10 @@ def last_failures(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
 def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:
     """Yield the failures since the last success, newest first.
 
-    Runs that only verify an existing backup are skipped, because they never contact the cluster.
+    Runs that only verify an existing backup or merge a point are skipped, because they never contact the cluster.
     """
     for outcome in outcomes:
-        if outcome.read_again:
+        if outcome.read_again or outcome.is_merge:
             continue
         if outcome.status == "succeeded":
             if outcome.job == "backup" and outcome.backup_id is None:
