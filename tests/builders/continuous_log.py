@@ -11,9 +11,11 @@ from holdfast.engine.continuous.log import store_segment
 from holdfast.etcd.format.events import Event, delete_event, put_event
 from holdfast.etcd.format.log_file import first_link
 from holdfast.etcd.format.writer import write_snapshot
-from holdfast.models.continuous import CaptureState, LogHeader, Poll, TimelineReason
+from holdfast.models.continuous import LogHeader, Poll, TimelineReason
 from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.planning.continuous.heads import next_state
 from holdfast.planning.continuous.keys import timeline_id
+from holdfast.storage.memory import MemoryBucket
 
 CLUSTER = "prod-1"
 
@@ -87,16 +89,7 @@ class LoggedCluster:
             polls=(Poll(revision=self.revision, started_at=now, finished_at=self.services.clock()),),
         )
         header = store_segment(self.services.bucket, header, (each for each in self.history if each.revision > after))
-        previous = self.services.captures.get(CLUSTER)
-        state = CaptureState(
-            cluster_id=CLUSTER,
-            serial=previous.serial + 1 if previous else 1,
-            timeline=timeline,
-            revision=header.last,
-            chain=header.chain,
-            until=now,
-        )
-        assert self.services.captures.advance(state)
+        assert self.services.captures.advance(next_state(self.services.captures.get(CLUSTER), header))
         return header
 
 
@@ -104,6 +97,7 @@ def logged_cluster(**continuous: str) -> LoggedCluster:
     """Return a cluster with a few ConfigMaps, whose log has just started. It has no backup yet."""
     spec = cluster_spec().model_copy(update={"continuous": ContinuousSpec.model_validate(continuous)})
     cluster = LoggedCluster(services_with(spec))
+    cluster.services.bucket = MemoryBucket(clock=lambda: cluster.services.clock.now)
     for number in range(10):
         cluster.put(f"/registry/configmaps/default/c{number}", b"x" * 100)
     cluster.start_timeline()

@@ -79,6 +79,16 @@ class LogFile(Model):
     until: Utc
 
 
+class TimelineHead(StoredModel):
+    """The last capture of a timeline. `ended_at` is when the next timeline started."""
+
+    timeline: TimelineId
+    revision: int
+    chain: Sha256Hex
+    until: Utc
+    ended_at: Utc | None = None
+
+
 class CaptureState(StoredModel):
     """How far a cluster's log has got. `serial` counts the updates, so that only one of two captures advances it."""
 
@@ -88,6 +98,7 @@ class CaptureState(StoredModel):
     revision: int
     chain: Sha256Hex  # the link of `revision`; it vouches for the segments that are not signed yet
     until: Utc  # every write before this time is in the log
+    ended: tuple[TimelineHead, ...] = ()  # of recent timelines; `planning/continuous/heads.py: next_state` keeps them
 
 
 class LogBase(Model):

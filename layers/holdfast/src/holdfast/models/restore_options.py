@@ -15,6 +15,7 @@ Allowance = Literal[
     "backup_not_verified",
     "backup_possibly_dirty",
     "encryption_key_missing",
+    "log_unsigned",
     "manifest_unsigned",
     "member_may_return",
     "no_emergency_snapshot",

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 class OverrideCode(StrEnum):
     backup_not_verified = "backup_not_verified"
     cluster_mismatch = "cluster_mismatch"
+    log_unsigned = "log_unsigned"
     manifest_unsigned = "manifest_unsigned"
 
 

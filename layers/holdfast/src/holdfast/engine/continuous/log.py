@@ -1,22 +1,32 @@
-"""Store and read the files of a cluster's continuous log."""
+"""Store and read the files of a cluster's continuous log.
+
+A file's own checksums reveal damage, but not forgery. A roll-up is authentic if its signature is valid. Any other file
+is authentic if the chain leads from it, through every later event, to a signed roll-up or to the head in the table.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cached_property
 from itertools import accumulate
 
+from holdfast.engine.continuous.signatures import rollup_signature
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError
+from holdfast.errors import DamagedError, RefusedError
 from holdfast.etcd.format import log_file
 from holdfast.etcd.format.events import Event
 from holdfast.etcd.format.log_file import log_damaged
-from holdfast.models.continuous import LogFile, LogHeader
+from holdfast.models.continuous import LogFile, LogHeader, TimelineHead
+from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import log_key, log_prefix, parse_log_key
 from holdfast.planning.continuous.ranges import covering_files
+from holdfast.planning.continuous.rollups import without_replaced
+from holdfast.signing.base import Signing
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
 # One request fetches a whole segment of a typical cluster, or the header of a roll-up.
 _FIRST_READ_BYTES = 1 << 16
+_LAST_REVISION = (1 << 63) - 1
 
 
 def list_log(reader: ObjectReader, cluster_id: str, timeline: str = "") -> list[LogFile]:
@@ -58,7 +68,10 @@ class _Piece:
 
 
 class Log:
-    """One timeline's events. Every read checks the chain, and raises DamagedError `log_damaged` where it is broken."""
+    """One timeline's events. Every read checks the chain, and raises DamagedError `log_damaged` where it is broken.
+
+    To recover from a log, use `open_log`, which also checks that it is authentic.
+    """
 
     def __init__(self, reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -> None:
         self._reader = reader
@@ -103,6 +116,20 @@ class Log:
                 _check_link(link, final, piece.last, file)
                 link = first
                 yield from reversed(events)
+
+    def link(self, revision: int) -> str:
+        """Return the link of a revision that the log holds or starts after."""
+        after = revision if self.covers(revision, revision + 1) else revision - 1
+        ((file, low, high),) = self._covering(after, after + 1)
+        _, first, final = self._read(_pieces(self.open(file), low, high)[0])
+        return (first if after == revision else final).hex()
+
+    def check(self, file: LogFile) -> None:
+        """Read a whole file, including its index."""
+        opened = self.open(file)
+        self._frames_with(opened, lambda _: False)
+        for piece in _pieces(opened, file.after, file.last):
+            self._read(piece)
 
     def covers(self, after: int, last: int) -> bool:
         chosen = covering_files(self.files, after, last)
@@ -155,9 +182,130 @@ class Log:
         return self._reader.read(opened.file.key, start=offset, end=offset + size)
 
 
-def open_log(services: Services, cluster_id: str, timeline: str, allow: Collection[str] = ()) -> Log:  # noqa: ARG001
+class AuthenticLog(Log):
+    """A log that returns only the revisions that a signature or the timeline's head vouches for.
+
+    Raises RefusedError `log_unsigned` for any others, unless they are allowed or the installation does not sign.
+    `allowed_unsigned` then tells whether the override was needed.
+    """
+
+    def __init__(
+        self,
+        reader: ObjectReader,
+        cluster_id: str,
+        files: Sequence[LogFile],
+        *,
+        signing: Signing,
+        head: Callable[[], TimelineHead | None],
+        allow_unsigned: bool = False,
+    ) -> None:
+        super().__init__(reader, cluster_id, files)
+        self._signing = signing
+        self._read_head = head
+        self._allow_unsigned = allow_unsigned
+        self._signed: dict[str, bool] = {}
+        self._vouched: dict[str, tuple[int, int]] = {}
+        self.allowed_unsigned = False
+
+    @cached_property
+    def _head(self) -> TimelineHead | None:
+        """The head is read after the listing, so it is behind the files only if a capture has yet to advance it."""
+        return self._read_head()
+
+    def open(self, file: LogFile) -> OpenLogFile:
+        opened = super().open(file)
+        if file.kind == "rollup" and file.key not in self._signed:
+            state = rollup_signature(self._reader, self._signing, file.key, opened.header_bytes)
+            self._signed[file.key] = state != "missing"
+        return opened
+
+    def link(self, revision: int) -> str:
+        if self._head and self._head.revision == revision:
+            return self._head.chain
+        if not self.covers(revision, revision + 1) and not self.covers(revision - 1, revision):
+            raise _unsigned(self._cluster_id, revision, "the table has no record of their capture")
+        return super().link(revision)
+
+    def is_signed(self, file: LogFile) -> bool:
+        """Return whether the file is a roll-up that is signed or, if the installation does not sign, any roll-up."""
+        return file.kind == "rollup" and self._signed[self.open(file).file.key]
+
+    def _covering(self, after: int, last: int) -> list[tuple[LogFile, int, int]]:
+        chosen = super()._covering(after, last)
+        for file, low, high in chosen:
+            if not self._is_vouched(file, low, high):
+                self._vouch(file, low, high)
+        return chosen
+
+    def _frames_with(self, opened: OpenLogFile, wanted: Callable[[bytes], bool] | None) -> set[int] | None:
+        """The chain does not cover the index, so only a signed one is used."""
+        return super()._frames_with(opened, wanted) if self.is_signed(opened.file) else None
+
+    def _is_vouched(self, file: LogFile, after: int, last: int) -> bool:
+        low, high = self._vouched.get(file.key, (0, -1))
+        return (low <= after and last <= high) or self.is_signed(file)
+
+    def _vouch(self, file: LogFile, after: int, last: int) -> None:
+        """Follow the chain from the revisions (`after`, `last`] of a file to a link that is known to be authentic."""
+        path = [(file, after, file.last), *covering_files(self.files, file.last, _LAST_REVISION)]
+        head = self._head if self._head and self._head.revision >= last else None
+        walked: dict[str, tuple[int, int]] = {}
+        link: bytes | None = None
+        for each, low, end in path:
+            is_head = head is not None and head.revision <= end
+            high = head.revision if head and is_head else end
+            try:
+                is_anchor = each != file and self._is_vouched(each, low, low + 1)
+                first, final = self._links(each, low, low + 1 if is_anchor else high)
+            except DamagedError as error:
+                if each == file:
+                    raise
+                self._refuse_unsigned(after, error.message)
+                break
+            _check_link(link, first, low, each)
+            if is_anchor:
+                break
+            link, walked[each.key] = final, (low, high)
+            if head and is_head:
+                if link.hex() != head.chain:
+                    raise log_damaged(f"revisions {after + 1} to {high} differ from those that were captured")
+                break
+        else:
+            lost = f"revision {path[-1][2] + 1} is missing" if head else "the table has no record of their capture"
+            self._refuse_unsigned(max(after, self._head.revision) if self._head and not head else after, lost)
+        self._vouched |= walked
+
+    def _links(self, file: LogFile, after: int, last: int) -> tuple[bytes, bytes]:
+        """Read the revisions (`after`, `last`] of a file, and return the links at both ends."""
+        ends = [self._read(piece)[1:] for piece in _pieces(self.open(file), after, last)]
+        return ends[0][0], ends[-1][1]
+
+    def _refuse_unsigned(self, after: int, reason: str) -> None:
+        if not self._signing.is_required:
+            return
+        if not self._allow_unsigned:
+            raise _unsigned(self._cluster_id, after, reason)
+        self.allowed_unsigned = True
+
+
+def open_log(services: Services, cluster_id: str, timeline: str, allow: Collection[str] = ()) -> AuthenticLog:
     """Open a timeline in order to recover from it. `allow` holds the codes that the operator gave to `--allow`."""
-    return Log(services.reader, cluster_id, list_log(services.reader, cluster_id, timeline))
+    return AuthenticLog(
+        services.reader,
+        cluster_id,
+        without_replaced(list_log(services.reader, cluster_id, timeline)),
+        signing=services.signing,
+        head=lambda: head_of(services.captures.get(cluster_id), timeline),
+        allow_unsigned="log_unsigned" in allow,
+    )
+
+
+def _unsigned(cluster_id: str, after: int, reason: str) -> RefusedError:
+    return RefusedError(
+        "log_unsigned",
+        f"the revisions of {cluster_id} after {after} are not signed, and {reason}",
+        hint="Use an earlier point. If you know the cause, such as a lost table, pass --allow log_unsigned.",
+    )
 
 
 def _pieces(opened: OpenLogFile, after: int, last: int) -> list[_Piece]:

@@ -1,6 +1,7 @@
 """The keys of the continuous log. They carry enough to work out its ranges from a listing alone.
 
 <cluster>/log/<timeline>/<after>-<last>-<until>.<segment|rollup|mismatch>
+<cluster>/log/<timeline>/<after>-<last>-<until>.rollup.sig
 """
 
 import hashlib
@@ -10,6 +11,7 @@ from typing import cast
 
 from holdfast.models.continuous import LogFile, LogFileKind, TimelineReason
 
+_SIGNATURE = ".sig"
 _KEY = re.compile(
     r"[^/]+/log/([0-9]{8}T[0-9]{6}Z-(?:start|gap|backlog|restore|upgrade)-[0-9a-f]{6})/"
     r"([0-9]{19})-([0-9]{19})-([0-9]{8}T[0-9]{6}\.[0-9]{3}Z)\.(segment|rollup|mismatch)"
@@ -34,6 +36,15 @@ def log_key(cluster_id: str, timeline: str, kind: LogFileKind, after: int, last:
     moment = until.astimezone(UTC)
     stamp = f"{moment:%Y%m%dT%H%M%S}.{moment.microsecond // 1000:03}Z"
     return f"{log_prefix(cluster_id, timeline)}{after:019}-{last:019}-{stamp}.{kind}"
+
+
+def signature_key(rollup_key: str) -> str:
+    return rollup_key + _SIGNATURE
+
+
+def signed_key(key: str) -> str:
+    """Return the key of the roll-up that a signature belongs to. Any other key is returned unchanged."""
+    return key.removesuffix(_SIGNATURE)
 
 
 def parse_log_key(key: str, size: int) -> LogFile | None:

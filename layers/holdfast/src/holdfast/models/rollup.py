@@ -1,0 +1,16 @@
+"""The event and result of the roll-up function."""
+
+from holdfast.models.base import ClusterId, Model
+
+
+class RollupEvent(Model):
+    cluster: ClusterId
+
+
+class RolledUp(Model):
+    """`written` has the keys of the new roll-ups. The counts are of segments; nothing vouches for the `unsigned`."""
+
+    cluster_id: ClusterId
+    written: tuple[str, ...] = ()
+    deleted: int = 0
+    unsigned: int = 0

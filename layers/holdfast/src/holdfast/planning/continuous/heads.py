@@ -1,0 +1,38 @@
+"""The heads of a cluster's timelines, which vouch for the segments that no roll-up has signed yet."""
+
+from datetime import timedelta
+
+from holdfast.models.continuous import CaptureState, LogHeader, TimelineHead
+
+# An ended timeline needs its head until the next hourly roll-up. Every capture writes these, so they must not pile up.
+_KEEP_ENDED = timedelta(days=2)
+_MAX_ENDED = 64
+
+
+def next_state(previous: CaptureState | None, header: LogHeader) -> CaptureState:
+    """Return the state that follows `previous` once the segment with this header is stored."""
+    return CaptureState(
+        cluster_id=header.cluster_id,
+        serial=previous.serial + 1 if previous else 1,
+        timeline=header.timeline,
+        revision=header.last,
+        chain=header.chain,
+        until=header.until,
+        ended=_ended(previous, header) if previous else (),
+    )
+
+
+def head_of(state: CaptureState | None, timeline: str) -> TimelineHead | None:
+    heads = (_current(state), *state.ended) if state else ()
+    return next((head for head in heads if head.timeline == timeline), None)
+
+
+def _ended(previous: CaptureState, header: LogHeader) -> tuple[TimelineHead, ...]:
+    ended = [head for head in previous.ended if header.until - (head.ended_at or head.until) < _KEEP_ENDED]
+    if previous.timeline != header.timeline:
+        ended.append(_current(previous).model_copy(update={"ended_at": header.until}))
+    return tuple(ended[-_MAX_ENDED:])
+
+
+def _current(state: CaptureState) -> TimelineHead:
+    return TimelineHead(timeline=state.timeline, revision=state.revision, chain=state.chain, until=state.until)
