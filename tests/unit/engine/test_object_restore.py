@@ -291,7 +291,7 @@ def test_one_name_in_a_hundred_namespaces_needs_its_namespace() -> None:
 def test_too_many_objects_are_refused_but_a_smaller_selection_is_not() -> None:
     scene = scene_with(SECRET, values={f"/registry/pods/shop/p{number}": b"x" for number in range(MAX_OBJECTS)})
     with pytest.raises(HoldfastError, match="too_many_objects"):
-        scene.plan(namespace="shop")
+        scene.plan(into_namespace={"shop": "copy"})
     assert scene.plan(namespace="shop", kind="secret")["Secret/login"].action == "create"
 
 

@@ -61,6 +61,11 @@ class RestoreStatus(Model):
     approval: Approval | None
     records: tuple[StepRecord, ...]
     decisions: tuple[RunDecision, ...]
+    omitted_objects: int = Field(
+        default=0,
+        description="How many objects of a large object restore are left out of `plan` and `records`, so that the "
+        "response fits. Those that are overwritten or have problems are kept first. The CLI shows all.",
+    )
 
 
 class Aborted(Model):
@@ -110,16 +115,19 @@ def start_restore(
 
 @router.get("/clusters/<cluster>/restores/<run>", summary="Show the plan, its approval and each step", tags=_TAGS)
 def show_restore(cluster: Cluster, run: Run) -> RestoreStatus:
+    from holdfast.engine.object_restore.results import abridged
     from holdfast.engine.restore.run_state import change_status
 
     current_request().require("view")
     status = change_status(current_request().services, cluster, run)
+    plan, records, omitted = abridged(status.plan, status.records)
     return RestoreStatus(
         record=public_run(status.record),
-        plan=status.plan,
+        plan=plan,
         digest=status.plan.digest if status.plan else None,
         approval=status.approval,
-        records=status.records,
+        records=records,
+        omitted_objects=omitted,
         decisions=status.decisions,
     )
 

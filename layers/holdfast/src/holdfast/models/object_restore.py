@@ -55,6 +55,11 @@ class ObjectRequest(Model):
     ready_timeout_s: int = _omitted(
         READY_TIMEOUT_S, ge=0, le=3600, description="How long to wait for claims and workloads; 0 skips the check."
     )
+    whole_cluster: bool = _omitted(
+        default=False,
+        description="With all_namespaces: add cluster-scoped objects, and leave out what the provider manages. "
+        "Always on for a backup that has objects only.",
+    )
     undo: RunId | None = _omitted(None, description="Instead of a selection: put back what this run overwrote.")
 
     @model_validator(mode="after")
@@ -68,6 +73,8 @@ class ObjectRequest(Model):
             raise ValueError("name each object as KIND/NAME, for example configmap/settings")
         if self.names and (self.kind or self.selector):
             raise ValueError("KIND/NAME cannot be combined with a kind or a label selector")
+        if self.whole_cluster and (self.names or not self.all_namespaces):
+            raise ValueError("whole_cluster requires all_namespaces, and cannot be combined with KIND/NAME")
         return self
 
     @model_validator(mode="after")
@@ -112,6 +119,16 @@ class PlannedObject(ObjectEntry):
         return self.action in ("create", "overwrite", "rebind")
 
 
+class ObjectPart(Model):
+    """A part of a large selection, which is planned and restored without holding the others in memory."""
+
+    start: int  # with `end`: its range among the selected objects, in restore order
+    end: int
+    count: int  # the number of its items in the plan, which include its dependencies
+    sha256: Sha256Hex  # of its contents
+    repeated: tuple[int, ...] = ()  # among its objects, the positions of dependencies that an earlier part restores
+
+
 class ObjectPlan(Model):
     request: ObjectRequest
     route: SafeText  # how the API server was reached
@@ -120,6 +137,7 @@ class ObjectPlan(Model):
     # The uid of the namespace kube-system, which identifies the cluster; "" if it cannot be read. None in older plans.
     cluster_uid: SafeText | None = _omitted(None)
     server: SafeText = _omitted("")  # the API server's URL; "" if it was reached through a node
+    parts: tuple[ObjectPart, ...] = _omitted(())  # empty unless the selection is too large to read at once
 
 
 class ExtractedObject(ObjectEntry):

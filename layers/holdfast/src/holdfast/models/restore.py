@@ -269,6 +269,8 @@ class StartedPoll(Model):
     facts: dict[str, RestoreFacts] = Field(default_factory=dict)
     failures: tuple[EndpointFailure, ...] = ()
     emergency: BackupState | None = None
+    # For a large object restore: the number of stored files with the parts that are planned so far.
+    planned: int = Field(default=0, exclude_if=lambda value: not value)
 
     @property
     def pending(self) -> Pending:

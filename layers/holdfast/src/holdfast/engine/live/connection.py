@@ -27,6 +27,13 @@ def _routes(services: Services, spec: ClusterSpec, stack: ExitStack) -> Iterator
         transport = stack.enter_context(closing(services.nodes(cast("NodeTransport", spec.transport))))
         for node in transport.nodes:
             yield LiveCluster(NodeApi(cast("ProgramRunner", transport), node, kubeconfig), f"{kubeconfig} on {node}")
+    if spec.objects_only and spec.transport.own_api_secret is None:
+        raise RefusedError(
+            "cluster_api_unknown",
+            f"{spec.id} has no credentials for restores, and those for backups may only list",
+            hint=f"Store a kubeconfig that may write: holdfast credentials kubeconfig {spec.id}. Then add "
+            f"`restore_credentials: {_secret_name(spec)}` to the transport in the cluster file, and apply it.",
+        )
     secret = _secret_name(spec)
     try:
         access = services.credentials.kubernetes(secret)

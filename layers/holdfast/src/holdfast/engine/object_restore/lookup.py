@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable
+from itertools import islice
 
 from holdfast.engine.live.cluster import LiveCluster, Object, Resource
 from holdfast.errors import TransientError, none_on
@@ -10,6 +11,8 @@ from holdfast.planning.object_restore.versions import writable_versions
 
 # If at least this many objects of one kind are needed from a namespace, one list call replaces the individual reads.
 _LIST_THRESHOLD = 10
+# Each part of a large selection would list a huge namespace again, so a list stops after this many objects.
+_MAX_LISTED = 10_000
 
 
 class LiveLookup:
@@ -75,10 +78,13 @@ class LiveLookup:
     def _get(self, resource: Resource, namespace: str, name: str) -> Object | None:
         names = self._expected.pop((resource.kind, namespace), set())
         if namespace and len(names) >= _LIST_THRESHOLD:
-            self._cache |= {(resource, namespace, each): None for each in names}
-            for live in self._cluster.list(resource, namespace):
+            listing = self._cluster.list(resource, namespace)
+            for live in islice(listing, _MAX_LISTED):
                 if live["metadata"]["name"] in names:
                     self._cache[resource, namespace, live["metadata"]["name"]] = live
+            if next(listing, None) is None:
+                for each in names:
+                    self._cache.setdefault((resource, namespace, each), None)
         if (resource, namespace, name) not in self._cache:
             self._cache[resource, namespace, name] = self._cluster.get(resource, namespace, name)
         return self._cache[resource, namespace, name]

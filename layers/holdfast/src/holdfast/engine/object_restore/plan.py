@@ -1,44 +1,77 @@
 """Planning an object restore: compare the selected objects with the cluster, and try each write as a dry run."""
 
+import hashlib
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import cached_property
+from itertools import chain
 
 from holdfast.engine.catalogue.catalog import newest_verified
+from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.live.connection import connect
+from holdfast.engine.object_restore.parts import PartedSelection, repeated_dependencies, select_any, without_repeated
 from holdfast.engine.object_restore.saved import select_copies
-from holdfast.engine.object_restore.selection import Selection, cluster_uid, select
+from holdfast.engine.object_restore.selection import MAX_OBJECTS, Selection, cluster_uid, indexed
 from holdfast.engine.object_restore.source_access import require_source_access
 from holdfast.engine.object_restore.writer import LiveWriter
+from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
-from holdfast.engine.restore.run_state import load_plan, run_of
+from holdfast.engine.restore.run_state import load_and_check_hash, load_plan, put_with_hash, run_of
 from holdfast.engine.services import Services
+from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.object_restore import ObjectPlan, ObjectRequest, PlannedObject
-from holdfast.models.plan import Finding
-from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.object_restore import ObjectPart, ObjectPlan, ObjectRequest, PlannedObject
+from holdfast.models.plan import Finding, refuse
+from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan, StartedPoll
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.masking import holds_secrets
+from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.decisions import decide
 from holdfast.planning.object_restore.helm_history import HelmHistories
 from holdfast.planning.object_restore.identity import check_identity
-from holdfast.planning.object_restore.summary import findings, request_notes, selection_warnings, steps_for
+from holdfast.planning.object_restore.parts import merge_findings
+from holdfast.planning.object_restore.summary import (
+    content_warnings,
+    item_findings,
+    request_notes,
+    selection_warnings,
+    steps_for,
+    storage_classes,
+)
 from holdfast.planning.restores.observed_cluster import ChosenBackup
 from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
 from holdfast.planning.restores.restore_findings import override_and_sort
 
-# Planning must fit in one function invocation. Dry runs that would start after this time are marked as deferred.
+# Dry runs that would start after this time are marked as deferred, so that an invocation ends in time.
 _MAX_PLANNING_TIME = timedelta(seconds=180)
+# After this time, an invocation stores the parts that it has planned, and leaves the others to the next one.
+_MAX_POLL_TIME = timedelta(seconds=60)
 
 
 @dataclass(frozen=True)
 class _Source:
     """The objects to restore, and what is known about where they come from."""
 
-    selected: Selection
+    selected: Selection | PartedSelection
+    uid: str  # of the cluster that they come from
     expected_uid: str  # of the cluster to write to
     keys: Collection[str] | None = None
     findings: tuple[Finding, ...] = ()
+
+
+class _PlannedPart(StoredModel):
+    part: ObjectPart
+    items: tuple[PlannedObject, ...]
+    findings: tuple[Finding, ...]
+    dependencies: tuple[tuple[str, str, str], ...]
+    storage_classes: tuple[str, ...]
+
+
+class _PlannedParts(StoredModel):
+    parts: tuple[_PlannedPart, ...]
 
 
 def plan_objects(
@@ -56,66 +89,197 @@ def plan_objects(
     `backup` is None for an undo. Only the backup's index and the selected objects are read; the run's first step checks
     them against the signed manifest. Raises any error from `open_backup`, `select` and `connect`.
     """
+    with _planner(services, spec, request, objects, backup, run_id, preview=preview) as planner:
+        for members in planner.remaining():
+            planner.plan_part(members, planner.now + _MAX_PLANNING_TIME)
+        return planner.plan(run_id, preview=preview)
+
+
+def poll_object_plan(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    objects: ObjectRequest,
+    backup: ChosenBackup | None,
+    run: ChangeRun,
+    poll: StartedPoll | None,
+) -> RestorePlan | StartedPoll:
+    """Plan like `plan_objects` for as long as one invocation may, and return the poll to continue with if need be."""
+    with _planner(services, spec, request, objects, backup, run.run_id, preview=False) as planner:
+        raise_if_refused(planner.identity)
+        poll = poll or StartedPoll(wait_s=1, since=planner.now)
+        for number in range(poll.planned):
+            planner.parts += _PlannedParts.model_validate_json(load_and_check_hash(services, run, _file(number))).parts
+        stored = len(planner.parts)
+        for members in planner.remaining():
+            if planner.parts[stored:] and services.clock() > planner.now + _MAX_POLL_TIME:
+                body = _PlannedParts(parts=tuple(planner.parts[stored:])).model_dump_json(exclude_defaults=True)
+                put_with_hash(services, run, _file(poll.planned), body.encode())
+                return poll.model_copy(update={"planned": poll.planned + 1})
+            planner.plan_part(members, poll.since + _MAX_PLANNING_TIME)
+        return planner.plan(run.run_id, preview=False)
+
+
+def _file(number: int) -> str:
+    return f"planned/{number}.json"
+
+
+@contextmanager
+def _planner(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    objects: ObjectRequest,
+    backup: ChosenBackup | None,
+    run_id: str,
+    *,
+    preview: bool,
+) -> Iterator["_Planner"]:
     now = services.clock()
     if not preview:
         require_source_access(services, request, run_id)
-    source = _from_backup(services, spec, objects, backup) if backup else _from_run(services, spec, objects.undo or "")
-    selected, candidates = source.selected, source.selected.candidates
-    with connect(services, spec) as cluster:
-        uid = cluster.uid()
-        source_uid = selected.cluster_uid if objects.from_cluster else ""
-        identity = override_and_sort(
-            request.allow, check_identity(spec.id, cluster.route, uid, source.expected_uid, source_uid)
-        )
-        writer = LiveWriter(cluster, candidates, request.backup or "", strict=not objects.allow_unknown_fields)
-        helm = HelmHistories(candidates, writer.lookup.helm_records)
-        items = decide(candidates, writer.lookup, objects, source.keys, helm)
+    with ExitStack() as stack:
+        if backup:
+            manifest = backup.manifest
+            if manifest.source.transport == "api" and objects.all_namespaces and not objects.names:
+                objects = objects.model_copy(update={"whole_cluster": True})
+            snapshot = stack.enter_context(open_backup(services, manifest.cluster_id, manifest.backup_id))
+            source = _from_backup(services, spec, objects, backup, indexed(snapshot))
+        else:
+            source = _from_run(services, spec, objects.undo or "")
+        cluster = stack.enter_context(connect(services, spec))
+        yield _Planner(services, spec, request, objects, backup, source, cluster, now)
+
+
+@dataclass
+class _Planner:
+    """Plans a selection part by part. One that fits in memory has a single part."""
+
+    services: Services
+    spec: ClusterSpec
+    request: ChangeRequest
+    objects: ObjectRequest
+    backup: ChosenBackup | None
+    source: _Source
+    cluster: LiveCluster
+    now: datetime
+    parts: list[_PlannedPart] = field(default_factory=list)
+
+    @cached_property
+    def uid(self) -> str:
+        return self.cluster.uid()
+
+    @cached_property
+    def identity(self) -> tuple[Finding, ...]:
+        source_uid = self.source.uid if self.objects.from_cluster else ""
+        found = check_identity(self.spec.id, self.cluster.route, self.uid, self.source.expected_uid, source_uid)
+        return override_and_sort(self.request.allow, found)
+
+    def remaining(self) -> list[range]:
+        selected = self.source.selected
+        ranges = selected.ranges() if isinstance(selected, PartedSelection) else [range(len(selected.candidates))]
+        return ranges[len(self.parts) :]
+
+    def plan_part(self, members: range, dry_run_deadline: datetime) -> None:
+        whole, objects = self.source.selected, self.objects
+        if isinstance(whole, PartedSelection):
+            selected, records, claims = whole.read(members), whole.keys.helm_records, whole.keys.claims
+        else:
+            selected, records, claims = whole, [], []
+        earlier = {ParsedKey(*key) for each in self.parts for key in each.dependencies}
+        repeated = tuple(repeated_dependencies(selected, earlier))
+        selected = without_repeated(selected, repeated)
+        candidates, strict = selected.candidates, not objects.allow_unknown_fields
+        writer = LiveWriter(self.cluster, (*candidates, *selected.context), self.request.backup or "", strict=strict)
+        helm = HelmHistories((*candidates, *(Candidate(key, "") for key in records)), writer.lookup.helm_records)
+        items = decide(candidates, writer.lookup, objects, self.source.keys, helm, selected.context)
         helm_warnings = tuple(helm.warnings(list(zip(candidates, items, strict=True))))
         # A dry run sends the object's contents, so none goes to a cluster that is refused.
-        if not any(each.level == "refuse" for each in identity):
-            is_origin = not (identity or objects.from_cluster)
-            items = tuple(_dry_run(services, writer, candidates, items, now + _MAX_PLANNING_TIME, is_origin=is_origin))
-    all_findings = (
-        *source.findings,
-        *identity,
-        *request_notes(objects, candidates),
-        *selection_warnings(objects.from_cluster or spec.id, candidates, selected.hidden),
-        *findings(spec.id, candidates, items, preview=preview),
-        *helm_warnings,
-    )
-    return RestorePlan(
-        job=request.job,
-        cluster_id=spec.id,
-        run_id=run_id,
-        backup_id=request.backup,
-        made_at=now,
-        driver=spec.driver,
-        transport=spec.transport.kind,
-        signature=backup.signature if backup else "unchecked",
-        manifest_sha256=backup.manifest_sha256 if backup else "",
-        allowed=request.allow,
-        findings=override_and_sort(request.allow, all_findings),
-        steps=steps_for(objects, items),
-        requested_by=request.requested_by,
-        objects=ObjectPlan(
-            request=objects,
-            route=cluster.route,
-            contents_sha256=selected.sha256,
-            items=items,
-            cluster_uid=uid,
-            server=cluster.server,
-        ),
-    )
+        if not any(each.level == "refuse" for each in self.identity):
+            items = tuple(self._dry_run(writer, candidates, items, dry_run_deadline))
+        part = ObjectPart(
+            start=members.start, end=members.stop, count=len(items), sha256=selected.sha256, repeated=repeated
+        )
+        findings = (
+            *selection_warnings(objects.from_cluster or self.spec.id, candidates, selected.hidden),
+            *content_warnings(list(zip(candidates, items, strict=True)), claims),
+            *helm_warnings,
+        )
+        dependencies = tuple(each.key for each in candidates if each.is_dependency)
+        classes = tuple(storage_classes(candidates))
+        self.parts.append(
+            _PlannedPart(part=part, items=items, findings=findings, dependencies=dependencies, storage_classes=classes)
+        )
+
+    def plan(self, run_id: str, *, preview: bool) -> RestorePlan:
+        spec, request, objects, backup = self.spec, self.request, self.objects, self.backup
+        items, parts = tuple(item for each in self.parts for item in each.items), [each.part for each in self.parts]
+        is_parted = isinstance(self.source.selected, PartedSelection)
+        findings = (
+            *self.source.findings,
+            *self.identity,
+            *request_notes(objects, (), {name for each in self.parts for name in each.storage_classes}),
+            *item_findings(spec.id, items, preview=preview),
+            *_undo_limit(items),
+            *merge_findings([each.findings for each in self.parts]),
+        )
+        hashes = "".join(each.sha256 for each in parts)
+        return RestorePlan(
+            job=request.job,
+            cluster_id=spec.id,
+            run_id=run_id,
+            backup_id=request.backup,
+            made_at=self.now,
+            driver=spec.driver,
+            transport=spec.transport.kind,
+            signature=backup.signature if backup else "unchecked",
+            manifest_sha256=backup.manifest_sha256 if backup else "",
+            allowed=request.allow,
+            findings=override_and_sort(request.allow, findings),
+            steps=steps_for(objects, items),
+            requested_by=request.requested_by,
+            objects=ObjectPlan(
+                request=objects,
+                route=self.cluster.route,
+                contents_sha256=hashlib.sha256(hashes.encode()).hexdigest() if is_parted else hashes,
+                items=items,
+                cluster_uid=self.uid,
+                server=self.cluster.server,
+                parts=tuple(parts) if is_parted else (),
+            ),
+        )
+
+    def _dry_run(
+        self, writer: LiveWriter, candidates: Sequence[Candidate], items: Sequence[PlannedObject], deadline: datetime
+    ) -> Iterator[PlannedObject]:
+        so_far = chain(items, *(each.items for each in self.parts))
+        missing_namespaces = {each.name for each in so_far if each.kind == "Namespace" and each.state == "missing"}
+        is_origin = not (self.identity or self.objects.from_cluster)
+        for candidate, item in zip(candidates, items, strict=True):
+            if not item.writes:
+                yield item
+            # Before the approval, a secret goes only to the cluster that it is known to come from.
+            elif self.services.clock() > deadline or (not is_origin and holds_secrets(candidate.stored)):
+                yield item.model_copy(update={"dry_run": "deferred"})
+            else:
+                yield writer.dry_run(candidate, item, namespace_exists=item.namespace not in missing_namespaces)
 
 
-def _from_backup(services: Services, spec: ClusterSpec, objects: ObjectRequest, backup: ChosenBackup) -> _Source:
-    manifest = backup.manifest
-    with open_backup(services, manifest.cluster_id, manifest.backup_id) as snapshot:
-        selected = select(snapshot, objects)
+def _undo_limit(items: Sequence[PlannedObject]) -> Iterator[Finding]:
+    if (count := sum(each.action == "overwrite" for each in items)) > MAX_OBJECTS:
+        text = f"the plan overwrites {count} objects, but one run can undo at most {MAX_OBJECTS}"
+        yield refuse("too_many_objects", text, "Restore without --overwrite first, then overwrite with -n or --kind.")
+
+
+def _from_backup(
+    services: Services, spec: ClusterSpec, objects: ObjectRequest, backup: ChosenBackup, snapshot: Snapshot
+) -> _Source:
+    manifest, selected, uid = backup.manifest, select_any(snapshot, objects), cluster_uid(snapshot)
     keys = {key for bundle in manifest.bundles for key in bundle.encryption_keys}
     return _Source(
         selected,
-        _uid_in_newest_backup(services, spec.id) if objects.from_cluster else selected.cluster_uid,
+        uid,
+        _uid_in_newest_backup(services, spec.id) if objects.from_cluster else uid,
         # Some distributions do not list the encryption keys in their bundles. In that case, the keys are unknown.
         None if manifest.bundles and not keys else keys,
         (*check_backup_state(backup), *check_signature(backup)),
@@ -126,7 +290,7 @@ def _from_run(services: Services, spec: ClusterSpec, run_id: str) -> _Source:
     record = services.runs.get(spec.id, run_id)
     selected = select_copies(services, record, with_secrets=False)
     earlier = load_plan(services, run_of(record), record).objects
-    return _Source(selected, earlier.cluster_uid or "" if earlier else "")
+    return _Source(selected, "", earlier.cluster_uid or "" if earlier else "")
 
 
 def _uid_in_newest_backup(services: Services, cluster_id: str) -> str:
@@ -134,23 +298,3 @@ def _uid_in_newest_backup(services: Services, cluster_id: str) -> str:
         return ""
     with open_backup(services, cluster_id, backup) as snapshot:
         return cluster_uid(snapshot)
-
-
-def _dry_run(
-    services: Services,
-    writer: LiveWriter,
-    candidates: Sequence[Candidate],
-    items: Sequence[PlannedObject],
-    deadline: datetime,
-    *,
-    is_origin: bool,
-) -> Iterator[PlannedObject]:
-    missing_namespaces = {each.name for each in items if (each.kind, each.state) == ("Namespace", "missing")}
-    for candidate, item in zip(candidates, items, strict=True):
-        if not item.writes:
-            yield item
-        # Before the approval, a secret goes only to the cluster that it is known to come from.
-        elif services.clock() > deadline or (not is_origin and holds_secrets(candidate.stored)):
-            yield item.model_copy(update={"dry_run": "deferred"})
-        else:
-            yield writer.dry_run(candidate, item, namespace_exists=item.namespace not in missing_namespaces)

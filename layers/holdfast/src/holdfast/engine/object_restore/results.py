@@ -4,10 +4,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from holdfast.errors import PermanentError
 from holdfast.models.object_restore import ObjectReport, PlannedObject, RestoredObject
-from holdfast.models.restore import StepRecord
+from holdfast.models.restore import RestorePlan, StepRecord
 from holdfast.planning.object_restore.readiness import AWAITS_CONSUMER
 from holdfast.planning.object_restore.summary import format_reasons
 from holdfast.planning.text.figures import plural
+
+# A Lambda function's response is limited to 6 MB.
+_MAX_LISTED = 2_000
 
 
 def results_of(records: Iterable[StepRecord]) -> dict[int, RestoredObject]:
@@ -16,6 +19,34 @@ def results_of(records: Iterable[StepRecord]) -> dict[int, RestoredObject]:
     for record in sorted(records, key=lambda each: each.attempt):
         results |= ObjectReport.model_validate(record.report).objects
     return dict(sorted(results.items()))
+
+
+def abridged(
+    plan: RestorePlan | None, records: tuple[StepRecord, ...]
+) -> tuple[RestorePlan | None, tuple[StepRecord, ...], int]:
+    """Return a plan with parts and its records with only the most notable objects, and how many are left out.
+
+    The results are keyed by the positions in the shortened plan.
+    """
+    if not (plan and plan.objects and plan.objects.parts):
+        return plan, records, 0
+    items, results = plan.objects.items, results_of(records)
+
+    def rank(position: int) -> tuple[bool, ...]:
+        item, result = items[position], results.get(position)
+        has_failed = bool(result and (result.result == "failed" or result.not_ready))
+        is_doubtful = item.action in ("blocked", "lost") or item.dry_run == "rejected"
+        return not has_failed, item.action != "overwrite", not is_doubtful, not item.code, not item.writes
+
+    kept = sorted(sorted(range(len(items)), key=rank)[:_MAX_LISTED])
+    positions = {str(old): str(new) for new, old in enumerate(kept)}
+
+    def shortened(record: StepRecord) -> StepRecord:
+        objects = {positions[old]: each for old, each in record.report.get("objects", {}).items() if old in positions}
+        return record.model_copy(update={"report": {"objects": objects} if objects else {}})
+
+    objects = plan.objects.model_copy(update={"items": tuple(items[each] for each in kept)})
+    return plan.model_copy(update={"objects": objects}), tuple(map(shortened, records)), len(items) - len(kept)
 
 
 def result_warnings(records: Iterable[StepRecord]) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 import hashlib
 import shlex
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
@@ -22,6 +22,7 @@ from holdfast.planning.object_restore.dependencies import (
     BINDINGS,
     DEFINITIONS,
     NEEDED_KINDS,
+    Account,
     accounts_of,
     describe_grant,
     is_aggregated_into,
@@ -31,11 +32,14 @@ from holdfast.planning.object_restore.dependencies import (
 )
 from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES, TRANSIENT_RESOURCES, GeneratedObjects
 from holdfast.planning.object_restore.identity import IDENTITY_NAMESPACE
+from holdfast.planning.object_restore.parts import SelectedKeys
+from holdfast.planning.object_restore.provider import why_left_out
 from holdfast.planning.object_restore.workloads import PART_RESOURCES, is_rollout_state, part_keys
 from holdfast.planning.text.name_lists import summarize
 
-# The whole selection is decoded in the memory of one Lambda function.
+# What is decoded in the memory of one Lambda function. A larger selection is read in parts (parts.py).
 MAX_OBJECTS, MAX_BYTES = 5_000, 50_000_000
+_MAX_OBJECTS_WITH_CONTEXT = 30_000
 
 _NAMESPACES, _ROLES, _VOLUMES = "namespaces", "clusterroles", "persistentvolumes"
 _CLUSTER_FOLDERS = (_NAMESPACES, _VOLUMES, BINDINGS, *(each.partition(".")[0] for each in NEEDED_KINDS))
@@ -47,6 +51,7 @@ class Selection:
     sha256: str  # the hash of the candidates' keys and stored values
     hidden: int  # the number of objects that the label selector cannot match because they are encrypted
     cluster_uid: str = ""  # identifies the cluster that the objects come from; "" if unknown
+    context: tuple[Candidate, ...] = ()  # for a part: the related objects that other parts restore
 
 
 def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_BYTES) -> Selection:
@@ -55,9 +60,32 @@ def select(snapshot: Snapshot, request: ObjectRequest, *, max_bytes: int = MAX_B
     Raises PermanentError `object_unknown`, InvalidInputError `object_ambiguous`, `kind_unknown`, `selector_invalid`
     and `input_invalid`, and RefusedError `too_many_objects`.
     """
-    # A selection takes several lookups, each of which would scan a snapshot that has no index.
-    index = snapshot.index or sorted_in_memory(sort_lines(map(Entry.to_line, scan(snapshot.source))))
-    return _SelectionBuilder(snapshot, index, request, max_bytes).result()
+    return _SelectionBuilder(snapshot, _index_of(snapshot), request, max_bytes).result()
+
+
+def select_part(
+    snapshot: Snapshot,
+    request: ObjectRequest,
+    members: Sequence[ParsedKey],
+    entries: Mapping[ParsedKey, Entry],
+    keys: SelectedKeys,
+) -> Selection:
+    """Select some of the `matching_entries`, which `entries` and `keys` hold. Raises the same errors as `select`."""
+    return _SelectionBuilder(snapshot, _index_of(snapshot), request, MAX_BYTES).part(members, entries, keys)
+
+
+def matching_entries(snapshot: Snapshot, request: ObjectRequest) -> Iterator[tuple[ParsedKey, Entry]]:
+    """Yield what a request without names or a label selector matches, without dependencies. Reads only the index."""
+    return _SelectionBuilder(snapshot, _index_of(snapshot), request, MAX_BYTES).matching()
+
+
+def indexed(snapshot: Snapshot) -> Snapshot:
+    return replace(snapshot, index=_index_of(snapshot))
+
+
+def _index_of(snapshot: Snapshot) -> SortedFile:
+    """A selection takes several lookups, each of which would scan a snapshot that has no index."""
+    return snapshot.index or sorted_in_memory(sort_lines(map(Entry.to_line, scan(snapshot.source))))
 
 
 def cluster_uid(snapshot: Snapshot) -> str:
@@ -77,6 +105,9 @@ class _SelectionBuilder:
         self._chosen: dict[ParsedKey, Candidate] = {}
         self._definitions: dict[str, Candidate] = {}
         self._size = self._hidden = 0
+        self._max_objects = MAX_OBJECTS
+        self._whole: Mapping[ParsedKey, Entry] = {}  # for a part: the whole selection
+        self._accounts: set[Account] = set()  # for a part: those of the whole selection
         keyed = ((self._snapshot.parse_key(each.key), each) for each in read_entries(index, folder=_CLUSTER_FOLDERS))
         self._cluster_wide = {key: entry for key, entry in keyed if key and not key.namespace}
         self._exclusions = self._filter()
@@ -84,7 +115,7 @@ class _SelectionBuilder:
     def result(self) -> Selection:
         request = self._request
         names = [(self._snapshot.kind_name(kind), name) for kind, name in (n.split("/", 1) for n in request.names)]
-        namespaces = ["*"] if request.all_namespaces else split_list([request.namespace])
+        namespaces = self._patterns()
         if names:
             if whole := [name for kind, name in names if kind.may_match(_NAMESPACES)]:
                 self._add_namespaces(whole)
@@ -93,21 +124,59 @@ class _SelectionBuilder:
             self._add_namespaces(namespaces or list(request.into_namespace))
         if not self._chosen:
             raise self._not_found_error("matching objects")
+        self._add_needed()
+        return self._selection(set())
+
+    def matching(self) -> Iterator[tuple[ParsedKey, Entry]]:
+        wanted, seen = self._namespace_filter(self._patterns()), set()
+        for entry in self._snapshot.entries(wanted):
+            if (key := self._snapshot.parse_key(entry.key)) and key.resource not in TRANSIENT_RESOURCES:
+                seen.add(key.namespace)
+                yield key, entry
+        yield from ((key, self._cluster_wide[key]) for key in self._namespace_keys(self._patterns(), wanted, seen))
+
+    def part(self, members: Sequence[ParsedKey], entries: Mapping[ParsedKey, Entry], keys: SelectedKeys) -> Selection:
+        self._whole, self._accounts, self._max_objects = entries, keys.accounts, _MAX_OBJECTS_WITH_CONTEXT
+        self._add(self._read((key, entries[key]) for key in members))
+        self._add_needed()
+        own = {key for key in self._chosen if key not in entries}.union(members)
+        pending = {key for each in own for key in keys.related(self._chosen[each])}
+        if self._request.from_cluster and any(key.resource == "persistentvolumeclaims" for key in own):
+            pending.update(keys.claims)  # a copied claim could bind to the volume of any original
+        while pending := pending - self._chosen.keys():
+            added = list(self._read((key, entries[key]) for key in pending))
+            self._add(added)
+            pending = {key for each in added if each.owners for key in keys.related(each)}
+        return self._selection(self._chosen.keys() - own)
+
+    def _patterns(self) -> list[str]:
+        return ["*"] if self._request.all_namespaces else split_list([self._request.namespace])
+
+    def _add_needed(self) -> None:
         self._add_parts()
         self._add_namespaces_and_volumes()
         self._require_mapped_namespaces()
         self._add_cluster_dependencies()
         self._add_aggregated_roles()
+
+    def _selection(self, context_keys: set[ParsedKey]) -> Selection:
         digest = hashlib.sha256()
         for _, (entry, value) in sorted(self._values.items()):
             digest.update(hashlib.sha256(entry.key).digest() + hashlib.sha256(value).digest())
-        candidates = as_copies([self._with_status(self._decrypted(each)) for each in self._chosen.values()], request)
-        candidates.sort(key=restore_order)
-        return Selection(tuple(candidates), digest.hexdigest(), self._hidden, cluster_uid(self._snapshot))
+        chosen = [self._with_status(self._marked(self._decrypted(each))) for each in self._chosen.values()]
+        candidates = sorted(as_copies(chosen, self._request, self._accounts), key=restore_order)
+        own = tuple(each for each in candidates if each.key not in context_keys)
+        context = tuple(each for each in candidates if each.key in context_keys)
+        return Selection(own, digest.hexdigest(), self._hidden, cluster_uid(self._snapshot), context)
+
+    def _marked(self, candidate: Candidate) -> Candidate:
+        request = self._request
+        reason = why_left_out(candidate, split_list([request.exclude_namespace])) if request.whole_cluster else ""
+        return replace(candidate, left_out=reason) if reason else candidate
 
     def _filter(self, namespaces: Sequence[str] = (), kinds: Sequence[str] = (), selector: str = "") -> Filter:
         excluded = [self._request.exclude_namespace]
-        if self._request.from_cluster and namespaces:
+        if self._request.from_cluster and namespaces and not self._request.whole_cluster:
             names = (key.name for key in self._cluster_wide if key.resource == _NAMESPACES)
             system = (name for name in names if any(fnmatchcase(name, each) for each in SYSTEM_NAMESPACES))
             excluded += [name for name in system if name not in namespaces]
@@ -115,11 +184,14 @@ class _SelectionBuilder:
             namespaces, kinds, selector, exclude_namespaces=excluded, exclude_kinds=[self._request.exclude_kind]
         )
 
-    def _add_namespaces(self, patterns: Sequence[str]) -> None:
+    def _namespace_filter(self, patterns: Sequence[str]) -> Filter:
         request = self._request
         # As in kubectl, cluster-scoped objects match only if their kind is given.
-        cluster_scope = [""] if "*" in patterns and request.kind else []
-        wanted = self._filter([*patterns, *cluster_scope], [request.kind], request.selector)
+        cluster_scope = [""] if "*" in patterns and (request.kind or request.whole_cluster) else []
+        return self._filter([*patterns, *cluster_scope], [request.kind], request.selector)
+
+    def _add_namespaces(self, patterns: Sequence[str]) -> None:
+        wanted = self._namespace_filter(patterns)
         labels = Filter(labels=wanted.labels)
 
         def matches(stored: StoredObject) -> bool:
@@ -130,15 +202,18 @@ class _SelectionBuilder:
             return True
 
         self._add(self._read(self._entries(wanted, lambda key: key.resource not in TRANSIENT_RESOURCES), matches))
+        self._add(self._lookup(self._namespace_keys(patterns, wanted, {key.namespace for key in self._chosen})))
+
+    def _namespace_keys(self, patterns: Sequence[str], wanted: Filter, used: set[str]) -> list[ParsedKey]:
+        """Return the selected Namespaces. `used` are those that have selected objects. Raises `object_unknown`."""
         known = {key.name for key in self._cluster_wide if key.resource == _NAMESPACES}
-        seen = known | {key.namespace for key in self._chosen}
+        seen = known | used
         for pattern in patterns:
             if not any(fnmatchcase(name, pattern) for name in seen):
                 raise self._not_found_error(f"namespace {pattern}", in_namespace=False)
-        if wanted.may_match_resource(_NAMESPACES) and not request.selector:
-            self._add(
-                self._lookup(ParsedKey(_NAMESPACES, "", each) for each in known if wanted.matches_namespace(each))
-            )
+        if not wanted.may_match_resource(_NAMESPACES) or self._request.selector:
+            return []
+        return [ParsedKey(_NAMESPACES, "", each) for each in known if wanted.matches_namespace(each)]
 
     def _add_named(self, names: Sequence[tuple[KindName, str]], namespaces: Sequence[str]) -> None:
         scope = self._filter([*namespaces, ""] if namespaces else ())
@@ -192,6 +267,7 @@ class _SelectionBuilder:
 
     def _add_cluster_dependencies(self) -> None:
         if (accounts := accounts_of(self._chosen.values())) and self._exclusions.may_match_resource(BINDINGS):
+            accounts = self._accounts or accounts
             namespaces = {namespace.encode() for namespace, _ in accounts}
 
             def grants_to_accounts(stored: StoredObject) -> bool:
@@ -242,7 +318,10 @@ class _SelectionBuilder:
             yield Candidate(key, *NEEDED_KINDS[key.resource], obstacle=obstacle)
 
     def _add(self, candidates: Iterable[Candidate]) -> None:
-        self._chosen |= {each.key: each for each in candidates}
+        for each in candidates:
+            # What another part selects is no dependency, even if this part needs it.
+            is_selected = each.is_dependency and each.key in self._whole
+            self._chosen[each.key] = replace(each, is_dependency=False, needed_by="") if is_selected else each
 
     def _add_dependencies(self, candidates: Iterable[Candidate]) -> None:
         self._add(replace(each, is_dependency=True) for each in candidates)
@@ -263,8 +342,8 @@ class _SelectionBuilder:
         for entry in self._snapshot.entries(wanted):
             if (key := self._snapshot.parse_key(entry.key)) and accept(key):
                 entries.append((key, entry))
-                if len(entries) > MAX_OBJECTS and not wanted.labels:
-                    raise _too_many_error(self._max_bytes)
+                if len(entries) > self._max_objects and not wanted.labels:
+                    raise _too_many_error(self._max_objects, self._max_bytes)
         return entries
 
     def _read(
@@ -277,8 +356,8 @@ class _SelectionBuilder:
             if matches(stored):
                 self._values[key] = entry, value
                 self._size += len(value)
-                if len(self._values) > MAX_OBJECTS or self._size > self._max_bytes:
-                    raise _too_many_error(self._max_bytes)
+                if len(self._values) > self._max_objects or self._size > self._max_bytes:
+                    raise _too_many_error(self._max_objects, self._max_bytes)
                 yield candidate_of(stored, key, allow_unknown_fields=self._request.allow_unknown_fields)
 
     def _decrypted(self, candidate: Candidate) -> Candidate:
@@ -325,6 +404,6 @@ def _is_part_of(role: Candidate, stored: StoredObject) -> bool:
     )
 
 
-def _too_many_error(max_bytes: int) -> RefusedError:
-    text = f"the selection has more than {MAX_OBJECTS} objects or {max_bytes // 1_000_000} MB"
+def _too_many_error(max_objects: int, max_bytes: int) -> RefusedError:
+    text = f"the selection has more than {max_objects} objects or {max_bytes // 1_000_000} MB"
     return RefusedError("too_many_objects", text, hint="Split it with -n, --kind or --selector.")

@@ -4,14 +4,18 @@ The run's journal records each batch as one attempt, with the batch's results an
 continues. Attempts are numbered across all steps. The last step compares the written objects with the backup. If it
 finds objects that were not restored or are not ready, the run fails. Resuming the run then repeats the steps to retry
 those objects.
+
+If the plan has parts, a batch ends with its part, and only that part's objects are in memory.
 """
 
 import json
+from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import cached_property, partial
+from itertools import accumulate
 from pathlib import Path
 from tempfile import gettempdir
 
@@ -19,6 +23,7 @@ from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.live.cluster import LiveCluster, Object
 from holdfast.engine.live.connection import connect
+from holdfast.engine.object_restore.parts import PartedSelection
 from holdfast.engine.object_restore.readiness import ReadinessCheck
 from holdfast.engine.object_restore.results import raise_for_failures, results_of
 from holdfast.engine.object_restore.saved import file_name, save_copies, select_copies
@@ -34,7 +39,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.object_restore import ObjectPlan, ObjectReport, ObjectResult, PlannedObject, RestoredObject
 from holdfast.models.restore import ChangePending, PhaseState, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo
-from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Candidate
+from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.comparison import version_of
 from holdfast.planning.object_restore.identity import require_planned_cluster
 from holdfast.planning.object_restore.readiness import was_ready
@@ -68,8 +73,11 @@ class ObjectSteps:
         self._backup = plan.request.from_cluster or state.run.cluster_id, state.run.backup_id or ""
         self._manifest_sha256 = manifest_sha256
         self._since = state.pending.since if state.pending else services.clock()
-        self._deadline = services.clock() + MAX_BATCH_TIME
         records = journal.records()
+        self._deadline = services.clock() + MAX_BATCH_TIME
+        self._starts = [0, *accumulate(each.count for each in plan.parts)] if plan.parts else [0, len(plan.items)]
+        self._loaded: dict[int, Selection] = {}  # at most one part, by its number
+        self._files = ExitStack()
         self._results = results_of(records)
         # A saved copy can be put back only while the run's record has its hash.
         saves = [each for each in records if each.report.get("saved")]
@@ -94,10 +102,10 @@ class ObjectSteps:
         if self._plan.cluster_uid is None:
             text = "an earlier release made this plan, without the checks that protect volumes"
             raise RefusedError("plan_changed", text, hint="Start a new run.")
-        with connect(self._services, spec) as cluster:
+        with connect(self._services, spec) as cluster, self._files:
             require_planned_cluster(spec.id, self._plan, cluster.uid(), cluster.route, cluster.server)
             for step in remaining:
-                if not self._run_batch(step, cluster):
+                if not self._run_step(step, cluster):
                     is_slow = self._waiting_for and self._services.clock() - self._since > timedelta(seconds=30)
                     line = self._waiting_for or tally(each.result for each in self._results.values())
                     return ChangePending(
@@ -109,20 +117,43 @@ class ObjectSteps:
                     )
         return None
 
-    @cached_property
-    def _candidates(self) -> Sequence[Candidate]:
-        services, request, started_at = self._services, self._plan.request, self._services.clock()
-        if request.undo:
-            selected = select_copies(services, services.runs.get(self._run.cluster_id, request.undo), with_secrets=True)
-        else:
-            keys = partial(keyring_from_bundles, services.secrets_reader) if request.decrypt else None
-            with open_backup(services, *self._backup, load_keys=keys) as snapshot:
-                selected = select(snapshot, request)
-        self._require_approved(selected)
-        self._deadline += services.clock() - started_at  # so that a slow download cannot starve every batch
-        return selected.candidates
+    def _part_at(self, position: int) -> int:
+        return min(bisect_right(self._starts, position), len(self._starts) - 1) - 1
 
-    def _check_backup(self) -> None:
+    def _range_at(self, position: int) -> range:
+        number = self._part_at(position)
+        return range(self._starts[number], self._starts[number + 1])
+
+    def _selection_at(self, position: int) -> Selection:
+        if (number := self._part_at(position)) not in self._loaded:
+            is_first, started_at = not self._loaded, self._services.clock()
+            self._loaded.clear()
+            self._loaded[number] = self._approved(self._read(number), number)
+            if is_first:  # so that a slow download cannot starve every batch
+                self._deadline += self._services.clock() - started_at
+        return self._loaded[number]
+
+    def _candidate(self, position: int) -> Candidate:
+        return self._selection_at(position).candidates[position - self._range_at(position).start]
+
+    def _read(self, number: int) -> Selection:
+        services, request = self._services, self._plan.request
+        if request.undo:
+            return select_copies(services, services.runs.get(self._run.cluster_id, request.undo), with_secrets=True)
+        if self._plan.parts:
+            return self._parted.read_planned(self._plan.parts[number])
+        return select(self._snapshot, request)
+
+    @cached_property
+    def _snapshot(self) -> Snapshot:
+        keys = partial(keyring_from_bundles, self._services.secrets_reader) if self._plan.request.decrypt else None
+        return self._files.enter_context(open_backup(self._services, *self._backup, load_keys=keys))
+
+    @cached_property
+    def _parted(self) -> PartedSelection:
+        return PartedSelection(self._snapshot, self._plan.request)
+
+    def _check_backup(self, batch: _Batch) -> None:
         """Select the objects again from the whole snapshot, because the signature does not cover the index."""
         signed = load_signed(self._services, *self._backup)
         if self._manifest_sha256 not in ("", signed.sha256):
@@ -131,11 +162,23 @@ class ObjectSteps:
             reporting_damage(self._services, *self._backup, "restore"),
             download_snapshot(self._services.reader, signed.manifest.snapshot, Path(gettempdir())) as source,
         ):
-            self._require_approved(select(Snapshot(source), self._plan.request))
+            if not self._plan.parts:
+                batch.cursor = len(self._approved(select(Snapshot(source), self._plan.request), 0).candidates)
+                return
+            parted = PartedSelection(Snapshot(source), self._plan.request)
+            if len(parted) != self._plan.parts[-1].end:
+                raise self._changed_error()
+            for number in range(self._part_at(batch.cursor), len(self._plan.parts)):
+                self._approved(parted.read_planned(self._plan.parts[number]), number)
+                batch.cursor = self._starts[number + 1]
+                if self._is_late():
+                    return
 
-    def _require_approved(self, selected: Selection) -> None:
-        if (selected.sha256, len(selected.candidates)) != (self._plan.contents_sha256, len(self._plan.items)):
+    def _approved(self, selected: Selection, number: int) -> Selection:
+        sha256 = self._plan.parts[number].sha256 if self._plan.parts else self._plan.contents_sha256
+        if (selected.sha256, len(selected.candidates)) != (sha256, self._starts[number + 1] - self._starts[number]):
             raise self._changed_error()
+        return selected
 
     def _changed_error(self) -> RefusedError:
         cluster_id, backup_id = self._backup
@@ -145,30 +188,37 @@ class ObjectSteps:
             hint=f"Check the backup: holdfast backup verify {cluster_id} {backup_id}",
         )
 
-    def _run_batch(self, step: RestoreStep, cluster: LiveCluster) -> bool:
-        """Run one batch of a step, and return whether the step is done."""
+    def _run_step(self, step: RestoreStep, cluster: LiveCluster) -> bool:
+        """Run batches until one stops before the end of its part, and return whether the step is done."""
+        while (cursor := self._run_batch(step, cluster)) is not None:
+            if cursor == len(self._plan.items):
+                return True
+        return False
+
+    def _run_batch(self, step: RestoreStep, cluster: LiveCluster) -> int | None:
+        """Run one batch of a step. Return the position after it, or None if it did not finish its part."""
+        if self._is_late():
+            return None
         records = [each for each in self._records if each.step == step.name]
         cursor: int = max((each.report.get("cursor", 0) for each in records), default=0)
-        must_wait, process = self._handlers(step, cluster)
+        end = self._range_at(cursor).stop
+        must_wait, process = self._handlers(step, cluster, cursor)
         # A poll that only waits leaves no record.
-        if self._services.clock() > self._deadline or (
-            records and cursor < len(self._plan.items) and must_wait(cursor)
-        ):
-            return False
+        if self._is_late() or (records and cursor < end and must_wait(cursor)):
+            return None
         with self._recorded(step, cursor) as batch:
             if step.name == CHECK.name:
-                self._check_backup()
-                batch.cursor = len(self._plan.items)
+                self._check_backup(batch)
             elif step.name == SAVE.name:
-                self._save(batch, self._writer(cluster))
+                self._save(batch, cluster, end)
             else:
-                while batch.cursor < len(self._plan.items) and not (self._is_late() or must_wait(batch.cursor)):
+                while batch.cursor < end and not (self._is_late() or must_wait(batch.cursor)):
                     if result := process(batch.cursor):
                         batch.results[batch.cursor] = self._results[batch.cursor] = result
                     batch.cursor += 1
             if step.name == COMPARE.name and batch.cursor == len(self._plan.items):
                 raise_for_failures(self._plan.items, self._results)
-        return batch.cursor == len(self._plan.items)
+        return batch.cursor if batch.cursor >= end else None
 
     def _is_late(self) -> bool:
         return self._services.clock() > self._deadline
@@ -196,32 +246,39 @@ class ObjectSteps:
         record("done" if batch.cursor == len(self._plan.items) else "again")
 
     def _handlers(
-        self, step: RestoreStep, cluster: LiveCluster
+        self, step: RestoreStep, cluster: LiveCluster, cursor: int
     ) -> tuple[Callable[[int], bool], Callable[[int], RestoredObject | None]]:
         """Return how a step tells that it has to wait at a position, and what it does there."""
+        part = self._range_at(cursor)
+        items = self._plan.items[part.start : part.stop]
+        # Nothing is read from the backup for a part that is only left as it is.
+        if step.name in (WRITE.name, LINK.name) and not any(each.writes for each in items):
+            return lambda _: False, lambda _: None
         if step.name == WRITE.name:
-            writer = self._writer(cluster)
+            writer = self._writer(cluster, cursor)
             return partial(self._awaits_cluster, writer), partial(self._write, writer)
         if step.name == LINK.name:
-            return lambda _: False, partial(self._link, self._writer(cluster))
+            return lambda _: False, partial(self._link, self._writer(cluster, cursor))
         if step.name == AWAIT.name:
-            return partial(self._awaits_readiness, ReadinessCheck(cluster, self._plan.items)), lambda _: None
+            return partial(self._awaits_readiness, ReadinessCheck(cluster, items)), lambda _: None
         if step.name == COMPARE.name:
-            readiness = ReadinessCheck(cluster, self._plan.items)
-            return lambda _: False, partial(self._compare, self._writer(cluster), readiness)
+            readiness = ReadinessCheck(cluster, items)
+            return lambda _: False, partial(self._compare, self._writer(cluster, cursor), readiness)
         return lambda _: False, lambda _: None
 
-    def _writer(self, cluster: LiveCluster) -> LiveWriter:
-        request = self._plan.request
+    def _writer(self, cluster: LiveCluster, position: int) -> LiveWriter:
+        request, selected = self._plan.request, self._selection_at(position)
         origin = "" if request.undo else self._backup[1]
-        return LiveWriter(cluster, self._candidates, origin, strict=not request.allow_unknown_fields)
+        return LiveWriter(
+            cluster, (*selected.candidates, *selected.context), origin, strict=not request.allow_unknown_fields
+        )
 
-    def _save(self, batch: _Batch, writer: LiveWriter) -> None:
+    def _save(self, batch: _Batch, cluster: LiveCluster, end: int) -> None:
         """Save the objects to overwrite. One that has changed since the plan is neither saved nor overwritten."""
         copies: dict[int, tuple[Candidate, Object]] = {}
-        position, size = batch.cursor, 0
-        while position < len(self._plan.items) and size < _MAX_SAVED_BYTES and not self._is_late():
-            candidate, item = self._candidates[position], self._plan.items[position]
+        position, size, writer = batch.cursor, 0, self._writer(cluster, batch.cursor)
+        while position < end and size < _MAX_SAVED_BYTES and not self._is_late():
+            candidate, item = self._candidate(position), self._plan.items[position]
             live = (
                 writer.lookup.current(candidate) if item.action == "overwrite" and position not in self._saved else None
             )
@@ -235,7 +292,7 @@ class ObjectSteps:
         self._saved.update(copies)
 
     def _write(self, writer: LiveWriter, position: int) -> RestoredObject | None:
-        candidate, item, earlier = self._candidates[position], self._plan.items[position], self._results.get(position)
+        candidate, item, earlier = self._candidate(position), self._plan.items[position], self._results.get(position)
         if not item.writes or (earlier and earlier.written):
             return None
         if item.action == "create" and (claim := self._unrestored_claim(candidate)):
@@ -262,15 +319,16 @@ class ObjectSteps:
         return claims
 
     def _link(self, writer: LiveWriter, position: int) -> RestoredObject | None:
-        candidate, result = self._candidates[position], self._results.get(position)
+        candidate, result = self._candidate(position), self._results.get(position)
         if result is None or result.result not in ("created", "overwritten"):
             return None
         if result.result == "created":
             result = writer.restore_revision(candidate, writer.link_owners(candidate, result))
-        return writer.restore_managers(candidate, result)
+        result = writer.restore_managers(candidate, result)
+        return None if result == self._results[position] else result  # keeps the journal small
 
     def _compare(self, writer: LiveWriter, readiness: ReadinessCheck, position: int) -> RestoredObject:
-        candidate, item, result = self._candidates[position], self._plan.items[position], self._results.get(position)
+        candidate, item, result = self._candidate(position), self._plan.items[position], self._results.get(position)
         if result and result.result == "created":
             result = writer.restore_revision(candidate, result)
         result = writer.compare(candidate, item, result) if result and result.written else result
@@ -298,20 +356,25 @@ class ObjectSteps:
 
     def _awaits_cluster(self, writer: LiveWriter, position: int) -> bool:
         """Return whether the object needs something that the cluster is still setting up for an earlier one."""
-        candidate, item = self._candidates[position], self._plan.items[position]
+        candidate, item = self._candidate(position), self._plan.items[position]
         if not item.writes:
             return False
         if writer.lookup.resource(candidate) is None:
-            needed = CRD_GROUP_KIND, candidate.key.resource
+            needed = "CustomResourceDefinition", candidate.key.resource
         elif candidate.group_kind == "Pod" and not writer.lookup.owner(item.namespace, _DEFAULT_ACCOUNT):
             needed = "Namespace", item.namespace
         else:
             return False
-        written = (self._candidates[index] for index, each in self._results.items() if each.written)
+        result = self._results.get(self._cluster_scoped.get(needed, -1))
+        if not (result and result.written):
+            return False
         stops = (each for each in self._records if (each.step, each.status) == (WRITE.name, "again"))
         waits = [each.at for each in stops if self._plan.items[each.report.get("cursor", 0)].kind == item.kind]
-        has_time = not waits or self._services.clock() - min(waits) < _ESTABLISH_TIMEOUT
-        return has_time and any((each.group_kind, each.key.name) == needed for each in written)
+        return not waits or self._services.clock() - min(waits) < _ESTABLISH_TIMEOUT
+
+    @cached_property
+    def _cluster_scoped(self) -> dict[tuple[str, str], int]:
+        return {(each.kind, each.name): index for index, each in enumerate(self._plan.items) if not each.namespace}
 
 
 def _unwritten_result(item: PlannedObject) -> RestoredObject:

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of, planner_of
 from holdfast.engine.leases import lease_cluster, take_lease
-from holdfast.engine.object_restore.plan import plan_objects
+from holdfast.engine.object_restore.plan import plan_objects, poll_object_plan
 from holdfast.engine.restore import emergency
 from holdfast.engine.restore.acceptance import require_spec_allows
 from holdfast.engine.restore.emergency import EmergencyPlans
@@ -65,9 +65,11 @@ def start(
         return _poll_emergency_backup(services, spec, run, poll, poll.emergency)
     backup = _choose_backup(services, request)
     if isinstance(task, RestoreObjects):
-        plan = plan_objects(services, spec, request, task.objects, backup, run_id=run.run_id)
-        raise_if_refused(plan.findings)
-        return _ready_for_approval(services, run, plan)
+        planned = poll_object_plan(services, spec, request, task.objects, backup, run, poll)
+        if isinstance(planned, StartedPoll):
+            return ChangeState(run=run, look=planned)
+        raise_if_refused(planned.findings)
+        return _ready_for_approval(services, run, planned)
     observed = _observe(services, spec, request, run.run_id, poll, backup)
     if isinstance(observed, StartedPoll):
         return ChangeState(run=run, look=observed)
@@ -201,7 +203,7 @@ def _new_run(request: ChangeRequest, execution: str, started_at: datetime) -> Ch
 
 
 def _store_plan(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
-    body = plan.model_dump_json(indent=2).encode()
+    body = plan.model_dump_json(indent=None if plan.objects and plan.objects.parts else 2).encode()
     put_with_hash(services, run, PLAN, body)
     if plan.objects:
         return  # the manual equivalent is `holdfast object extract`

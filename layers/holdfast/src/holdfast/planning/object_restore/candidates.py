@@ -63,6 +63,7 @@ class Candidate:
     original_volume: str = ""  # for the copy of a claim: the volume that stays with the original
     verbatim: bytes = field(default=b"", repr=False)  # the raw value, if it is one of `_VERBATIM`
     notes: tuple[str, ...] = ()  # how `manifest` differs from the backup
+    left_out: str = ""  # why a restore of the whole cluster skips it (provider.py)
 
     @property
     def group_kind(self) -> str:
@@ -97,8 +98,11 @@ def undecodable_obstacle(candidate: Candidate) -> Obstacle:
 
 def restore_order(candidate: Candidate) -> tuple[int, ParsedKey]:
     """Return a sort key that puts an object after the objects that it needs."""
-    resource = candidate.key.resource
-    return _ORDER.index(resource if resource in _ORDER else _OTHER), candidate.key
+    return key_order(candidate.key)
+
+
+def key_order(key: ParsedKey) -> tuple[int, ParsedKey]:
+    return _ORDER.index(key.resource if key.resource in _ORDER else _OTHER), key
 
 
 def _decode(value: StoredObject, key: ParsedKey, allow_unknown_fields: bool) -> Candidate:

@@ -1,7 +1,7 @@
 """Turn objects into copies for another namespace or cluster. A copy takes no volume or address from its original."""
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from typing import Any
@@ -12,6 +12,7 @@ from holdfast.planning.object_restore.dependencies import (
     BINDINGS,
     GROUP_PREFIX,
     USER_PREFIX,
+    Account,
     account_of,
     accounts_of,
     describe_grant,
@@ -46,19 +47,24 @@ _DISKS = (
 )
 
 
-def as_copies(candidates: Sequence[Candidate], request: ObjectRequest) -> list[Candidate]:
-    """Return the candidates as they are written. Those that are restored in place are unchanged."""
+def as_copies(
+    candidates: Sequence[Candidate], request: ObjectRequest, accounts: Collection[Account] = ()
+) -> list[Candidate]:
+    """Return the candidates as they are written. Those that are restored in place are unchanged.
+
+    `accounts` are the selected ServiceAccounts, if the candidates are only a part of the selection.
+    """
     if not (request.into_namespace or request.from_cluster):
         return list(candidates)
-    copier = _Copier(candidates, request)
+    copier = _Copier(candidates, request, accounts)
     return [copy for each in candidates for copy in copier.copies(each)]
 
 
 class _Copier:
-    def __init__(self, candidates: Sequence[Candidate], request: ObjectRequest) -> None:
+    def __init__(self, candidates: Sequence[Candidate], request: ObjectRequest, accounts: Collection[Account]) -> None:
         self._namespaces, self._classes = request.into_namespace, request.storage_class
         self._same_cluster = request.from_cluster is None
-        self._accounts = accounts_of(candidates)
+        self._accounts = accounts or accounts_of(candidates)
         # A volume follows its claim only into another cluster, and only if the user named it.
         volumes = (each for each in candidates if each.key.resource == "persistentvolumes")
         self._moved = {each.key.name for each in volumes if each.requested_by_name and not self._same_cluster}

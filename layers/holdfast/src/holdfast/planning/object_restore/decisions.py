@@ -16,6 +16,7 @@ from holdfast.planning.object_restore.generated import GeneratedObjects, is_empt
 from holdfast.planning.object_restore.helm_history import OTHER_HISTORY, HelmHistories
 from holdfast.planning.object_restore.manifest import RESTORED_FROM, Object, dig, manifest_of
 from holdfast.planning.object_restore.opaque import is_wire_compatible
+from holdfast.planning.object_restore.provider import PROVIDER_MANAGED
 from holdfast.planning.object_restore.readiness import was_ready
 from holdfast.planning.object_restore.safeguards import SafeWrite, safeguard, unreserved_volume
 from holdfast.planning.object_restore.versions import convert
@@ -47,9 +48,13 @@ def decide(
     request: ObjectRequest,
     keys: Collection[str] | None,
     helm: HelmHistories | None = None,
+    context: Sequence[Candidate] = (),
 ) -> tuple[PlannedObject, ...]:
-    """Return one decision per candidate. `keys` are the backup's encryption keys, or None if they are not known."""
-    return tuple(map(_Decider(candidates, cluster, request, keys, helm).decide, candidates))
+    """Return one decision per candidate. `keys` are the backup's encryption keys, or None if they are not known.
+
+    `context` has the related objects in other parts of the selection.
+    """
+    return tuple(map(_Decider((*candidates, *context), cluster, request, keys, helm).decide, candidates))
 
 
 def desired_manifest(candidate: Candidate, item: PlannedObject, api_version: str) -> Object:
@@ -107,6 +112,8 @@ class _Decider:
 
     def _decide(self, candidate: Candidate) -> PlannedObject:
         if reason := self._generated.skip_reason(candidate):
+            if candidate.left_out:
+                return self._item(candidate, "unchecked", "skip", code=PROVIDER_MANAGED, reason=reason)
             if self._generated.is_left_to_owner(candidate) and self._cluster.current(candidate) is None:
                 return self._item(candidate, "missing", "skip", code="left_to_owner", reason=reason)
             return self._item(candidate, "unchecked", "skip", reason=reason)

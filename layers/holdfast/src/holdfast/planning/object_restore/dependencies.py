@@ -1,6 +1,6 @@
 """The cluster-wide objects that the objects of a namespace need."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate
@@ -55,8 +55,11 @@ def account_of(subject: Object) -> Account | None:
 
 
 def accounts_of(candidates: Collection[Candidate]) -> set[Account]:
-    keys = [each.key for each in candidates if each.key.resource == "serviceaccounts"]
-    return {(key.namespace, name) for key in keys for name in (key.name, "")}
+    return accounts_among(each.key for each in candidates)
+
+
+def accounts_among(keys: Iterable[ParsedKey]) -> set[Account]:
+    return {(key.namespace, name) for key in keys if key.resource == "serviceaccounts" for name in (key.name, "")}
 
 
 def subjects_among(binding: Object, accounts: Collection[Account]) -> list[Object]:

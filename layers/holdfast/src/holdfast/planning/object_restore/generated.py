@@ -44,6 +44,8 @@ class GeneratedObjects:
         """Return why the object is not restored, or ""."""
         if self.rollout_owner(candidate):
             return ""
+        if candidate.left_out:
+            return candidate.left_out
         if candidate.key.resource in _GENERATED_RESOURCES or self._is_generated(candidate):
             return _GENERATED
         if candidate.requested_by_name:

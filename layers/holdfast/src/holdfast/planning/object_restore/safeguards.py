@@ -16,6 +16,7 @@ from holdfast.planning.text.name_lists import join_first
 # list of autoscalers includes those that are about to be restored.
 type Neighbours = Callable[[str, str, str, str], Iterable[Object]]
 
+_MAX_SINGLE_READS = 500
 _POLICY = ("spec", "persistentVolumeReclaimPolicy")
 _PRESERVES = "x-kubernetes-preserve-unknown-fields"
 _RETENTION = ("spec", "persistentVolumeClaimRetentionPolicy")
@@ -40,8 +41,10 @@ def safeguard(manifest: Object, live: Object | None, neighbours: Neighbours) -> 
 
 def unreserved_volume(selected: Iterable[Candidate], neighbours: Neighbours) -> Obstacle | None:
     """Return the obstacle for every copy of a claim, if one could bind to the volume of any original."""
-    for name in filter(None, (each.original_volume for each in selected)):
-        if any(not dig(each, "spec", "claimRef") for each in neighbours("v1", "PersistentVolume", "", name)):
+    names = dict.fromkeys(each.original_volume for each in selected if each.original_volume)
+    queries = [""] if len(names) > _MAX_SINGLE_READS else names
+    for volume in (each for query in queries for each in neighbours("v1", "PersistentVolume", "", query)):
+        if (name := volume["metadata"]["name"]) in names and not dig(volume, "spec", "claimRef"):
             return Obstacle("object_unsafe", f"could take the original's volume {name}, which is not reserved")
     return None
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from holdfast.models.object_restore import ObjectEntry, PlannedObject
 from holdfast.models.plan import Finding, warn
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.manifest import Object, dig
 from holdfast.planning.object_restore.workloads import (
@@ -23,12 +24,12 @@ type Decision = tuple[Candidate, PlannedObject]
 _HAVE_NEEDS = ("cronjobs", "daemonsets", "deployments", "jobs", "pods", "rolebindings", "statefulsets")
 
 
-def side_effects(decisions: Sequence[Decision]) -> Iterator[Finding]:
+def side_effects(decisions: Sequence[Decision], other_claims: Sequence[ParsedKey] = ()) -> Iterator[Finding]:
     for code, text, hint, applies in _WARNINGS:
         if items := [item for candidate, item in decisions if applies(candidate, item)]:
             yield warn(code, text.format(join_first(labels(items), 5)), hint)
     yield from _quotas(decisions)
-    yield from _claims_left_out(decisions)
+    yield from _claims_left_out(decisions, other_claims)
 
 
 def export_limits(decisions: Sequence[Decision]) -> Iterator[Finding]:
@@ -66,10 +67,10 @@ def _volumes(workload: Candidate) -> list[Object]:
     return entries(pod_spec(workload.stored), "volumes")
 
 
-def _claims_left_out(decisions: Sequence[Decision]) -> Iterator[Finding]:
+def _claims_left_out(decisions: Sequence[Decision], other_claims: Sequence[ParsedKey]) -> Iterator[Finding]:
     """Warn about a StatefulSet whose controller would create its claims, because none of them is selected."""
     claims = (each.key for each, _ in decisions if each.key.resource == "persistentvolumeclaims")
-    selected = {(key.namespace, name) for key in claims for name in claim_spellings(key.name)}
+    selected = {(key.namespace, name) for key in (*claims, *other_claims) for name in claim_spellings(key.name)}
     starting = (
         (item, {(item.namespace, name) for name in claim_names(each.stored) if name.endswith("*")})
         for each, item in decisions

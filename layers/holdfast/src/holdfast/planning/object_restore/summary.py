@@ -2,14 +2,16 @@
 
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from holdfast.models.object_restore import READY_TIMEOUT_S, ObjectEntry, ObjectPlan, ObjectRequest, PlannedObject
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.restore import NodeCommand, RestoreStep
 from holdfast.models.text import sanitize
+from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.helm_history import OTHER_HISTORY
+from holdfast.planning.object_restore.provider import PROVIDER_MANAGED
 from holdfast.planning.object_restore.side_effects import labels, side_effects
 from holdfast.planning.object_restore.workloads import claim_specs
 from holdfast.planning.text.name_lists import join_first, summarize
@@ -90,14 +92,22 @@ def steps_for(request: ObjectRequest, items: Sequence[PlannedObject]) -> tuple[R
     return tuple(each for each in STEPS if is_needed.get(each.name, True))
 
 
-def request_notes(request: ObjectRequest, candidates: Sequence[Candidate]) -> Iterator[Finding]:
-    """Point out options that do less than the user may expect."""
+def storage_classes(candidates: Iterable[Candidate]) -> set[str]:
+    specs = (spec for each in candidates if each.stored for spec in claim_specs(each.stored))
+    return {name for spec in specs if isinstance(name := spec.get("storageClassName"), str)}
+
+
+def request_notes(
+    request: ObjectRequest, candidates: Sequence[Candidate], used_classes: Collection[str] = ()
+) -> Iterator[Finding]:
+    """Point out options that do less than the user may expect. `used_classes` adds to those of the candidates."""
     if not request.ready_timeout_s:
         yield warn("readiness_unchecked", "claims and workloads are not checked for readiness")
-    if request.from_cluster and (request.all_namespaces or set(request.namespace) & set("*?[")):
+    is_wide = request.all_namespaces or set(request.namespace) & set("*?[")
+    if request.from_cluster and is_wide and not request.whole_cluster:
         text = "system namespaces (kube-*, openshift*) go into another cluster only if they are selected by name"
         yield info("system_namespaces_skipped", text)
-    used = {spec.get("storageClassName") for each in candidates if each.stored for spec in claim_specs(each.stored)}
+    used = storage_classes(candidates).union(used_classes)
     if unused := [old for old, new in request.storage_class.items() if new not in used]:
         text = sanitize(f"no readable claim that is copied has storage class {summarize(unused)}")
         yield warn("storage_class_unused", text, "Check the left side of --storage-class.")
@@ -123,9 +133,13 @@ def findings(
     cluster_id: str, candidates: Sequence[Candidate], items: Sequence[PlannedObject], *, preview: bool = False
 ) -> Iterator[Finding]:
     """Yield the findings: refusals, and warnings for the approver."""
+    yield from item_findings(cluster_id, items, preview=preview)
+    yield from content_warnings(list(zip(candidates, items, strict=True)))
+
+
+def item_findings(cluster_id: str, items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:
+    """Yield the findings that need only the plan's items."""
     yield from _refusals(items, preview=preview)
-    decisions = list(zip(candidates, items, strict=True))
-    written = [(candidate, item) for candidate, item in decisions if item.writes]
     if recreated := [each for each in items if each.code == "claim_recreated"]:
         yield warn("claim_recreated", f"keeps {format_reasons(recreated)}", _RECREATED_HINT)
     if blocked := [each for each in items if each.action == "blocked"]:
@@ -134,6 +148,23 @@ def findings(
         yield warn(
             "objects_rejected", f"the dry run rejected {format_reasons(rejected)}", "Fix the cause before you approve."
         )
+    if overwritten := [each for each in items if each.action == "overwrite"]:
+        text = f"overwrites {format_names(overwritten)}"
+        if newer := [each for each in overwritten if each.state == "newer"]:
+            text += f"; recreated since the backup: {format_names(newer)}"
+        undo = f"holdfast object undo RUN --cluster {cluster_id}"
+        yield warn("objects_overwritten", text, f"They are saved first. To put them back: {undo}")
+    if left_out := [each.reason for each in items if each.code == PROVIDER_MANAGED]:
+        text = f"leaves out what belongs to the cluster or its provider: {tally(left_out)}"
+        hint = "To list the objects, add --dry-run --verbose. To restore some anyway, select them with -n or KIND/NAME."
+        yield warn(PROVIDER_MANAGED, text, hint)
+
+
+def content_warnings(
+    decisions: Sequence[tuple[Candidate, PlannedObject]], other_claims: Sequence[ParsedKey] = ()
+) -> Iterator[Finding]:
+    """Yield the warnings that depend on the objects' contents. `other_claims` are in other parts of the selection."""
+    written = [(candidate, item) for candidate, item in decisions if item.writes]
     if claims := [item for candidate, item in written if item.new_volume and not candidate.is_copy]:
         yield warn(
             "volume_lost",
@@ -145,17 +176,11 @@ def findings(
     ]:
         text = f"cannot check whether the data of {format_names(unchecked)} still exists: the objects are encrypted"
         yield warn("volume_unchecked", text, "Check that the claims bind and their disks exist: kubectl get pv")
-    if overwritten := [each for each in items if each.action == "overwrite"]:
-        text = f"overwrites {format_names(overwritten)}"
-        if newer := [each for each in overwritten if each.state == "newer"]:
-            text += f"; recreated since the backup: {format_names(newer)}"
-        undo = f"holdfast object undo RUN --cluster {cluster_id}"
-        yield warn("objects_overwritten", text, f"They are saved first. To put them back: {undo}")
     created = [candidate.manifest for candidate, item in written if item.action == "create" and candidate.manifest]
     if finalizers := {sanitize(str(name)) for each in created for name in each["metadata"].get("finalizers", ())}:
         hint = "Make sure that their controllers run, or the objects cannot be deleted later."
         yield warn("finalizers_kept", f"objects keep their finalizers: {summarize(finalizers)}", hint)
-    yield from side_effects(decisions)
+    yield from side_effects(decisions, other_claims)
 
 
 def _refusals(items: Sequence[PlannedObject], *, preview: bool) -> Iterator[Finding]:

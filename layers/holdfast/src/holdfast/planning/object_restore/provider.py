@@ -1,0 +1,131 @@
+"""Recognize what a cluster's provider or distribution manages, which a restore of the whole cluster leaves out.
+
+Every cluster has its own copy of these objects, in versions that match its control plane and with its own identities
+and addresses. Field managers, labels and annotations are the evidence. Names decide only where a provider reserves
+them, or leaves no other mark.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase, translate
+
+from holdfast.planning.object_restore.candidates import Candidate
+from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES
+from holdfast.planning.object_restore.manifest import dig
+from holdfast.planning.object_restore.workloads import entries
+
+PROVIDER_MANAGED = "provider_managed"
+MANAGED_BY = "app.kubernetes.io/managed-by"
+HOLDFAST_NAMESPACE = "holdfast-system"
+
+_KUBERNETES, _ADD_ONS = "Kubernetes", "the add-on manager"
+_MANAGERS = {"eks": "EKS", "eks-internal": "EKS", "kube-addon-manager": _ADD_ONS}
+# An object that only these have written is built in.
+_CONTROL_PLANE = frozenset(
+    ("kube-apiserver", "api-priority-and-fairness-config-producer-v1", "api-priority-and-fairness-config-consumer-v1")
+)
+# Labels and annotations, with a pattern for their value.
+_MARKS = (
+    (MANAGED_BY, "holdfast", "Holdfast"),
+    (MANAGED_BY, "EKS", "EKS"),
+    ("eks.amazonaws.com/component", "*", "EKS"),
+    ("kubernetes.azure.com/managedby", "aks", "AKS"),
+    ("meta.helm.sh/release-name", "aks-managed-*", "AKS"),
+    ("components.gke.io/component-name", "*", "GKE"),
+    ("components.gke.io/layer", "*", "GKE"),
+    ("doks.digitalocean.com/managed", "true", "DigitalOcean"),
+    ("k0s.k0sproject.io/stack", "*", "k0s"),
+    ("objectset.rio.cattle.io/owner-gvk", "k3s.cattle.io/*", "K3s or RKE2"),
+    ("addonmanager.kubernetes.io/mode", "*", _ADD_ONS),
+    ("kubernetes.io/bootstrapping", "*", _KUBERNETES),
+    ("apf.kubernetes.io/autoupdate-spec", "true", _KUBERNETES),
+)
+_NAMESPACES = {
+    "Holdfast": (HOLDFAST_NAMESPACE,),
+    "EKS": ("amazon-guardduty",),
+    "AKS": ("aks-command", "aks-istio-system", "app-routing-system"),
+    "GKE": ("gke-managed-*", "gke-gmp-system", "gmp-system"),
+}
+_RBAC = ("clusterroles", "clusterrolebindings")
+_VPC_CNI = ("aws-node", "vpc-resource-controller-role", "vpc-resource-controller-rolebinding")
+# Resources, and the names that their provider uses for them.
+_NAMES = (
+    (_RBAC, ("system:*", "kubeadm:*"), _KUBERNETES),
+    (("priorityclasses",), ("system-*",), _KUBERNETES),
+    (_RBAC, ("eks:*", *_VPC_CNI), "EKS"),
+    (("mutatingwebhookconfigurations", "validatingwebhookconfigurations"), ("vpc-resource-*-webhook",), "EKS"),
+    (("secrets",), ("sh.helm.release.v1.aks-managed-*",), "AKS"),
+)
+# Users install their own components in kube-system too. These annotations and labels show that a tool of theirs did.
+_USER_MARKS = (
+    "meta.helm.sh/release-name",
+    "argocd.argoproj.io/tracking-id",
+    "argocd.argoproj.io/instance",
+    "kustomize.toolkit.fluxcd.io/name",
+)
+_SYSTEM = re.compile("|".join(map(translate, SYSTEM_NAMESPACES)))
+_OWN_NAMESPACES = {
+    provider: re.compile("|".join(map(translate, patterns))) for provider, patterns in _NAMESPACES.items()
+}
+
+
+def why_left_out(candidate: Candidate, excluded_namespaces: Sequence[str] = ()) -> str:
+    """Return why a restore of the whole cluster leaves the object out, or "".
+
+    Only the key of an encrypted object is known. Check it again once it is decrypted.
+    """
+    if provider := next(_providers(candidate), ""):
+        return f"managed by {provider}"
+    for namespace in _called_namespaces(candidate):
+        # Without its server, a webhook or an aggregated API would break the cluster.
+        if any(fnmatchcase(namespace, each) for each in excluded_namespaces) or _is_system(namespace, candidate):
+            return f"calls a Service in {namespace}, which is left out"
+    namespace = _namespace_of(candidate)
+    return f"part of {namespace}" if candidate.stored and _is_system(namespace, candidate) else ""
+
+
+def _providers(candidate: Candidate) -> Iterator[str]:
+    resource, namespace, name = candidate.key
+    managers = {each.get("manager") for each in entries(candidate.stored, "metadata", "managedFields")}
+    marks = _marks(candidate)
+    yield from (provider for manager, provider in _MANAGERS.items() if manager in managers)
+    yield from (provider for key, value, provider in _MARKS if key in marks and fnmatchcase(str(marks[key]), value))
+    if managers and managers <= _CONTROL_PLANE:
+        yield _KUBERNETES
+    if candidate.key == ("configmaps", "kube-system", "aws-auth"):
+        yield "EKS"  # it maps the IAM roles of this cluster's nodes, whichever tool wrote it
+    if namespace or resource == "namespaces":
+        yield from (provider for provider, own in _OWN_NAMESPACES.items() if own.match(namespace or name))
+    for resources, patterns, provider in _NAMES:
+        if resource in resources and any(fnmatchcase(name, each) for each in patterns) and not _is_users(candidate):
+            yield provider
+
+
+def _marks(candidate: Candidate) -> dict[str, str]:
+    return {
+        **(dig(candidate.stored, "metadata", "annotations") or {}),
+        **(dig(candidate.stored, "metadata", "labels") or {}),
+    }
+
+
+def _is_users(candidate: Candidate) -> bool:
+    marks = _marks(candidate)
+    is_release = marks.get("owner") == "helm" and not candidate.key.name.startswith("sh.helm.release.v1.aks-managed-")
+    return is_release or marks.get(MANAGED_BY) in ("eksctl", "terraform") or any(each in marks for each in _USER_MARKS)
+
+
+def _is_system(namespace: str, candidate: Candidate) -> bool:
+    if any(own.match(namespace) for own in _OWN_NAMESPACES.values()):
+        return True
+    return bool(_SYSTEM.match(namespace)) and not _is_users(candidate)
+
+
+def _namespace_of(candidate: Candidate) -> str:
+    return candidate.key.name if candidate.key.resource == "namespaces" else candidate.key.namespace
+
+
+def _called_namespaces(candidate: Candidate) -> Iterator[str]:
+    services = [dig(each, "clientConfig", "service") for each in entries(candidate.stored, "webhooks")]
+    if candidate.group_kind == "APIService.apiregistration.k8s.io":
+        services.append(candidate.spec.get("service"))
+    yield from (namespace for each in services if isinstance(namespace := dig(each, "namespace"), str))

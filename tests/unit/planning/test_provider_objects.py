@@ -1,0 +1,47 @@
+"""What a restore of a whole cluster leaves to its provider."""
+
+from typing import Any
+
+import pytest
+
+from builders.object_restores import stored_object
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.planning.object_restore.candidates import Candidate
+from holdfast.planning.object_restore.provider import why_left_out
+
+HELM = {"meta.helm.sh/release-name": "load-balancer"}
+
+
+def candidate(path: str, *, managers: tuple[str, ...] = (), calls: str = "", **metadata: Any) -> Candidate:
+    key = ParsedKey(*path.split("/"))
+    metadata["managedFields"] = [{"manager": each} for each in managers]
+    webhooks = [{"clientConfig": {"service": {"namespace": calls}}}] if calls else []
+    stored = stored_object("v1", "Any", key.name, namespace=key.namespace, metadata=metadata, webhooks=webhooks)
+    return Candidate(key, "Any", "v1", stored)
+
+
+@pytest.mark.parametrize(
+    ("selected", "reason"),
+    [
+        (candidate("clusterroles//ebs-provisioner", managers=("eks", "kubectl-edit")), "managed by EKS"),
+        (candidate("clusterroles//eks:node-manager"), "managed by EKS"),
+        (candidate("configmaps/kube-system/aws-auth", annotations=HELM), "managed by EKS"),
+        (candidate("deployments/a/b", labels={"kubernetes.azure.com/managedby": "aks"}), "managed by AKS"),
+        (candidate("deployments/gke-managed-cim/metrics"), "managed by GKE"),
+        (candidate("namespaces//holdfast-system"), "managed by Holdfast"),
+        (candidate("services/default/kubernetes", managers=("kube-apiserver",)), "managed by Kubernetes"),
+        (candidate("daemonsets/kube-system/aws-node", managers=("kubectl-client-side-apply",)), "part of kube-system"),
+        (candidate("hooks//a", calls="kube-system"), "calls a Service in kube-system, which is left out"),
+        (candidate("hooks//a", calls="excluded", annotations=HELM), "calls a Service in excluded, which is left out"),
+        (candidate("hooks//a", calls="kube-system", annotations=HELM), ""),
+        (candidate("hooks//a", calls="shop", managers=("kubectl", "admissionsenforcer")), ""),
+        (candidate("deployments/kube-system/load-balancer", annotations=HELM), ""),
+        (candidate("secrets/kube-system/sh.helm.release.v1.load-balancer.v1", labels={"owner": "helm"}), ""),
+        (candidate("clusterroles//system:metrics-server", annotations=HELM), ""),
+        (candidate("namespaces//default", managers=("kube-apiserver", "kubectl-label")), ""),
+        (candidate("configmaps/shop/aws-auth"), ""),
+        (Candidate(ParsedKey("secrets", "kube-system", "unread"), "Secret", encryption="aescbc:key"), ""),
+    ],
+)
+def test_only_what_the_provider_manages_is_left_out(selected: Candidate, reason: str) -> None:
+    assert why_left_out(selected, ["exclu*"]) == reason
