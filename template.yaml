@@ -1727,6 +1727,17 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.v.*
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.d.*
                   - !Sub ${SnapshotsBucket.Arn}/*/catalog/*.accept
+              # Expired files of the continuous log. A manifest has the revision from which a backup continues it.
+              - Effect: Allow
+                Action: s3:DeleteObjectVersion
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.rollup
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.rollup.sig
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.mismatch
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/manifest.json
               # Retention keeps a locked backup and reports when the lock expires.
               - Effect: Allow
                 Action: [s3:GetObjectLegalHold, s3:GetObjectRetention]

@@ -46,6 +46,8 @@ class ClusterRecovery(Model):
     holds: tuple[BackupId, ...] = ()
     interrupted: InterruptedRun | None = None
     outdated_run: RunId | None = None  # a run that an earlier recovery copied, and that has continued in the source
+    log_files: int = 0  # files of the continuous log to copy
+    log_size: int = 0
 
 
 class NeededSecret(Model):
@@ -71,7 +73,7 @@ class RecoveryPlan(Model):
             self.access is not None
             or self.deny_access
             or any(
-                each.spec or each.copies or each.holds or each.interrupted or each.outdated_run
+                each.spec or each.copies or each.holds or each.interrupted or each.outdated_run or each.log_files
                 for each in self.clusters
             )
         )

@@ -45,7 +45,7 @@ class Spared(Model):
 class Applied(Model):
     """The result of applying retention: the removed backups, oldest first, and those that were kept after all.
 
-    `freed` is the total size of the removed snapshots.
+    `freed` is the total size of the removed snapshots. `log_files` counts the removed files of the continuous log.
     """
 
     cluster_id: ClusterId
@@ -53,3 +53,4 @@ class Applied(Model):
     spared: tuple[Spared, ...]
     orphans: tuple[BackupId, ...]
     freed: int
+    log_files: int = 0

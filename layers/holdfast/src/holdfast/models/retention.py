@@ -93,13 +93,14 @@ class RetentionPlan(Model):
     """A verdict for each of a cluster's backups, newest first.
 
     `orphans` are backups of which only the secrets bundles remain; they are removed too. `findings` describe anything
-    suspicious.
+    suspicious. `log_files` counts the expired files of the continuous log, which are removed unless they are locked.
     """
 
     cluster_id: ClusterId
     verdicts: tuple[Verdict, ...]
     orphans: tuple[BackupId, ...] = ()
     findings: tuple[Finding, ...] = ()
+    log_files: int = 0
 
     @property
     def removals(self) -> tuple[Verdict, ...]:
@@ -113,9 +114,10 @@ class RetentionPlan(Model):
 
     @property
     def digest(self) -> str:
-        """The SHA-256 of the cluster id, the backups to remove with their states, and the orphans.
+        """The SHA-256 of the cluster id, the backups to remove with their states, the orphans and `log_files`.
 
         Kept backups are not included, so a new backup that is kept does not change the digest.
         """
         removals = sorted((verdict.backup_id, verdict.state) for verdict in self.removals)
-        return hashlib.sha256(json.dumps([self.cluster_id, removals, sorted(self.orphans)]).encode()).hexdigest()
+        log = [self.log_files] if self.log_files else []
+        return hashlib.sha256(json.dumps([self.cluster_id, removals, sorted(self.orphans), *log]).encode()).hexdigest()

@@ -51,6 +51,8 @@ def _cluster_rows(cluster: ClusterRecovery) -> Iterator[tuple[str, str]]:
         size = human_bytes(sum(each.size for each in cluster.copies))
         counts = f"{cluster.present} already here, {cluster.omitted} left out"
         yield "  backups", f"copy {len(cluster.copies)} ({size}); {counts}"
+    if cluster.log_files:
+        yield "  log", f"copy {plural(cluster.log_files, 'file')} ({human_bytes(cluster.log_size)})"
     if signed := sum(each.sign_again for each in cluster.copies):
         yield "  signatures", f"sign {plural(signed, 'backup')} again, trusting the key that you passed"
     if cluster.holds:

@@ -97,7 +97,7 @@ def _confirm(session: Session, retention: "RetentionPlan") -> None:
     screen = console(stderr=True)
     for part in (*plan_view(retention), ""):
         echo(screen, part)
-    if (retention.removals or retention.orphans) and session.ask(
+    if (retention.removals or retention.orphans or retention.log_files) and session.ask(
         confirmation_prompt(retention)
     ).strip().lower() != "yes":
         raise RefusedError("retention_declined", "not confirmed: nothing was removed")

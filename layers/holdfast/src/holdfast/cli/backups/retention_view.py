@@ -27,6 +27,8 @@ def plan_view(plan: "RetentionPlan") -> "Iterator[RenderableType]":
         yield f"  {finding.hint}"
     for orphan in plan.orphans:
         yield f"remove: the secrets of {orphan}, whose backup no longer exists"
+    if plan.log_files:
+        yield f"remove: {plural(plan.log_files, 'expired file')} of the continuous log, unless locked"
     yield _summary(plan)
 
 
@@ -46,7 +48,7 @@ def _row(verdict: "Verdict") -> "tuple[str | Text, ...]":
 
 def _summary(plan: "RetentionPlan") -> str:
     removals = len(plan.removals)
-    if not removals and not plan.orphans:
+    if not removals and not plan.orphans and not plan.log_files:
         return f"nothing to remove: {plan.cluster_id} keeps {plural(len(plan.verdicts), 'backup')}"
     return (
         f"{removals} of {plural(len(plan.verdicts), 'backup')} would be removed, {human_bytes(plan.freed)} of snapshots"
@@ -55,13 +57,14 @@ def _summary(plan: "RetentionPlan") -> str:
 
 def next_steps(plan: "RetentionPlan") -> Iterator[str]:
     yield f"digest: {plan.digest}"
-    if plan.removals or plan.orphans:
+    if plan.removals or plan.orphans or plan.log_files:
         yield f"To apply this plan: holdfast retention apply {plan.cluster_id} --digest {plan.digest}"
 
 
 def confirmation_prompt(plan: "RetentionPlan") -> str:
     removals = [plural(len(plan.removals), "backup")] if plan.removals else []
     removals += [f"the secrets of {plural(len(plan.orphans), 'backup')}"] if plan.orphans else []
+    removals += [plural(plan.log_files, "log file")] if plan.log_files else []
     return f'Type "yes" to permanently remove {" and ".join(removals)} of {plan.cluster_id}'
 
 
@@ -70,6 +73,8 @@ def applied_lines(applied: "Applied") -> Iterator[str]:
         yield f"removed  {backup}"
     for orphan in applied.orphans:
         yield f"removed  the secrets of {orphan}"
+    if applied.log_files:
+        yield f"removed  {plural(applied.log_files, 'expired file')} of the continuous log"
     for each in applied.spared:
         yield f"kept     {each.backup_id}: {each.reason}"
     count = plural(len(applied.removed), "backup")

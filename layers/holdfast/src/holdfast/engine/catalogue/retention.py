@@ -21,6 +21,7 @@ from holdfast.engine.catalogue.retention_facts import (
     current_entries,
     removable_orphans,
 )
+from holdfast.engine.continuous.retention import plan_log_retention, remove_log_files
 from holdfast.engine.drills.history import drill_results
 from holdfast.engine.evidence import trail
 from holdfast.engine.progress import enter_phase
@@ -28,6 +29,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.audit import Removal
 from holdfast.models.backup import BackupEntry
+from holdfast.models.continuous import LogFile
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.retain import Applied, RetentionRequest, Spared
 from holdfast.models.retention import RetentionPlan, Verdict
@@ -65,6 +67,7 @@ class RetentionDecision:
     floor: tuple[BackupEntry, ...]
     superseded: tuple[str, ...]
     forced: bool = False
+    expired_log: tuple[LogFile, ...] = ()
 
 
 def plan_retention(services: Services, cluster_id: str, *, current: str = "") -> RetentionDecision:
@@ -73,7 +76,8 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     `current` is the id of the backup that the calling run took, if any. If a bucket cannot be listed, this raises
     instead of treating the bucket as empty.
     """
-    spec = services.clusters.get(cluster_id).retention
+    cluster = services.clusters.get(cluster_id)
+    spec = cluster.retention
     facts = collect_facts(services.reader, cluster_id, spec, current)
     now = services.clock()
     findings = _suspicions(facts.entries, current, now) + _catalog_findings(services, cluster_id, facts)
@@ -82,6 +86,9 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
         findings += (failure_finding(drills.newest_failure),)
     entries = with_failed_drills(services.reader, facts.entries)
     last_restored = _last_restored(services.reader, drills, entries)
+    future_dated = _future_dated(services.reader, entries, current, now)
+    log = plan_log_retention(services.reader, cluster, entries, future_dated, now) if facts.has_log else None
+    expired_log = log.expired if log and not any(each.level == "refuse" for each in findings) else ()
     decide_verdicts = partial(
         decide,
         spec=spec,
@@ -89,7 +96,8 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
         current=current,
         findings=findings,
         last_drilled=last_restored,
-        future_dated=_future_dated(services.reader, entries, current, now),
+        future_dated=future_dated,
+        log_bases=log.bases if log else None,
     )
     secrets_only = find_orphaned_secrets(
         services, cluster_id, known=facts.folders | {each.backup_id for each in facts.entries}
@@ -99,6 +107,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
         cluster_id=cluster_id,
         verdicts=decide_verdicts(entries),
         orphans=orphans,
+        log_files=len(expired_log),
         findings=(*findings, *_orphan_findings(cluster_id, len(secrets_only) - len(orphans))),
     )
     locks = locks_of(services, cluster_id, plan.removals)
@@ -108,7 +117,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     if locks or damage_times:
         plan = plan.model_copy(update={"verdicts": decide_verdicts(entries, locks=locks, damage_times=damage_times)})
     forced = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
-    return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, forced)
+    return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, forced, expired_log)
 
 
 def _last_restored(reader: ObjectReader, drills: DrillResults, entries: Sequence[BackupEntry]) -> str:
@@ -321,6 +330,7 @@ def execute_retention(
         spared=tuple(spared),
         orphans=tuple(orphan for orphan, reason in orphan_reasons.items() if not reason),
         freed=sum(verdict.size for verdict in removed),
+        log_files=remove_log_files(services, decision.expired_log, until),
     )
 
 

@@ -13,11 +13,13 @@ from holdfast.engine.catalogue.catalog import (
     inspect_backup,
     read_catalog,
     scan_objects,
-    stored_backup_ids,
 )
 from holdfast.models.backup import BackupEntry
+from holdfast.models.base import is_merged
 from holdfast.models.retention import RetentionSpec
+from holdfast.planning.continuous.keys import log_prefix
 from holdfast.planning.lifecycle.retention import floor, successors
+from holdfast.planning.naming import backup_of_folder
 from holdfast.storage.base import ObjectReader
 
 # The maximum number of backups to check individually. Beyond that, all objects are listed.
@@ -39,13 +41,16 @@ class RetentionFacts:
     superseded: tuple[str, ...] = ()
     newly_damaged: frozenset[str] = frozenset()
     uncatalogued: frozenset[str] = frozenset()
+    has_log: bool = False
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
     """List the backups. For 10,000 backups, this takes about 20 LIST calls, plus one per individual check."""
     catalog = read_catalog(reader, cluster_id)
     listed = {entry.backup_id: entry for entry in catalog.entries}
-    folders = stored_backup_ids(reader, cluster_id)
+    # Listing all of the cluster's folders reveals a continuous log without another call.
+    names = set(reader.folders(f"{cluster_id}/"))
+    folders = frozenset(each for name in names if (each := backup_of_folder(cluster_id, name)) and not is_merged(each))
     unlisted = folders - listed.keys()
     entries = None
     if len(unlisted) <= MAX_SPOT_CHECKS and spec.keep_at_least <= MAX_SPOT_CHECKS:
@@ -60,7 +65,8 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     )
     damaged = frozenset(entry.backup_id for entry in entries if entry.state == "damaged")
     uncatalogued = unlisted & {entry.backup_id for entry in entries if entry.state == "verified"}
-    return RetentionFacts(entries, folders, catalog.superseded, damaged & verified, uncatalogued)
+    has_log = log_prefix(cluster_id) in names
+    return RetentionFacts(entries, folders, catalog.superseded, damaged & verified, uncatalogued, has_log)
 
 
 def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[str, ...]:

@@ -141,7 +141,7 @@ class _Run:
         if not (state and state.mode and state.until and state.until > self._services.clock()):
             return
         signatures = [signature_key(rollup.key)] if self._services.signing.key else []
-        for key in (rollup.key, *signatures):
+        for key in (*signatures, rollup.key):  # in the order in which retention removes them
             current = locks.lock_state(key)
             if current.until is None or current.until < state.until:
                 locks.lock(key, current.mode or state.mode, state.until)

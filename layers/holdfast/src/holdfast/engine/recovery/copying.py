@@ -8,19 +8,24 @@ import hashlib
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 
-from holdfast.engine.catalogue.catalog import load_manifest, read_or_none
+from holdfast.engine.catalogue.catalog import load_manifest, read_or_none, stored_backup_ids
 from holdfast.engine.catalogue.holds import hold, hold_of
 from holdfast.engine.catalogue.signing import put_signature
+from holdfast.engine.continuous.log import Log
+from holdfast.engine.continuous.signatures import rollup_signature, sign_rollup
 from holdfast.engine.drills.records import load_record, sign_record, write_record
 from holdfast.engine.recovery.interrupted import is_behind
+from holdfast.engine.recovery.log import missing_log
 from holdfast.engine.recovery.source import Folder, Source
 from holdfast.engine.restore.plan_signature import plan_signature, sign_plan
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, none_on
 from holdfast.models.backup import Manifest
+from holdfast.models.continuous import LogFile
 from holdfast.models.drill import DrillEntry
 from holdfast.models.recovery import BackupCopy
+from holdfast.planning.continuous.keys import signature_key
 from holdfast.planning.drills.record_key import drills_prefix, parse_record_key
 from holdfast.planning.lifecycle.catalog_key import backup_keys_prefix, catalog_prefix, hold_key, is_restore_key
 from holdfast.planning.naming import MANIFEST, backup_key, backup_of_bundle_key, backup_prefix, run_key
@@ -103,6 +108,37 @@ class ClusterCopier:
             write_record(self._services.writer, sign_record(self._services.signing, unsigned))
         else:
             _copy(self._snapshots, self._services.writer, info)
+
+    def copy_log(self) -> list[HoldfastError]:
+        """Copy the continuous log of the backups that are here. Return the errors of the files that are left out."""
+        services, errors = self._services, []
+        backups = stored_backup_ids(services.reader, self._cluster_id)
+        for file in missing_log(self._snapshots, services.reader, services.clusters.get(self._cluster_id), backups):
+            try:
+                if file.kind == "rollup":
+                    self._copy_signature(file)
+                _copy(self._snapshots, services.writer, self._snapshots.head(file.key))
+            except HoldfastError as error:
+                if error.code not in ("log_damaged", "object_not_found"):
+                    raise
+                errors.append(error)
+        return errors
+
+    def _copy_signature(self, rollup: LogFile) -> None:
+        """Copy a roll-up's signature, or make a new one if one of the operator's keys made it."""
+        services, source = self._services, self._snapshots
+        header = Log(source, self._cluster_id, [rollup]).open(rollup).header_bytes
+        try:
+            rollup_signature(source, services.signing, rollup.key, header)
+        except DamagedError:
+            if (
+                not self._trusted
+                or rollup_signature(source, Signing(trusted=self._trusted), rollup.key, header) != "valid"
+            ):
+                raise
+            sign_rollup(services.writer, services.signing, rollup.key, header)
+        else:
+            self._copy_all(source.list(signature_key(rollup.key)))
 
     def copy_restore_markers(self) -> None:
         """Copy the markers of past restores, which decide what a new backup is compared with."""

@@ -14,6 +14,7 @@ from holdfast.models.audit import ACCESS
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.recovery import BackupCopy, ClusterRecovery, RecoveryPlan
+from holdfast.planning.text.figures import plural
 
 _THREADS = 4
 
@@ -109,3 +110,15 @@ def _copy(
                 f"{cluster.cluster_id}: the store has no Object Lock, so the holds stop only Holdfast's own retention"
             )
             yield warn("object_lock_unsupported", text)
+        if cluster.log_files:
+            yield from _copy_log(copier, cluster.cluster_id, on_progress)
+
+
+def _copy_log(copier: ClusterCopier, cluster_id: str, on_progress: Callable[[str], None]) -> Iterator[Finding]:
+    if errors := copier.copy_log():
+        text = f"{cluster_id}: leaving out {plural(len(errors), 'file')} of the continuous log: {errors[0].message}"
+        yield refuse(
+            errors[0].code, text, "Run this command again. If you have an old signing key, add --trust-key FILE."
+        )
+    else:
+        on_progress(f"{cluster_id}: copied the continuous log")

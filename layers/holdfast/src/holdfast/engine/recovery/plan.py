@@ -9,6 +9,7 @@ from holdfast.engine.evidence.recording import expected_subjects
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.recovery.backups import in_place_findings, plan_backups
 from holdfast.engine.recovery.interrupted import find_interrupted, is_behind
+from holdfast.engine.recovery.log import missing_log, with_log
 from holdfast.engine.recovery.source import Folder, Source, is_cluster_id, last_configuration, recorded_subjects
 from holdfast.engine.registry.clusters import secret_readers
 from holdfast.engine.restore.run_state import PLAN
@@ -150,6 +151,15 @@ class _Planner:
             return cluster
         cluster, findings = plan_backups(self._services, self._source, cluster, self._newest)
         self._findings += findings
+        return self._with_log(cluster, spec, Folder(self._source.snapshots, cluster.folder or ""))
+
+    def _with_log(self, cluster: ClusterRecovery, spec: ClusterSpec | None, source: Folder) -> ClusterRecovery:
+        if spec is None or spec.continuous is None:
+            return cluster
+        own = self._services.reader
+        backups = stored_backup_ids(own, spec.id) | {copy.backup_id for copy in cluster.copies}
+        cluster, findings = with_log(cluster, missing_log(source, own, spec, backups))
+        self._findings += findings if self._services.signing.is_required else ()
         return cluster
 
     def _why_another_cluster(self, cluster_id: str, old: ClusterSpec | None, spec: ClusterSpec | None) -> str:

@@ -63,13 +63,15 @@ def decide(
     last_drilled: str = "",
     damage_times: Mapping[str, datetime] | None = None,
     future_dated: Collection[str] = (),
+    log_bases: Mapping[str, str] | None = None,
 ) -> tuple[Verdict, ...]:
     """Return a verdict for every entry of one cluster, newest first.
 
     `current` is the backup that this run took, and `last_drilled` is the last one that passed a drill; both are kept.
     `locks` are keyed by backup id. If any finding has the level `refuse`, all verified backups are kept. The caller
     holds the cluster's lease, so an unsealed entry other than `current` must have been left by a run that has ended.
-    `damage_times` has the times at which damage was found, by backup id.
+    `damage_times` has the times at which damage was found, by backup id. `log_bases` has the reason for each backup
+    that the continuous log needs.
     """
     ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
     pause_reason = next((each.text for each in findings if each.level == "refuse"), "")
@@ -85,6 +87,8 @@ def decide(
     def verdict(entry: BackupEntry) -> Verdict:
         lock, damaged_at = (locks or {}).get(entry.backup_id), (damage_times or {}).get(entry.backup_id)
         first = policy.verdict(entry, lock, now, damaged_at)
+        if log_bases and entry.backup_id in log_bases and not (first.kept_by or entry.held):
+            return first.model_copy(update={"keep": True, "reason": log_bases[entry.backup_id]})
         if first.keep or entry.backup_id not in trusted_ids:
             return first
         return without_suspects.verdict(entry, lock, now, damaged_at)

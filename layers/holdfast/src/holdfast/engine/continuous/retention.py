@@ -1,0 +1,63 @@
+"""The continuous log's part in a cluster's retention."""
+
+from collections.abc import Collection, Iterable, Sequence
+from datetime import datetime
+
+from holdfast.engine.catalogue.retention_facts import current_entries
+from holdfast.engine.continuous.log import list_log
+from holdfast.engine.continuous.timeline import log_bases
+from holdfast.engine.services import Services
+from holdfast.errors import RefusedError
+from holdfast.models.backup import BackupEntry
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import LogFile
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.planning.continuous.keys import signature_key
+from holdfast.planning.continuous.ranges import build_timeline
+from holdfast.planning.continuous.retention import LogRetention, log_cutoff, retain_log
+from holdfast.storage.base import ObjectReader
+
+
+def plan_log_retention(
+    reader: ObjectReader,
+    spec: ClusterSpec,
+    entries: Sequence[BackupEntry],
+    future_dated: Collection[str],
+    now: datetime,
+) -> LogRetention:
+    """Plan for a cluster that has a log. After `continuous` is turned off, the log expires with the default `keep`."""
+    verified = sorted(
+        (entry for entry in entries if entry.state == "verified" and entry.backup_id not in future_dated),
+        key=lambda entry: entry.backup_id,
+        reverse=True,
+    )
+    cutoff = log_cutoff(verified, spec.continuous or ContinuousSpec(), now, spec.retention.keep_at_least)
+    if cutoff is None:
+        return LogRetention({}, ())
+    files = list_log(reader, spec.id)
+    listed = {base.backup_id: base for base in log_bases(reader, spec.id, files)}
+    # Log files are removed on the assumption that a newer base exists, so the catalogue's word is not enough.
+    checked = current_entries(reader, [entry for entry in verified if entry.backup_id in listed])
+    bases = [listed[entry.backup_id] for entry in checked if entry.state == "verified"]
+    failed_drills = {entry.backup_id for entry in verified if entry.failed_drill}
+    return retain_log(files, build_timeline(spec.id, files, bases).ranges, cutoff, failed_drills)
+
+
+def remove_log_files(services: Services, files: Iterable[LogFile], until: datetime | None) -> int:
+    """Remove the files in order until the time is up, and return how many. A locked one ends its timeline's turn."""
+    removed, locked = 0, set()
+    for file in files:
+        if until and services.clock() >= until:
+            break
+        if file.timeline in locked:
+            continue
+        try:
+            # The signature goes first: nothing would list it once its roll-up is gone.
+            services.remover.remove([signature_key(file.key), file.key] if file.kind == "rollup" else [file.key])
+        except RefusedError as error:
+            if error.code != "object_locked":
+                raise
+            locked.add(file.timeline)
+        else:
+            removed += 1
+    return removed

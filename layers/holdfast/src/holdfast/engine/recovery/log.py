@@ -1,0 +1,46 @@
+"""Choosing which files of a cluster's continuous log a recovery copies."""
+
+from collections.abc import Collection
+
+from holdfast.engine.continuous.log import list_log
+from holdfast.engine.continuous.timeline import log_bases
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import LogFile
+from holdfast.models.plan import Finding, warn
+from holdfast.models.recovery import ClusterRecovery
+from holdfast.planning.continuous.ranges import build_timeline
+from holdfast.planning.continuous.retention import retain_log
+from holdfast.planning.continuous.rollups import without_replaced
+from holdfast.planning.text.figures import plural
+from holdfast.storage.base import ObjectReader
+
+
+def missing_log(source: ObjectReader, own: ObjectReader, spec: ClusterSpec, backups: Collection[str]) -> list[LogFile]:
+    """Return the files that only the source has, and that continue these backups. Markers of mismatches come first.
+
+    Deletions are not replicated, so a replica also has replaced segments and expired files. Those are left out.
+    """
+    if spec.continuous is None:
+        return []
+    files = list_log(source, spec.id)
+    bases = [base for base in log_bases(source, spec.id, files) if base.backup_id in backups]
+    ranges = build_timeline(spec.id, files, bases).ranges
+    if not ranges:
+        return []
+    cutoff = max(base.taken_at for base in bases) - spec.continuous.window
+    expired = set(retain_log(files, ranges, cutoff).expired)
+    starts = {each.timeline: each.first_revision for each in reversed(ranges)}
+    wanted = [file for file in files if file not in expired and file.last >= starts.get(file.timeline, file.last + 1)]
+    present = list_log(own, spec.id)
+    keys = {file.key for file in present}
+    missing = (file for file in without_replaced([*present, *wanted]) if file.key not in keys)
+    return sorted(missing, key=lambda file: file.kind != "mismatch")
+
+
+def with_log(cluster: ClusterRecovery, files: Collection[LogFile]) -> tuple[ClusterRecovery, list[Finding]]:
+    """Add the files to a cluster's plan, and warn about those that only the old table could vouch for."""
+    cluster = cluster.model_copy(update={"log_files": len(files), "log_size": sum(file.size for file in files)})
+    segments = sum(file.kind == "segment" for file in files)
+    text = f"{cluster.cluster_id}: {plural(segments, 'segment')} of the log had not been signed yet"
+    hint = "To restore a point in them, pass --allow log_unsigned."
+    return cluster, [warn("log_unsigned", text, hint)] if segments else []

@@ -1,0 +1,114 @@
+"""Retention and `holdfast recover` keep the log together with its bases."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
+from builders.services import MemoryServices
+from holdfast.engine.catalogue.retention import plan_retention
+from holdfast.engine.continuous.log import list_log, open_log
+from holdfast.engine.continuous.rollup import roll_up
+from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.recovery.execution import recover
+from holdfast.engine.recovery.plan import plan_recovery
+from holdfast.engine.recovery.source import Source
+from holdfast.errors import RefusedError
+from holdfast.models.cluster import LockSpec
+from holdfast.models.retention import RetentionSpec
+
+
+def configure(cluster: LoggedCluster, **changes: object) -> LoggedCluster:
+    clusters = cluster.services.clusters
+    clusters.put(clusters.get(CLUSTER).model_copy(update=changes), replace=True)
+    return cluster
+
+
+def sparing_cluster() -> LoggedCluster:
+    """Return a cluster whose rules keep one backup, and whose log is kept for 20 hours."""
+    return configure(logged_cluster(keep="20h"), retention=RetentionSpec(keep_last=1, keep_at_least=1))
+
+
+def live(cluster: LoggedCluster, periods: int) -> list[str]:
+    """Take a backup, which applies retention, and roll up once in every period of 12 hours."""
+    backups = []
+    for _ in range(periods):
+        backups.append(cluster.backup())
+        for hours in (0.1, 11.9):
+            cluster.put("/registry/configmaps/default/a")
+            cluster.capture(timedelta(hours=hours))
+        roll_up(cluster.services, CLUSTER)
+    return backups
+
+
+def test_retention_keeps_the_bases_of_the_window_and_removes_the_older_log() -> None:
+    cluster = sparing_cluster()
+    backups = live(cluster, 6)
+    verdicts = plan_retention(cluster.services, CLUSTER).plan.verdicts
+    assert [(each.backup_id, each.reason) for each in verdicts] == [
+        (backups[5], "recurring: one of the newest 1"),
+        (backups[4], "continuous: a base for the points after it"),
+        (backups[3], "continuous: the base for the oldest points of its range"),
+    ]
+    (found,) = read_timeline(cluster.services.reader, CLUSTER).ranges
+    assert (found.bases[0].backup_id, found.last_revision) == (backups[3], cluster.revision)
+    files = list_log(cluster.services.reader, CLUSTER)
+    assert min(file.last for file in files) == found.first_revision
+    signatures = [key for key in cluster.services.bucket.objects if key.endswith(".rollup.sig")]
+    assert len(signatures) == sum(file.kind == "rollup" for file in files)
+
+
+def test_a_base_whose_snapshot_is_gone_replaces_no_older_one() -> None:
+    cluster = sparing_cluster()
+    backups = live(cluster, 3)
+    cluster.services.bucket.remove([f"{CLUSTER}/{backups[1]}/snapshot.db.zst"])
+    live(cluster, 1)
+    assert read_timeline(cluster.services.reader, CLUSTER).ranges[0].bases[0].backup_id == backups[0]
+
+
+def test_a_locked_log_stays_with_its_base() -> None:
+    cluster = configure(sparing_cluster(), lock=LockSpec(mode="governance", days=30))
+    backups = live(cluster, 6)
+    (found,) = read_timeline(cluster.services.reader, CLUSTER).ranges
+    assert [base.backup_id for base in found.bases] == backups
+
+
+def test_the_log_expires_after_continuous_backup_is_turned_off() -> None:
+    cluster = sparing_cluster()
+    live(cluster, 1)
+    configure(cluster, continuous=None).backup()
+    assert read_timeline(cluster.services.reader, CLUSTER).ranges
+    cluster.services.clock.advance(timedelta(days=8))
+    cluster.backup()
+    assert list(cluster.services.bucket.list(f"{CLUSTER}/log/")) == []
+
+
+def test_recover_brings_the_log_of_the_copied_backups_and_signs_only_what_was_signed() -> None:
+    cluster = logged_cluster()
+    live(cluster, 3)
+    signed = cluster.revision
+    cluster.put("/registry/configmaps/default/a")
+    cluster.capture()
+    old, new = cluster.services, MemoryServices(clock=cluster.services.clock)
+    new.clusters.put(old.clusters.get(CLUSTER), replace=True)
+    assert old.signing.key is not None
+    source = Source("old", old.bucket, trusted=(old.signing.key.public_key(),))
+    plan = plan_recovery(new, source, newest=2)
+    assert [finding.code for finding in plan.findings] == ["log_unsigned", "access_unknown"]
+    assert recover(new, plan, source) == ()
+    assert len(list_log(new.reader, CLUSTER)) == plan.clusters[0].log_files
+    (found,) = read_timeline(new.reader, CLUSTER).ranges
+    assert (len(found.bases), found.last_revision) == (2, cluster.revision)
+    log = open_log(new, CLUSTER, found.timeline)
+    expected = [event for event in cluster.history if found.first_revision < event.revision <= signed]
+    assert list(log.events(found.first_revision, signed)) == expected
+    with pytest.raises(RefusedError, match="not signed"):
+        list(log.events(signed, cluster.revision))
+    assert not plan_recovery(new, source, newest=2).has_work
+
+    new.bucket.remove([info.key for info in new.bucket.list(f"{CLUSTER}/log/")])
+    untrusted = replace(source, trusted=())
+    findings = recover(new, plan_recovery(new, untrusted, newest=2), untrusted)
+    assert [finding.code for finding in findings] == ["log_damaged"]
+    assert {file.kind for file in list_log(new.reader, CLUSTER)} == {"segment"}
