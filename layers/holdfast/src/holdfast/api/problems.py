@@ -19,6 +19,7 @@ _STATUS_BY_CODE = {
     "answer_takes_longer": 504,
     "backup_unknown": 404,
     "cluster_unknown": 404,
+    "deletion_unknown": 404,
     "drill_unknown": 404,
     "no_verified_backup": 404,
     "object_unknown": 404,

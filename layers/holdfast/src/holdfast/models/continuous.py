@@ -107,6 +107,7 @@ class LogBase(Model):
     backup_id: BackupId
     revision: int
     taken_at: Utc
+    finished_at: Utc | None = None  # etcd was at `revision` at some moment between the two times
 
 
 class LogRange(Model):

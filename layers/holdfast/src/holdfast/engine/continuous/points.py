@@ -1,32 +1,142 @@
 """Resolve the operator's target to a recovery point."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from datetime import UTC, datetime
+from itertools import islice
+from math import ceil
+from typing import NamedTuple
 
-from holdfast.engine.continuous.log import open_log
-from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.continuous.cluster_log import ClusterLog
+from holdfast.engine.continuous.deletions import find_deletion
+from holdfast.engine.continuous.next_changes import next_changes
+from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.services import Services
-from holdfast.errors import RefusedError
-from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
+from holdfast.errors import DamagedError, RefusedError
+from holdfast.models.continuous import LogRange, NextChange, RecoveryPoint, RecoveryTarget
+from holdfast.planning.continuous.keys import parse_timeline_id
+from holdfast.planning.continuous.targets import split_object
+from holdfast.planning.continuous.timeline_text import no_range, ranges_with, revision_outside, time_outside
+from holdfast.planning.continuous.times import format_time
+
+_MAX_NEXT_CHANGES = 10
+
+
+class _Choice(NamedTuple):
+    range: LogRange
+    revision: int
+    at: datetime
+    notes: tuple[str, ...] = ()
 
 
 def resolve_point(
     services: Services, cluster_id: str, target: RecoveryTarget, *, allow: Collection[str] = ()
 ) -> RecoveryPoint:
-    """Return the point for a target. Raises RefusedError `point_unrecoverable`."""
-    for found in reversed(read_timeline(services.reader, cluster_id).ranges):
-        if target.revision is not None and found.first_revision <= target.revision <= found.last_revision:
-            base = found.base_for(target.revision)
-            headers = open_log(services, cluster_id, found.timeline, allow).headers(base.revision, target.revision)
-            return RecoveryPoint(
-                cluster_id=cluster_id,
-                timeline=found.timeline,
-                revision=target.revision,
-                at=headers[-1].until if headers else base.taken_at,
-                base=base.backup_id,
-                base_revision=base.revision,
-            )
-    raise RefusedError(
-        "point_unrecoverable",
-        f"the log of {cluster_id} does not cover this point",
-        hint=f"List what can be recovered: holdfast timeline {cluster_id}",
+    """Return the point for a target. Raises the same errors as `find_point`."""
+    with PastObjects(ClusterLog(services, cluster_id, allow)) as objects:
+        return find_point(objects, target, f"holdfast restore plan {cluster_id}")
+
+
+def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> RecoveryPoint:
+    """Return the point for a target.
+
+    Raises RefusedError `point_unrecoverable`, whose hint has `command` with the nearest points, and the same errors as
+    `find_deletion` and `open_log`.
+    """
+    log = objects.log
+    if not log.timeline.ranges:
+        raise no_range(log.cluster_id)
+    if target.at is not None:
+        choice = _at_time(log, target.at, command)
+    elif target.revision is not None:
+        choice = _at_revision(log, target.revision, command)
+    else:
+        choice = _before_deletion(objects, target, command)
+    notes = [*choice.notes, *_restore_notes(log, choice.range)]
+    base, newest = log.base(choice.range, choice.revision), choice.range.base_for(choice.revision)
+    if base != newest:
+        notes.append(f"The newer backup {newest.backup_id} is not the base, because it has no valid signature.")
+    changes: list[NextChange] = []
+    try:
+        changes.extend(islice(next_changes(objects, choice.range, choice.revision), _MAX_NEXT_CHANGES))
+    except (DamagedError, RefusedError) as error:  # the point does not depend on what follows it
+        notes.append(f"The changes after this point could not all be read: {error.message}")
+    return RecoveryPoint(
+        cluster_id=log.cluster_id,
+        timeline=choice.range.timeline,
+        revision=choice.revision,
+        at=choice.at,
+        base=base.backup_id,
+        base_revision=base.revision,
+        next_changes=tuple(changes),
+        notes=tuple(notes),
     )
+
+
+def _at_time(log: ClusterLog, moment: datetime, command: str) -> _Choice:
+    found = next((each for each in reversed(log.timeline.ranges) if each.start <= moment <= each.end), None)
+    if found is None:
+        raise time_outside(log.timeline, moment, command)
+    if moment == found.end:
+        return _Choice(found, found.last_revision, moment)
+    interval = log.clock(found.timeline, found.first_revision).interval_at(moment)
+    revision, until = interval.revision_at(moment)
+    # A backup that had finished by then dates its revision too.
+    base = [each for each in found.bases if each == found.bases[0] or (each.finished_at or each.taken_at) <= moment][-1]
+    if base.revision > revision:
+        revision, until = base.revision, moment if base.revision >= interval.closing.revision else base.taken_at
+    notes = []
+    if until < moment:
+        source = "the control plane's Leases" if interval.renewals else "the times of the captures alone"
+        notes.append(
+            f"The time was matched by {source}. Writes in the last {ceil((moment - until).total_seconds())} s before "
+            f"{format_time(moment, UTC)} may be missing; for an exact point, use --revision."
+        )
+    if interval.is_skewed:
+        notes.append("A control-plane node's clock disagrees with the captures' clock, so its Leases were ignored.")
+    return _Choice(found, min(revision, found.last_revision), until.astimezone(UTC), tuple(notes))
+
+
+def _at_revision(log: ClusterLog, revision: int, command: str) -> _Choice:
+    ranges = ranges_with(log.timeline, revision)
+    if not ranges:
+        raise revision_outside(log.timeline, f"revision {revision}", revision, command)
+    *older, found = ranges
+    notes = tuple(
+        f"Revision {revision} also existed before a restore, with other content. This is the newest one. "
+        f"For the earlier one: --at '{format_time(_time_of(log, each, revision), UTC)}'"
+        for each in older
+        if any(each.timeline < restore <= found.timeline for restore in _restores(log))
+    )
+    return _Choice(found, revision, _time_of(log, found, revision), notes)
+
+
+def _before_deletion(objects: PastObjects, target: RecoveryTarget, command: str) -> _Choice:
+    log = objects.log
+    kind, namespace, name = split_object(target.before_deletion or "")
+    deletion = find_deletion(objects, objects.name(kind, name, namespace or target.namespace))
+    revision = deletion.revision - 1
+    found = log.range_of(deletion.timeline, revision)
+    if found is None:
+        subject = f"the start of the deletion of {deletion.subject}"
+        raise revision_outside(log.timeline, subject, revision, command, deletion.timeline)
+    notes = deletion.notes
+    if any(gap.start >= found.end for gap in log.timeline.gaps):
+        notes += ("The log has a gap after this point. If the object was deleted again then, the log cannot show it.",)
+    return _Choice(found, revision, _time_of(log, found, deletion.revision), notes)
+
+
+def _time_of(log: ClusterLog, found: LogRange, revision: int) -> datetime:
+    if revision == found.first_revision:
+        return found.start
+    return max(log.time_of(found.timeline, revision), found.base_for(revision - 1).taken_at).astimezone(UTC)
+
+
+def _restores(log: ClusterLog) -> list[str]:
+    """Return the timelines that began with a restore, oldest first."""
+    return sorted({span.timeline for span in log.spans if parse_timeline_id(span.timeline)[1] == "restore"})
+
+
+def _restore_notes(log: ClusterLog, found: LogRange) -> Iterator[str]:
+    if later := [each for each in _restores(log) if each > found.timeline]:
+        when = format_time(parse_timeline_id(later[0])[0], UTC)
+        yield f"The cluster was restored after this point, by {when}. This point is from before that restore."

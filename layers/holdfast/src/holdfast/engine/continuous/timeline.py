@@ -1,37 +1,60 @@
-"""Find out what a cluster's continuous log can recover."""
+"""Find out what a cluster's continuous log can recover. This reads no file of the log, so any auditor may do it."""
 
 from collections.abc import Sequence
-from functools import partial
 
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, scan_objects
 from holdfast.engine.continuous.log import list_log
-from holdfast.errors import none_on
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError, none_on
 from holdfast.models.continuous import LogBase, LogFile, Timeline
+from holdfast.models.timeline import TimelineReport
+from holdfast.planning.continuous.keys import log_prefix, parse_log_key
 from holdfast.planning.continuous.ranges import build_timeline
+from holdfast.planning.continuous.timeline_text import timeline_report
 from holdfast.storage.base import ObjectReader
 
 
 def read_timeline(reader: ObjectReader, cluster_id: str) -> Timeline:
-    """Return the ranges and gaps. Lists the log and the catalogue, and reads the manifest of each verified backup."""
+    """Return the ranges and gaps. Lists the log and the backups, and reads the manifest of each possible base."""
     files = list_log(reader, cluster_id)
     return build_timeline(cluster_id, files, log_bases(reader, cluster_id, files))
 
 
+def report_timeline(services: Services, cluster_id: str) -> TimelineReport:
+    """Return the timeline with its lag and problems. Raises PermanentError `cluster_unknown` if there is no log."""
+    objects = list(services.reader.list(log_prefix(cluster_id)))
+    spec = none_on("cluster_unknown", lambda: services.clusters.get(cluster_id))
+    if spec is None and not objects:
+        spec = services.clusters.get(cluster_id)
+    files = [file for info in objects if (file := parse_log_key(info.key, info.size))]
+    unknown = [info.key for info in objects if parse_log_key(info.key.removesuffix(".sig"), info.size) is None]
+    timeline = build_timeline(cluster_id, files, log_bases(services.reader, cluster_id, files))
+    return timeline_report(timeline, files, unknown, spec.continuous if spec else None, services.clock())
+
+
 def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -> list[LogBase]:
-    """Return the verified backups that may be bases for these files, newest first."""
+    """Return the verified backups that may be bases for these files, newest first.
+
+    The backups' own objects decide, because the catalogue may not know yet that a snapshot is gone.
+    """
     bases: list[LogBase] = []
     if not files:
         return bases
-    first = min(file.after for file in files)
-    for entry in list_backups(reader, cluster_id):
+    first, oldest = min(file.after for file in files), min(file.until for file in files)
+    for entry in scan_objects(reader, cluster_id):
         if entry.state != "verified":
             continue
-        loaded = none_on("backup_unknown", partial(load_manifest, reader, cluster_id, entry.backup_id))
-        if loaded is None:
-            continue  # retention has just removed it
-        manifest, _ = loaded
-        if manifest.database.revision < first and entry.taken_at < min(file.until for file in files):
+        try:
+            manifest, _ = load_manifest(reader, cluster_id, entry.backup_id)
+        except PermanentError as error:
+            if error.code not in UNUSABLE_MANIFEST:
+                raise
+            continue
+        snapshot, revision = manifest.snapshot, manifest.database.revision
+        if revision < first and entry.taken_at < oldest:
             break
-        taken_at = manifest.snapshot.started_at
-        bases.append(LogBase(backup_id=entry.backup_id, revision=manifest.database.revision, taken_at=taken_at))
+        # A listing through the API is not the database of any revision.
+        if snapshot.size == entry.size and manifest.source.transport != "api":
+            times = {"taken_at": snapshot.started_at, "finished_at": snapshot.finished_at}
+            bases.append(LogBase(backup_id=entry.backup_id, revision=revision, **times))
     return bases

@@ -11,7 +11,7 @@ from holdfast.planning.continuous.keys import parse_timeline_id
 
 
 @dataclass
-class _Span:
+class Span:
     """Consecutive revisions of one timeline. `reason` is why the previous span ended."""
 
     timeline: str
@@ -26,21 +26,25 @@ def build_timeline(cluster_id: str, files: Iterable[LogFile], bases: Sequence[Lo
     ranges: list[LogRange] = []
     gaps: list[LogGap] = []
     reason: GapReason | None = None
-    ordered = sorted(files, key=lambda file: (file.timeline, file.after, file.last, file.until))
-    for _, group in groupby(ordered, key=lambda file: file.timeline):
-        for span in _spans(list(group)):
-            found = _range(span, bases)
-            if ranges and span.until > ranges[-1].end:
-                reason = reason or span.reason
-            if found is None:
-                continue
-            if ranges and found.start > ranges[-1].end:
-                gaps.append(LogGap(start=ranges[-1].end, end=found.start, reason=reason or span.reason))
-            ranges.append(found)
-            reason = None
+    for span in log_spans(files):
+        found = _range(span, bases)
+        if ranges and span.until > ranges[-1].end:
+            reason = reason or span.reason
+        if found is None:
+            continue
+        if ranges and found.start > ranges[-1].end:
+            gaps.append(LogGap(start=ranges[-1].end, end=found.start, reason=reason or span.reason))
+        ranges.append(found)
+        reason = None
     if reason is not None:
         gaps.append(LogGap(start=ranges[-1].end, end=None, reason=reason))
     return Timeline(cluster_id=cluster_id, ranges=tuple(ranges), gaps=tuple(gaps))
+
+
+def log_spans(files: Iterable[LogFile]) -> list[Span]:
+    """Return the revisions that the files hold, oldest first, whether or not a backup makes them recoverable."""
+    ordered = sorted(files, key=lambda file: (file.timeline, file.after, file.last, file.until))
+    return [span for _, group in groupby(ordered, key=lambda file: file.timeline) for span in _spans(list(group))]
 
 
 def covering_files(files: Iterable[LogFile], after: int, last: int) -> list[tuple[LogFile, int, int]]:
@@ -64,16 +68,16 @@ def covering_files(files: Iterable[LogFile], after: int, last: int) -> list[tupl
     return chosen
 
 
-def _spans(files: list[LogFile]) -> Iterator[_Span]:
+def _spans(files: list[LogFile]) -> Iterator[Span]:
     """Join a timeline's files, which are sorted, and cut out the revisions that contradict a snapshot."""
-    data = [file for file in files if file.kind != "mismatch"]
-    joined: list[_Span] = []
+    data = [file for file in files if file.kind != "mismatch" and file.size]
+    joined: list[Span] = []
     for file in data:
         if joined and file.after <= joined[-1].last:
             joined[-1].last, joined[-1].until = max(joined[-1].last, file.last), max(joined[-1].until, file.until)
         else:
             reason = "missing" if joined else parse_timeline_id(file.timeline)[1]
-            joined.append(_Span(file.timeline, file.after, file.last, file.until, reason))
+            joined.append(Span(file.timeline, file.after, file.last, file.until, reason))
     for span in joined:
         for marker in (file for file in files if file.kind == "mismatch"):
             if marker.last <= span.after or marker.after >= span.last:
@@ -81,12 +85,12 @@ def _spans(files: list[LogFile]) -> Iterator[_Span]:
             if marker.after >= span.after:
                 earlier = (file.until for file in data if file.last <= marker.after)
                 until = max(earlier, default=parse_timeline_id(span.timeline)[0])
-                yield _Span(span.timeline, span.after, marker.after, until, span.reason)
+                yield Span(span.timeline, span.after, marker.after, until, span.reason)
             span.after, span.reason = marker.last, "mismatch"
         yield span
 
 
-def _range(span: _Span, bases: Sequence[LogBase]) -> LogRange | None:
+def _range(span: Span, bases: Sequence[LogBase]) -> LogRange | None:
     """Return the part of a span from its first base on.
 
     A restore can reuse revisions, so a base must also have been taken while the timeline lasted.
@@ -100,7 +104,7 @@ def _range(span: _Span, bases: Sequence[LogBase]) -> LogRange | None:
         timeline=span.timeline,
         first_revision=usable[0].revision,
         last_revision=span.last,
-        start=usable[0].taken_at,
+        start=min(usable[0].finished_at or usable[0].taken_at, span.until),
         end=span.until,
         bases=tuple(usable),
     )

@@ -1,0 +1,97 @@
+"""All timelines of a cluster's log, opened for one query."""
+
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cached_property
+from itertools import batched, groupby
+from typing import NamedTuple
+
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.continuous.clock import LogClock
+from holdfast.engine.continuous.log import Log, list_log, open_log
+from holdfast.engine.continuous.timeline import log_bases
+from holdfast.engine.services import Services
+from holdfast.errors import RefusedError
+from holdfast.etcd.format.events import Event
+from holdfast.models.continuous import LogBase, LogFile, LogRange, Timeline
+from holdfast.planning.continuous.ranges import Span, build_timeline, covering_files, log_spans
+from holdfast.planning.continuous.timeline_text import ranges_with
+
+_SEGMENTS_PER_BATCH = 10
+
+
+class Batch(NamedTuple):
+    """The wanted events after revision `after`, newest first. All of them were written before `until`."""
+
+    after: int
+    until: datetime
+    events: list[Event]
+
+
+@dataclass
+class ClusterLog:
+    """`allow` has the operator's overrides. `on_progress` is called during long searches, and may raise to end them."""
+
+    services: Services
+    cluster_id: str
+    allow: Collection[str] = ()
+    on_progress: Callable[[], None] = lambda: None
+    _logs: dict[str, Log] = field(default_factory=dict, init=False)
+    _clocks: dict[tuple[str, int], LogClock] = field(default_factory=dict, init=False)
+
+    @cached_property
+    def files(self) -> list[LogFile]:
+        return list_log(self.services.reader, self.cluster_id)
+
+    @cached_property
+    def timeline(self) -> Timeline:
+        return build_timeline(self.cluster_id, self.files, log_bases(self.services.reader, self.cluster_id, self.files))
+
+    @cached_property
+    def spans(self) -> list[Span]:
+        return log_spans(self.files)
+
+    def log(self, timeline: str) -> Log:
+        if timeline not in self._logs:
+            self._logs[timeline] = open_log(self.services, self.cluster_id, timeline, self.allow)
+        return self._logs[timeline]
+
+    def range_of(self, timeline: str, revision: int) -> LogRange | None:
+        return next((each for each in ranges_with(self.timeline, revision) if each.timeline == timeline), None)
+
+    def clock(self, timeline: str, revision: int) -> LogClock:
+        """Return the clock of the span that has this revision."""
+        span = next(each for each in self.spans if each.timeline == timeline and each.after <= revision <= each.last)
+        return self._clocks.setdefault((timeline, span.after), LogClock(self.log(timeline), span))
+
+    def time_of(self, timeline: str, revision: int) -> datetime:
+        return self.clock(timeline, revision).time_of(revision)
+
+    def base(self, found: LogRange, revision: int) -> LogBase:
+        """Return the newest base for a revision whose signature is not invalid; a signed one, if there is any.
+
+        Raises RefusedError `manifest_signature_invalid` if there is none.
+        """
+        unsigned: list[LogBase] = []
+        refusals: list[RefusedError] = []
+        for base in (each for each in reversed(found.bases) if each.revision <= revision):
+            try:
+                if load_signed(self.services, self.cluster_id, base.backup_id).signature != "missing":
+                    return base
+            except RefusedError as error:
+                refusals.append(error)
+            else:
+                unsigned.append(base)
+        if not unsigned:
+            raise refusals[0]
+        return unsigned[0]
+
+    def search(self, timeline: str, after: int, last: int, wanted: Callable[[bytes], bool]) -> Iterator[Batch]:
+        """Search (`after`, `last`] backwards for the events of some keys, a roll-up or a few segments at a time."""
+        log = self.log(timeline)
+        for kind, files in groupby(reversed(covering_files(log.files, after, last)), lambda each: each[0].kind):
+            for batch in batched(files, 1 if kind == "rollup" else _SEGMENTS_PER_BATCH, strict=False):
+                self.on_progress()
+                (newest, _, high), (_, low, _) = batch[0], batch[-1]
+                yield Batch(low, newest.until, list(log.events(low, high, wanted))[::-1])

@@ -1,0 +1,188 @@
+"""Find the revision at which an object's deletion was requested.
+
+That is the first version with a deletionTimestamp, not the removal of the key: by the time a Namespace is removed, its
+contents are long gone.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, timedelta
+from itertools import takewhile
+
+from holdfast.engine.continuous.next_changes import describe_key, is_creation
+from holdfast.engine.continuous.past_objects import ObjectName, PastObjects, metadata_of, stored_object
+from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.etcd.format.events import Event
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.kinds import KindName, kind_of
+from holdfast.objects.stored import StoredObject
+from holdfast.planning.continuous.ranges import Span
+from holdfast.planning.continuous.times import format_time
+from holdfast.planning.text.figures import plural
+from holdfast.planning.text.name_lists import summarize
+
+# How far before the newest deletion to search for earlier ones, and for that of an owner.
+_EARLIER_DELETIONS, _OWNER_DELETIONS = timedelta(days=1), timedelta(hours=1)
+# Writes to an encrypted Namespace that follow each other this closely count as part of its deletion.
+_TERMINATION_PAUSE = timedelta(minutes=10)
+
+
+@dataclass(frozen=True)
+class Deletion:
+    """`revision` is the first one that the deletion wrote. It may precede the log."""
+
+    subject: str
+    timeline: str
+    revision: int
+    notes: tuple[str, ...]
+
+
+def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
+    """Return the newest deletion. Raises PermanentError `deletion_unknown`, InvalidInputError `object_ambiguous`."""
+    found = _recent_events(objects, name)
+    deletions = [(span, event) for span, event in found if _is_deleting(event)]
+    if not deletions:
+        cluster = objects.log.cluster_id
+        raise PermanentError(
+            "deletion_unknown",
+            f"the log of {cluster} has no deletion of {name}",
+            hint="Check the name, and wait for the next capture if it was deleted just now. To search the backups: "
+            f"holdfast object find {cluster} {name.kind.text}/{name.name}",
+        )
+    keys = {event.key: key for _, event in deletions if (key := objects.parse_key(event.key))}
+    if len(keys) > 1:
+        raise InvalidInputError(
+            "object_ambiguous",
+            f"{len(keys)} deleted objects match {name}: {summarize(map(describe_key, keys.values()))}",
+            hint="Add the namespace, as in deploy/shop/web, or the API group, as in deployments.apps/web.",
+        )
+    newest = deletions[0][1]
+    key = keys[newest.key]
+    versions = [(span, event) for span, event in found[found.index(deletions[0]) :] if event.key == newest.key]
+    while True:
+        span = versions[0][0]
+        events = [event for each, event in versions if each is span]
+        revision, last_version = _start_of_deletion(objects, span, key, events)
+        versions = versions[len(events) :]
+        if last_version or not versions or not _is_terminating(versions[0][1]):  # otherwise it began before a gap
+            break
+    notes = []
+    if last_version and last_version.encryption:
+        revision, note = _start_if_encrypted(objects, span, key, events)
+        notes.append(note)
+    earlier = [(each, event) for each, event in deletions[1:] if event.deleted and event.key == newest.key]
+    if earlier:
+        when = format_time(objects.log.time_of(earlier[0][0].timeline, earlier[0][1].revision), UTC)
+        notes.append(
+            f"{describe_key(key)} was deleted at least {len(earlier) + 1} times. This is the newest deletion; the one "
+            f"before ended at {when}. To list them: holdfast object history {objects.log.cluster_id} {_argument(key)}"
+        )
+    if last_version:
+        notes += _earlier_causes(objects, span, key, last_version, revision)
+    return Deletion(describe_key(key), span.timeline, revision, tuple(notes))
+
+
+def _recent_events(objects: PastObjects, name: ObjectName) -> list[tuple[Span, Event]]:
+    """Return the object's events, newest first, back to a day before its newest deletion.
+
+    This includes the parts of the log that cannot be recovered, so that an older deletion never passes for the newest.
+    """
+    found: list[tuple[Span, Event]] = []
+    wanted, oldest = objects.matcher(name), None
+    for span in (each for each in reversed(objects.log.spans) if each.after < each.last):
+        for batch in objects.log.search(span.timeline, span.after, span.last, wanted):
+            found += [(span, event) for event in batch.events]
+            if oldest is None and any(map(_is_deleting, batch.events)):
+                oldest = batch.until - _EARLIER_DELETIONS
+            if oldest and batch.until < oldest:
+                return found
+    return found
+
+
+def _start_of_deletion(
+    objects: PastObjects, span: Span, key: ParsedKey, events: list[Event]
+) -> tuple[int, StoredObject | None]:
+    """Return the deletion's first revision, and the version before it if that is known.
+
+    `events` are newest first, and start with the deletion's last one.
+    """
+    terminating = [events[0], *takewhile(_is_terminating, events[1:])]
+    revision = terminating[-1].revision
+    if len(terminating) < len(events):
+        return revision, stored_object(events[len(terminating)])
+    exact = ObjectName(KindName(key.resource, frozenset([key.resource])), key.name, key.namespace)
+    while found := objects.log.range_of(span.timeline, revision - 1):
+        stored = next(objects.at(found, revision - 1).objects(exact.filter), None)
+        metadata = metadata_of(stored) if stored else {}
+        if not metadata.get("deletionTimestamp"):
+            return revision, stored
+        revision = min(int(metadata["resourceVersion"]), revision - 1)
+    return revision, None
+
+
+def _start_if_encrypted(objects: PastObjects, span: Span, key: ParsedKey, events: list[Event]) -> tuple[int, str]:
+    """Estimate the first revision of a deletion whose deletionTimestamp cannot be read, and explain the estimate."""
+    history = f"holdfast object history {objects.log.cluster_id} {_argument(key)} --decrypt"
+    text = f"{describe_key(key)} is encrypted, so the log does not show when its deletion was requested."
+    if key.resource != "namespaces":
+        return events[0].revision, f"{text} This point is just before its removal. If it had finalizers, see: {history}"
+    writes, later = 0, None
+    for event in takewhile(lambda each: not is_creation(each), events[1:]):
+        at = objects.log.time_of(span.timeline, event.revision)
+        if later and later - at > _TERMINATION_PAUSE:
+            break
+        writes, later = writes + 1, at
+    return events[writes].revision, f"{text} This point is before its last {plural(writes, 'update')}. Check: {history}"
+
+
+def _earlier_causes(
+    objects: PastObjects, span: Span, key: ParsedKey, last_version: StoredObject, revision: int
+) -> Iterator[str]:
+    """Suggest the object's namespace or owners if their deletion came first."""
+    causes = [ObjectName(KindName("ns"), key.namespace)] if key.namespace else []
+    owners = metadata_of(last_version).get("ownerReferences")
+    for owner in owners if isinstance(owners, list) else ():
+        match owner:
+            case {"kind": str(kind), "name": str(name)}:
+                causes.append(ObjectName(KindName(kind), name, key.namespace))
+    newest: dict[ParsedKey, Event] = {}
+    oldest = None
+    for batch in (
+        objects.log.search(span.timeline, span.after, revision - 1, _any_of(objects, causes)) if causes else ()
+    ):
+        for event in batch.events:
+            if parsed := objects.parse_key(event.key):
+                newest.setdefault(parsed, event)
+        oldest = oldest or batch.until - _OWNER_DELETIONS
+        if batch.until < oldest:
+            break
+    for cause, event in newest.items():
+        if _is_deleting(event):
+            role = "namespace" if (cause.resource, cause.name) == ("namespaces", key.namespace) else "owner"
+            yield (
+                f"Its {role} was deleted first, so other objects may already be gone at this point. "
+                f"To go back further: --before-deletion {_argument(cause)}"
+            )
+
+
+def _any_of(objects: PastObjects, names: list[ObjectName]) -> Callable[[bytes], bool]:
+    """Return a test for the keys of objects whose kinds are not resolved."""
+    matchers = [(name, objects.matcher(name)) for name in names]
+
+    def is_wanted(key: bytes) -> bool:
+        candidates = (name for name, matches in matchers if matches(key))
+        return any((parsed := objects.parse_key(key)) and name.kind.matches_key(parsed.resource) for name in candidates)
+
+    return is_wanted
+
+
+def _argument(key: ParsedKey) -> str:
+    return "/".join(filter(None, (kind_of(key.resource).lower(), key.namespace, key.name)))
+
+
+def _is_terminating(event: Event) -> bool:
+    return not event.deleted and bool(metadata_of(stored_object(event)).get("deletionTimestamp"))
+
+
+def _is_deleting(event: Event) -> bool:
+    return event.deleted or _is_terminating(event)

@@ -1,0 +1,160 @@
+"""Explain a timeline: its problems, its gaps, and why a target lies outside its ranges."""
+
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta, tzinfo
+
+from holdfast.errors import RefusedError
+from holdfast.models.continuous import GapReason, LogFile, LogRange, Timeline
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.plan import Finding, info, warn
+from holdfast.models.timeline import TimelineReport
+from holdfast.planning.continuous.times import format_time
+from holdfast.planning.text.figures import age, plural
+from holdfast.planning.text.name_lists import join_first
+
+GAP_REASONS: dict[GapReason, str] = {
+    "start": "capture started again",
+    "gap": "etcd compacted changes before they were captured",
+    "backlog": "too many changes were waiting to be captured",
+    "restore": "the cluster was restored",
+    "upgrade": "etcd's version changed",
+    "missing": "a file of the log is missing",
+    "mismatch": "the log contradicts a backup",
+}
+_MISSED_CAPTURES = 3
+_MIN_LAG = timedelta(minutes=3)  # EventBridge Scheduler may be a minute late
+
+
+def timeline_report(
+    timeline: Timeline, files: Sequence[LogFile], unknown: Sequence[str], spec: ContinuousSpec | None, now: datetime
+) -> TimelineReport:
+    """Add the lag and the problems to a timeline. `unknown` has the keys in the log's folder that are not its files."""
+    until = max((file.until for file in files if file.kind != "mismatch"), default=None)
+    lag = None if until is None else max(now - until, timedelta())
+    findings = [*_capture_findings(timeline, lag, spec), *_file_findings(timeline.cluster_id, files, unknown)]
+    return TimelineReport(
+        **dict(timeline),
+        enabled=spec is not None,
+        captured_until=until,
+        lag_s=None if lag is None else round(lag.total_seconds()),
+        findings=tuple(findings),
+    )
+
+
+def _capture_findings(timeline: Timeline, lag: timedelta | None, spec: ContinuousSpec | None) -> Iterator[Finding]:
+    cluster = timeline.cluster_id
+    check = f"Check the cluster: holdfast status {cluster}"
+    if spec is None:
+        hint = "To turn it on, add `continuous: true` to the cluster file, and run holdfast cluster apply."
+        yield info("continuous_off", f"continuous backup is off for {cluster}", hint)
+    elif lag is None:
+        yield warn("log_not_started", "nothing has been captured yet", check)
+    elif lag > max(_MISSED_CAPTURES * spec.interval, _MIN_LAG):
+        text = f"nothing was captured for {age(round(lag.total_seconds()))}, so newer writes cannot be recovered"
+        yield warn("log_lagging", text, check)
+    if spec and lag is not None and (not timeline.ranges or any(gap.end is None for gap in timeline.gaps)):
+        text = "the newest part of the log cannot be recovered, because it has no verified backup to start from"
+        yield warn("log_no_range", text, f"Take one: holdfast backup run {cluster} --wait")
+
+
+def _file_findings(cluster: str, files: Sequence[LogFile], unknown: Sequence[str]) -> Iterator[Finding]:
+    if marked := [f"{file.after + 1} to {file.last}" for file in files if file.kind == "mismatch"]:
+        text = f"revisions {join_first(marked, 3)} contradict a backup, and are in no range"
+        yield warn("log_mismatch", text, f"Compare the members: holdfast member status {cluster}")
+    if unknown:
+        text = f"ignored {plural(len(unknown), 'unknown file')} in the log, so the ranges may be wrong: {unknown[0]}"
+        yield warn("log_file_unknown", text, "Upgrade Holdfast, or find out who wrote to the bucket.")
+
+
+def timeline_rows(timeline: Timeline, zone: tzinfo | None) -> list[tuple[str, str, str, str]]:
+    """Return the start, end, state and details of each range and gap, oldest first."""
+    periods: list[tuple[datetime, datetime | None, str, str]] = []
+    for each in timeline.ranges:
+        details = f"revisions {each.first_revision} to {each.last_revision}, {plural(len(each.bases), 'backup')}"
+        periods.append((each.start, each.end, "recoverable", details))
+    periods += [(gap.start, gap.end, "gap", GAP_REASONS[gap.reason]) for gap in timeline.gaps]
+    return [
+        # A range's start is rounded up, so that --at accepts it.
+        (
+            format_time(_rounded_up(start) if state != "gap" else start, zone),
+            format_time(end, zone) if end else "now",
+            state,
+            details,
+        )
+        for start, end, state, details in sorted(periods, key=lambda period: period[0])
+    ]
+
+
+def _rounded_up(moment: datetime) -> datetime:
+    return moment + timedelta(microseconds=-moment.microsecond % 1_000_000)
+
+
+def no_range(cluster_id: str) -> RefusedError:
+    return RefusedError(
+        "point_unrecoverable",
+        f"{cluster_id} has no continuous log that starts from a verified backup",
+        hint=f"Find out why: holdfast timeline {cluster_id}. Or use a backup: holdfast backup list {cluster_id}",
+    )
+
+
+def time_outside(timeline: Timeline, moment: datetime, command: str) -> RefusedError:
+    """Refuse a time that is in no range. The hint has `command` with the nearest point on each side."""
+    before = max((each for each in timeline.ranges if each.end < moment), key=lambda each: each.end, default=None)
+    after = next((each for each in timeline.ranges if each.start > moment), None)
+    gap = next((each for each in timeline.gaps if each.start <= moment <= (each.end or moment)), None)
+    return _outside(timeline, format_time(moment, UTC), before, after, gap.reason if gap else None, command)
+
+
+def revision_outside(
+    timeline: Timeline, subject: str, revision: int, command: str, timeline_id: str = ""
+) -> RefusedError:
+    """Refuse a revision that is in no range. With `timeline_id`, the nearest points are those around that timeline."""
+
+    def position(each: LogRange) -> tuple[str, int]:
+        return each.timeline if timeline_id else "", each.first_revision
+
+    ordered = sorted(timeline.ranges, key=position)
+    before = next((each for each in reversed(ordered) if position(each) < (timeline_id, revision)), None)
+    after = next((each for each in ordered if position(each) > (timeline_id, revision)), None)
+    gap = next((each for each in timeline.gaps if before and each.start == before.end), None)
+    return _outside(timeline, subject, before, after, gap.reason if gap else None, command)
+
+
+def _outside(
+    timeline: Timeline,
+    subject: str,
+    before: LogRange | None,
+    after: LogRange | None,
+    reason: GapReason | None,
+    command: str,
+) -> RefusedError:
+    cluster = timeline.cluster_id
+    hints = []
+    if before:
+        option = _option(timeline, before, before.last_revision, before.end)
+        hints.append(f"Use the nearest earlier point ({format_time(before.end, UTC)}): {command} {option}")
+    if after:
+        option = _option(timeline, after, after.first_revision, after.start)
+        hints.append(
+            f"{'Or' if before else 'Use'} the nearest later point ({format_time(after.start, UTC)}): {command} {option}"
+        )
+    if before is None:
+        where = f"before the first range of {cluster}"
+        hints.append(f"Or choose an older backup: holdfast backup list {cluster}")
+    elif reason or after:
+        where = f"in a gap in the log of {cluster}" + (f": {GAP_REASONS[reason]}" if reason else "")
+    else:
+        where = f"after the last capture of {cluster}"
+    return RefusedError("point_unrecoverable", f"{subject} is {where}", hint="\n".join(hints))
+
+
+def _option(timeline: Timeline, found: LogRange, revision: int, moment: datetime) -> str:
+    """Name one end of a range: by its revision, unless a later range has reused that."""
+    if ranges_with(timeline, revision)[-1] == found:
+        return f"--revision {revision}"
+    return f"--at {moment.isoformat().replace('+00:00', 'Z')}"
+
+
+def ranges_with(timeline: Timeline, revision: int) -> list[LogRange]:
+    """Return the ranges that have this revision, oldest first. After a restore, there may be several."""
+    return [each for each in timeline.ranges if each.first_revision <= revision <= each.last_revision]
