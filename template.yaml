@@ -168,7 +168,8 @@ Parameters:
     Default: ""
     Description: >-
       Subnets that can reach the clusters. They also need a route (NAT or VPC endpoints) to S3, DynamoDB, KMS, Secrets
-      Manager, Systems Manager, STS, EventBridge and SNS. Empty to run outside a VPC.
+      Manager, Systems Manager, STS, EventBridge, SNS and, for continuous backup, Step Functions. Empty to run outside a
+      VPC.
   SecurityGroupIds:
     Type: CommaDelimitedList
     Default: ""
@@ -1307,6 +1308,11 @@ Resources:
       Timeout: 300
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
+      Environment:
+        Variables:
+          HOLDFAST_SIGNING_KEY_ARN:
+            !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
 
   BackupStartedRole:
     Type: AWS::IAM::Role
@@ -1319,6 +1325,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -1343,6 +1350,17 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+              # To find a point in the continuous log, and to plan its merge.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
+                  - !Sub ${SnapshotsBucket.Arn}/*/objects.index
+                  - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
+                  - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
@@ -1351,14 +1369,21 @@ Resources:
     Type: AWS::Serverless::Function
     Properties:
       FunctionName: !Sub ${AWS::StackName}-backup-snapshot
-      Description: "State Snapshot: uploads the database, directly or from a node"
+      Description: "State Snapshot: uploads the database, directly or from a node, or merges a point"
       CodeUri: functions/backup_snapshot
       Role: !GetAtt BackupSnapshotRole.Arn
       Timeout: 900
       # Sized for CPU, not memory: hashing, compression and upload run in parallel.
       MemorySize: !Ref LargestMemory
+      # To merge a point of the continuous log, /tmp holds its base and the result.
+      EphemeralStorage: {Size: 10240}
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
+      Environment:
+        Variables:
+          HOLDFAST_SIGNING_KEY_ARN:
+            !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
 
   BackupSnapshotRole:
     Type: AWS::IAM::Role
@@ -1371,6 +1396,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -1385,6 +1411,7 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/upload.txt
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
@@ -1698,6 +1725,10 @@ Resources:
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn
+              # To see whether a restore still uses an expired merged backup.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
               - Effect: Allow
                 Action: s3:ListBucketVersions
                 Resource: !GetAtt SnapshotsBucket.Arn
@@ -1983,6 +2014,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_STATE_MACHINE_ARN: !Ref StateMachine
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_SIGNING_KEY_ARN:
             !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
@@ -2039,6 +2071,13 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/runbook.md
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
+              # A point of the continuous log is merged by a run of the backup state machine.
+              - Effect: Allow
+                Action: states:StartExecution
+                Resource: !Ref StateMachine
+              - Effect: Allow
+                Action: [states:DescribeExecution, states:GetExecutionHistory]
+                Resource: !Sub arn:${AWS::Partition}:states:${AWS::Region}:${AWS::AccountId}:execution:${StateMachine.Name}:*
               # To mark a backup whose snapshot does not match its manifest.
               - Effect: Allow
                 Action: s3:PutObject
@@ -2774,6 +2813,10 @@ Resources:
               - Effect: Allow
                 Action: dynamodb:GetItem
                 Resource: !GetAtt Table.Arn
+              # To see whether a restore still uses an expired merged backup.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: [!GetAtt SnapshotsBucket.Arn, !GetAtt SecretsBucket.Arn]

@@ -1,6 +1,7 @@
 """Started: parse the input, acquire the lease, check the cluster and store the plan.
 
-The run takes a snapshot of a member, adopts an existing snapshot, or verifies an existing backup again.
+The run takes a snapshot of a member, adopts an existing snapshot, merges a point of the continuous log,
+or verifies an existing backup again.
 """
 
 from holdfast.engine.backups import backup
@@ -18,4 +19,8 @@ def handler(event: StartedEvent, services: Services) -> BackupState:
     begin = start_adoption if request.adopt else start_if_changed if request.when else backup.start
     if request.verify:
         begin = start_verification
+    if request.target:
+        from holdfast.engine.continuous.merge_phases import start_merge  # other runs need not load the log's code
+
+        begin = start_merge
     return begin(services, request, event.run_id, event.started_at, event.pending)

@@ -6,7 +6,7 @@ runs the real definition.
 
 import json
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -18,9 +18,12 @@ from holdfast.engine.backups.reverify import start_verification
 from holdfast.engine.backups.verification import verify
 from holdfast.engine.catalogue import locks
 from holdfast.engine.catalogue.retention import retain
+from holdfast.engine.continuous.merge_phases import merge_snapshot, start_merge
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, TransientError
+from holdfast.executions.memory import MemoryExecutions
 from holdfast.handler import classify_error, for_step_functions
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.run import BackupRequest, BackupState, CaughtError, FailedEvent, Outcome, Verification
 from holdfast.planning.naming import scheduled_run_id
 
@@ -52,21 +55,31 @@ class BackupMachine:
         adopt: bool = False,
         own_snapshot: str | None = None,
         verify: str | None = None,
+        target: RecoveryTarget | None = None,
+        allow: Sequence[str] = (),
     ) -> None:
         self.services, self.on_phase, self.on_wait, self.repeat = services, on_phase, on_wait, repeat
         self.input = {"force": force, "adopt": adopt, "own_snapshot": own_snapshot, "verify": verify}
+        self._merge = {"target": target, "allow": allow, "kind": "manual"} if target else {}
         self.state: BackupState | None = None
         self.waits = 0
 
     def execute(self, cluster: str, scheduled_time: datetime) -> Outcome:
-        name = scheduled_run_id(cluster, scheduled_time)
-        request = BackupRequest.model_validate({"cluster": cluster, "kind": "recurring"} | self.input)
+        result = self.output(cluster, scheduled_time, scheduled_run_id(cluster, scheduled_time))
+        assert isinstance(result, Outcome)
+        return result
+
+    def output(self, cluster: str, scheduled_time: datetime, name: str) -> Outcome | BackupState:
+        """Run the execution `name`. A merge that is skipped ends with its state."""
+        request = BackupRequest.model_validate({"cluster": cluster, "kind": "recurring"} | self.input | self._merge)
         try:
             for phase in ("Started", "Verify", "Lock", "Finished") if request.verify else PHASES:
                 result = self._run_with_retries(phase, request, name, scheduled_time)
                 while isinstance(result, BackupState) and result.pending:
                     self._wait(result.pending.wait_s)
                     result = self._run_with_retries(phase, request, name, scheduled_time)
+                if request.target and isinstance(result, BackupState) and result.skipped:
+                    return result
         except HoldfastError as error:
             return self._fail(request, name, scheduled_time, error)
         assert isinstance(result, Outcome)
@@ -96,9 +109,13 @@ class BackupMachine:
         if phase == "Started":
             pending = self.state.pending if self.state else None
             start = start_verification if request.verify else start_adoption if request.adopt else backup.start
+            start = start_merge if request.target else start
             self.state = self._round_trip(start(self.services, request, name, started_at, pending))
             return self.state
         assert self.state
+        if phase == "Snapshot" and request.target:
+            self.state = self._round_trip(merge_snapshot(self.services, self.state, Path(tempfile.gettempdir())))
+            return self.state
         if phase == "Snapshot":
             self.state = self._round_trip(backup.take_snapshot(self.services, self.state))
             return self.state
@@ -143,3 +160,17 @@ class BackupMachine:
             error=CaughtError(Error=type(error).__name__, Cause=cause),
         )
         return outcome.fail(self.services, event)
+
+
+def run_merges(services: Services, on_wait: Callable[[int], None] = lambda _seconds: None) -> None:
+    """Run the merges that were started in the in-memory `services.executions`, and store their results there."""
+    executions = services.executions
+    if not isinstance(executions, MemoryExecutions):
+        return
+    for name, payload in list(executions.payloads.items()):
+        request = BackupRequest.model_validate_json(payload)
+        if request.target and executions.view(name).status == "RUNNING":
+            machine = BackupMachine(services, on_wait=on_wait, target=request.target, allow=request.allow)
+            output = machine.output(request.cluster, services.clock(), name)
+            error = output.error.code if isinstance(output, Outcome) and output.error else ""
+            executions.finish(name, error=error, output="" if error else output.model_dump_json())

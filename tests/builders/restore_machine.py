@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from builders.machine import run_merges
 from holdfast.engine.restore import approval, outcome, phase, started
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.services import Services
@@ -108,6 +109,8 @@ class ChangeMachine:
                 if state.look is None:
                     break
                 poll = state.look
+                if poll.merging:
+                    run_merges(self.services, self.on_wait)
                 self._wait(poll.wait_s)
         except _CaughtError as caught:
             return self._failed(execution, None, caught)

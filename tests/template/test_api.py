@@ -84,6 +84,8 @@ def requests(backup: str) -> Iterator[tuple[str, str, Any, str]]:
     yield "POST", "/clusters/{cluster}/backups", None, ANNA
     yield "POST", "/clusters/{cluster}/backups/{backup}/hold", None, ANNA
     yield "POST", "/clusters/{cluster}/backups/{backup}/verification", None, ANNA
+    yield "POST", "/clusters/{cluster}/points", {"revision": 5}, ANNA
+    yield "GET", "/clusters/{cluster}/points/{run}", None, ANNA
     yield "POST", "/clusters/{cluster}/restore-plans", {"backup": backup}, ANNA
     yield "POST", "/clusters/{cluster}/restores", {"backup": "latest"}, ANNA
     yield "POST", "/clusters/{cluster}/members/{node}/replacement", None, ANNA

@@ -124,10 +124,10 @@ GRANTED: dict[str, set[str]] = {
         "s3:PutObject",
     },
     "BackupRetainRole": {
-        "s3:PutObject",
         "dynamodb:DeleteItem",
         "dynamodb:GetItem",
         "dynamodb:PutItem",
+        "dynamodb:Query",
         "dynamodb:UpdateItem",
         "s3:DeleteObjectVersion",
         "s3:GetObject",
@@ -135,6 +135,7 @@ GRANTED: dict[str, set[str]] = {
         "s3:GetObjectRetention",
         "s3:ListBucket",
         "s3:ListBucketVersions",
+        "s3:PutObject",
     },
     "BackupFinishedRole": {
         "dynamodb:DeleteItem",
@@ -172,6 +173,9 @@ GRANTED: dict[str, set[str]] = {
         "s3:ListBucketMultipartUploads",
         "s3:ListMultipartUploadParts",
         "s3:PutObject",
+        "states:DescribeExecution",
+        "states:GetExecutionHistory",
+        "states:StartExecution",
     },
     "RestoreApprovalRole": {
         "dynamodb:GetItem",
@@ -246,6 +250,7 @@ GRANTED["ApiRole"] = {
 GRANTED["ApiObjectsRole"] = {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"}
 GRANTED["ApiReachRole"] = {
     "dynamodb:GetItem",
+    "dynamodb:Query",
     "s3:GetObject",
     "s3:GetObjectLegalHold",
     "s3:GetObjectRetention",
@@ -680,6 +685,8 @@ def test_verifiers_can_only_read_the_public_key() -> None:
     assert attached("CheckSignaturesPolicy") == {
         "ApiObjectsRole",
         "ApiReachRole",
+        "BackupSnapshotRole",
+        "BackupStartedRole",
         "BackupVerifyRole",
         "BreakGlassRole",
         "DrillRole",

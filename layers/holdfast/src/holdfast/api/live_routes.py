@@ -101,6 +101,9 @@ def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Pr
     if body.objects:  # this function can read cluster credentials, so it must not also read snapshots
         hint = f"Start a run, which stores its plan and waits for approval: POST /clusters/{cluster}/restores"
         raise InvalidInputError("input_invalid", "this route cannot plan an object restore", hint=hint)
+    if body.target():  # nor the log
+        hint = f"Merge the point first, and pass its backup: POST /clusters/{cluster}/points"
+        raise InvalidInputError("input_invalid", "this route needs a backup id to plan a restore to a point", hint=hint)
     check = TimeLimitedCheck(current_request(), f"holdfast restore plan {cluster} {body.backup or '--quorum'}")
     services = check.services
     spec = services.clusters.get(cluster)

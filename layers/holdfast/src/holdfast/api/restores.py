@@ -7,9 +7,11 @@ from aws_lambda_powertools.event_handler import Response
 from pydantic import Field
 
 from holdfast.api.fields import Cluster, IdempotencyKey, JsonBody, Node, RequestBody, Run, Started, accepted, new_router
+from holdfast.api.points import PointFields, repeated_target
 from holdfast.api.request_context import current_request
 from holdfast.api.runs import PublicRun, public_run
 from holdfast.engine.optional_services import restore_executions
+from holdfast.errors import InvalidInputError
 from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex
 from holdfast.models.cluster import NodeName
@@ -22,8 +24,8 @@ _TAGS = ["restores"]
 Overrides = Annotated[tuple[Allowance, ...], Field(max_length=20, description="Codes of the checks to override.")]
 
 
-class RestoreWish(RequestBody):
-    """A restore request. Set `backup`, `quorum` or `objects.undo`."""
+class RestoreWish(PointFields):
+    """A restore request. Set `backup`, a point (`at`, `revision` or `before_deletion`), `quorum` or `objects.undo`."""
 
     backup: BackupId | Annotated[str, Field(pattern="^latest$")] | None = Field(
         default=None, description="A backup id, or `latest` for the newest verified backup."
@@ -85,6 +87,11 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
     backup = body.backup
     if body.objects and body.objects.undo:
         backup = backup_of_run(current_request().services, cluster, body.objects.undo)
+    if target := body.target(body.objects.namespace if body.objects else ""):
+        earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}
+        if backup:
+            raise InvalidInputError("input_invalid", "`backup` cannot be combined with a point", hint="Omit one.")
+        return change_request(**arguments, target=repeated_target(target, body, earlier), mode=body.mode)
     if backup is None:
         return change_request(**arguments)
     if backup == LATEST:

@@ -11,7 +11,9 @@ if TYPE_CHECKING:
 
 AtOption = Annotated[
     str | None,
-    typer.Option("--at", metavar="TIME", help="Point in time, such as 14:09:30 or '10m ago' (default zone: local)."),
+    typer.Option(
+        "--at", metavar="TIME", help="Point in time, such as 14:09:30, '10m ago' or latest (default zone: local)."
+    ),
 ]
 RevisionOption = Annotated[int | None, typer.Option("--revision", metavar="N", help="Point at this etcd revision.")]
 BeforeDeletionOption = Annotated[

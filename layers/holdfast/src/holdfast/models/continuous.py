@@ -142,17 +142,18 @@ class Timeline(Model):
 
 
 class RecoveryTarget(Model):
-    """The point that the operator asked for: exactly one of `at`, `revision` and `before_deletion` (KIND/NAME)."""
+    """The point that the operator asked for: `at`, `revision`, `before_deletion` (KIND/NAME) or `newest`."""
 
     at: Utc | None = None
     revision: int | None = Field(default=None, ge=1, lt=1 << 63)
     before_deletion: Annotated[str, StringConstraints(min_length=1, max_length=600)] | None = None
     namespace: Annotated[str, StringConstraints(max_length=63)] = ""  # of the deleted object
+    newest: bool = Field(default=False, exclude_if=lambda value: not value)  # the end of the log
 
     @model_validator(mode="after")
     def _require_one(self) -> Self:
-        if (self.at, self.revision, self.before_deletion).count(None) != 2:
-            raise ValueError("give exactly one of at, revision and before_deletion")
+        if (self.at, self.revision, self.before_deletion, self.newest or None).count(None) != 3:
+            raise ValueError("give exactly one of at, revision, before_deletion and newest")
         return self
 
 
@@ -177,3 +178,10 @@ class RecoveryPoint(StoredModel):
     base_revision: int
     next_changes: tuple[NextChange, ...] = ()
     notes: tuple[str, ...] = ()
+
+
+class MergedPoint(Model):
+    """A point, and the verified backup that holds it."""
+
+    point: RecoveryPoint
+    backup_id: BackupId

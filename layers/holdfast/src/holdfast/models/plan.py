@@ -2,7 +2,9 @@
 
 from typing import Literal
 
-from holdfast.models.backup import TransportKind
+from pydantic import Field
+
+from holdfast.models.backup import MergeOrigin, SecretsBundle, SnapshotObject, SnapshotSource, TransportKind
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Utc
 from holdfast.models.node import NodePath, NodeSurvey, OwnSnapshot
 
@@ -60,6 +62,16 @@ class Phase(Model):
     steps: tuple[Step, ...]
 
 
+class MergePlan(Model):
+    """What a merge takes from the signed manifests of its base, and of the next backup."""
+
+    origin: MergeOrigin
+    source: SnapshotSource
+    base: SnapshotObject
+    bundles: tuple[SecretsBundle, ...] = ()
+    next_bundles: tuple[SecretsBundle, ...] = ()  # set if the next backup has other encryption keys
+
+
 class BackupPlan(Model):
     """Everything that the later phases of a backup need to know."""
 
@@ -83,5 +95,6 @@ class BackupPlan(Model):
     adopted: OwnSnapshot | None = None
     # The cluster's member names. Set only when adopting from a bucket, which other clusters may share.
     members: tuple[str, ...] = ()
+    merge: MergePlan | None = Field(default=None, exclude_if=lambda value: value is None)
     findings: tuple[Finding, ...]
     phases: tuple[Phase, ...]

@@ -23,6 +23,7 @@ from holdfast.models.change_tasks import (
     ResumeRun,
 )
 from holdfast.models.cluster import NodeName
+from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.etcd import EndpointFailure, HashKV
 from holdfast.models.node import NodePath, NodeStep
 from holdfast.models.object_restore import ObjectPlan, ObjectRequest
@@ -39,7 +40,7 @@ CHANGE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "Restore", "RestartCluster
 # The phases in which an object restore has nothing to do, because the cluster keeps running.
 CONTROL_PLANE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "RestartCluster")
 # Each request sets exactly one of these fields.
-_PURPOSES = ("backup", "replace", "quorum", "csrs", "resume", "abort")
+_PURPOSES = ("backup", "target", "replace", "quorum", "csrs", "resume", "abort")
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9-]{1,40}$")]
 
 
@@ -50,6 +51,7 @@ class ChangeRequest(ExecutionInput):
 
         backup, mode     restore this backup
         backup, objects  restore only these objects, through the Kubernetes API
+        target           in place of `backup`: merge this point of the continuous log, and restore it
         replace          replace the etcd member of this node
         quorum: true     restore quorum from the data of a surviving member
         csrs: true       approve certificate requests of kubelets
@@ -73,6 +75,7 @@ class ChangeRequest(ExecutionInput):
     objects: ObjectRequest | None = Field(default=None, exclude_if=lambda value: value is None)
     # With resume or abort: if the run's record is lost, accept a plan that has no signature.
     unsigned_plan: bool = Field(default=False, exclude_if=lambda value: not value)
+    target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @model_validator(mode="after")
     def _one_purpose(self) -> Self:
@@ -81,11 +84,18 @@ class ChangeRequest(ExecutionInput):
             raise ValueError(f"set exactly one of {', '.join(_PURPOSES)}")
         if self.nodes and not self.csrs:
             raise ValueError("`nodes` is only allowed with `csrs`")
-        if self.objects and (not self.backup or self.mode != "etcd"):
-            raise ValueError("`objects` requires `backup`, and cannot be combined with `mode`")
+        if self.objects and (not self.restores_data or self.mode != "etcd"):
+            raise ValueError("`objects` requires `backup` or `target`, and cannot be combined with `mode`")
+        if self.objects and self.objects.undo and self.target:
+            raise ValueError("`objects.undo` cannot be combined with `target`")
         if self.objects and self.objects.from_cluster == self.cluster:
             raise ValueError("`objects.from_cluster` must be another cluster than `cluster`")
         return self
+
+    @property
+    def restores_data(self) -> bool:
+        """Whether the request names a backup, or a point that becomes one."""
+        return bool(self.backup or self.target)
 
     @property
     def task(self) -> ChangeTask:
@@ -98,9 +108,10 @@ class ChangeRequest(ExecutionInput):
             return RestoreQuorum()
         if self.csrs:
             return ApproveCsrs(self.nodes)
-        if self.backup is None:
+        if not self.restores_data:
             raise ValueError("the request has no purpose")
-        return RestoreObjects(self.backup, self.objects) if self.objects else RestoreBackup(self.backup, self.mode)
+        backup = self.backup or ""  # a target has none until it is merged
+        return RestoreObjects(backup, self.objects) if self.objects else RestoreBackup(backup, self.mode)
 
     @property
     def job(self) -> Change:
@@ -214,6 +225,9 @@ class RestorePlan(Model):
     # plans keep their approved digest.
     raised: HashKV | None = Field(default=None, exclude_if=lambda value: value is None)
     objects: ObjectPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # of an object restore
+    point: RecoveryPoint | None = Field(default=None, exclude_if=lambda value: value is None)  # of a merged backup
+    # Set in the dry run of a point that is not merged yet. The backup `backup_id` then does not exist.
+    unmerged: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def expected_hash(self) -> HashKV | None:
@@ -271,11 +285,13 @@ class StartedPoll(Model):
     emergency: BackupState | None = None
     # For a large object restore: the number of stored files with the parts that are planned so far.
     planned: int = Field(default=0, exclude_if=lambda value: not value)
+    merging: bool = Field(default=False, exclude_if=lambda value: not value)  # before all that, a target is merged
 
     @property
     def pending(self) -> Pending:
         """The node steps that are still running, as a `Pending`, whichever stage the phase is in."""
-        return self.nodes or Pending(stage="facts", wait_s=self.wait_s, since=self.since, steps=self.steps)
+        stage = "capture" if self.merging else "facts"
+        return self.nodes or Pending(stage=stage, wait_s=self.wait_s, since=self.since, steps=self.steps)
 
 
 class ChangeState(Model):
@@ -405,3 +421,4 @@ class ChangeReport(StoredModel):
     outcome: Outcome
     approval: Approval | None = None
     steps: tuple[StepRecord, ...] = ()
+    point: RecoveryPoint | None = Field(default=None, exclude_if=lambda value: value is None)

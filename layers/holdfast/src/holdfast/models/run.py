@@ -20,8 +20,10 @@ from holdfast.models.base import (
     is_merged,
 )
 from holdfast.models.cluster import LockSpec
+from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.node import NodeEtcd, NodeStep, NodeSurvey, SnapshotName, StepKey
+from holdfast.models.restore_options import Allowance
 from holdfast.models.text import SafeText
 
 # The placeholder for an execution whose input names no cluster.
@@ -47,11 +49,16 @@ class BackupRequest(ExecutionInput):
     own_snapshot: SnapshotName | None = None
     # Verify this backup again instead of taking a new one.
     verify: BackupId | None = None
+    # Merge this point of the continuous log into a backup, without contacting the cluster.
+    target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
+    allow: tuple[Allowance, ...] = Field(default=(), exclude_if=lambda value: not value)  # only with `target`
 
     @model_validator(mode="after")
     def _check_verify_is_exclusive(self) -> Self:
         if self.verify and (self.force or self.when or self.adopt or self.own_snapshot):
             raise ValueError("verify cannot be combined with options for a new backup")
+        if self.target and (self.force or self.when or self.adopt or self.own_snapshot or self.verify):
+            raise ValueError("target can only be combined with allow")
         return self
 
 
@@ -114,6 +121,26 @@ class Verification(Model):
     verified: bool
 
 
+class ErrorInfo(StoredModel):
+    code: str
+    family: str
+    message: str
+    hint: str = ""
+
+    @classmethod
+    def of(cls, error: HoldfastError) -> Self:
+        return cls(code=error.code, family=error.family, message=error.message, hint=error.hint)
+
+    @property
+    def display_code(self) -> str:
+        """The code to display.
+
+        A run that is aborted before approval is stored as `approval_declined`, and programs may depend on that code.
+        It is displayed as `run_aborted`, which is what the user who aborted it expects.
+        """
+        return "run_aborted" if self.code == "approval_declined" else self.code
+
+
 class BackupState(Model):
     """The state passed from Started to Lock.
 
@@ -137,6 +164,9 @@ class BackupState(Model):
     skipped: SafeText | None = None  # why no backup is due
     verification: Verification | None = None  # None until Verify is done
     read_again: bool = False  # the run verifies an existing backup again instead of taking one
+    # Why a merge is skipped: its point was merged before, or cannot be recovered.
+    merged: MergedPoint | None = Field(default=None, exclude_if=lambda value: value is None)
+    refusal: ErrorInfo | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class StartedEvent(Model):
@@ -224,26 +254,6 @@ def _json_or_none(text: str | None) -> Any:
         return json.loads(text or "null")
     except ValueError:
         return None
-
-
-class ErrorInfo(StoredModel):
-    code: str
-    family: str
-    message: str
-    hint: str = ""
-
-    @classmethod
-    def of(cls, error: HoldfastError) -> Self:
-        return cls(code=error.code, family=error.family, message=error.message, hint=error.hint)
-
-    @property
-    def display_code(self) -> str:
-        """The code to display.
-
-        A run that is aborted before approval is stored as `approval_declined`, and programs may depend on that code.
-        It is displayed as `run_aborted`, which is what the user who aborted it expects.
-        """
-        return "run_aborted" if self.code == "approval_declined" else self.code
 
 
 class Figures(StoredModel):

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from pydantic import TypeAdapter
 
 from holdfast.errors import InvalidInputError
-from holdfast.models.backup import Compression, Kind
+from holdfast.models.backup import Compression, Kind, Manifest
 from holdfast.models.base import BackupId, is_merged
 from holdfast.models.schedule import Purpose
 
@@ -172,6 +172,11 @@ def backup_of_bundle_key(key: str) -> str | None:
     """Return the backup id in the key of a bundle or its certificates, or None for any other key."""
     parts = key.split("/")
     return parts[1] if len(parts) == 4 and _is_backup_id(parts[1]) and parts[3] in _NODE_FILES else None
+
+
+def bundle_owner(manifest: Manifest) -> str:
+    """Return the backup in whose folder a manifest's bundles are. Only a merged backup refers to another's."""
+    return next(filter(None, (backup_of_bundle_key(each.key) for each in manifest.bundles)), manifest.backup_id)
 
 
 def step_key(run: str, phase: str, step: str, attempt: int = 1) -> str:

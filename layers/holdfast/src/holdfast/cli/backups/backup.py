@@ -12,6 +12,8 @@ from holdfast.cli.context import Session, session_of
 from holdfast.cli.ids import GroupOption, resolve_backup, resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
+from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
+from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -232,12 +234,17 @@ def _verified_line(manifest: "Manifest", report: "VerificationReport", rest: "Un
 def download_backup(
     context: typer.Context,
     cluster: ClusterArgument,
-    backup: BackupArgument,
-    directory: Annotated[Path, typer.Argument(metavar="DIR", help="Directory for snapshot.db and manifest.json.")],
+    backup: BackupOrPoint = None,
+    directory: Annotated[
+        Path | None, typer.Argument(metavar="DIR", help="Directory for snapshot.db and manifest.json.")
+    ] = None,
     new_hosts: Annotated[
         bool,
         typer.Option("--new-hosts", help="Also download what RKE1 needs to restore on new hosts."),
     ] = False,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """Download, decompress and check a backup, for use with `etcdutl snapshot restore`."""
     from holdfast.cli.backups.live import byte_bar
@@ -245,10 +252,15 @@ def download_backup(
     from holdfast.engine.catalogue.catalog import load_manifest
     from holdfast.engine.nodes.new_hosts import files_for_new_hosts, next_commands, put_files, refuse_existing_files
 
+    target = target_of(context, at, revision, before_deletion)
+    source, rest = split_arguments(context, target, backup, str(directory) if directory else None, at_most=1)
+    if not rest:
+        context.fail("Missing argument 'DIR'.")
+    directory = Path(rest[0])
     refuse_existing(directory)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup = resolve_backup(session, cluster, backup)
+    backup = stored_backup(session, cluster, source)
     manifest, _ = load_manifest(session.services.reader, cluster, backup)
     host_files = files_for_new_hosts(session.services, manifest) if new_hosts else {}
     refuse_existing_files(directory, host_files)

@@ -9,7 +9,7 @@ from holdfast.engine.catalogue.details import BackupDetails
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
 from holdfast.models.copies import CopyKind
 from holdfast.models.signature import SignatureState
-from holdfast.planning.naming import backup_prefix, parse_backup_id
+from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
 from holdfast.storage.base import LockState
 
 if TYPE_CHECKING:
@@ -78,7 +78,7 @@ def _first_to_expire(bundle: SecretsBundle) -> str:
 def _bundles_line(manifest: Manifest) -> str:
     if not manifest.bundles:
         return "none: the transport cannot read files on the nodes"
-    prefix = backup_prefix(manifest.cluster_id, manifest.backup_id)
+    prefix = backup_prefix(manifest.cluster_id, bundle_owner(manifest))
     return f"{', '.join(bundle.node for bundle in manifest.bundles)}, in the secrets bucket under {prefix}"
 
 
@@ -100,7 +100,10 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     manifest = backup.manifest
     snapshot, source = manifest.snapshot, manifest.source
     seconds = (snapshot.finished_at - snapshot.started_at).total_seconds()
-    yield "backup", f"{manifest.backup_id} ({manifest.kind}) of cluster {manifest.cluster_id}"
+    yield (
+        "backup",
+        f"{manifest.backup_id} ({'merged' if manifest.merge else manifest.kind}) of cluster {manifest.cluster_id}",
+    )
     yield "state", _state(backup)
     if backup.damage:
         yield "found", f"{moment(backup.damage.found_at)} by a {backup.damage.found_by}"
@@ -109,7 +112,10 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     yield "signature", SIGNATURE_LABELS[backup.signature]
     yield "copy", f"{_COPY_LABELS[backup.copy.kind]}: {backup.copy.reason}"
     speed = f"in {human_seconds(seconds)}, {human_speed(snapshot.raw_size, seconds)}"
-    if source.own_snapshot:
+    if manifest.merge:
+        yield "point", f"{moment(manifest.merge.point.at)}, revision {manifest.merge.point.revision}"
+        yield "merged", f"{moment(snapshot.started_at)} {speed}"
+    elif source.own_snapshot:
         yield "taken", f"{moment(parse_backup_id(manifest.backup_id)[0])} by the cluster itself: {source.own_snapshot}"
         yield "adopted", f"{moment(snapshot.started_at)} {speed}"
     else:

@@ -46,8 +46,12 @@ def run_table(records: "list[RunRecord]", *, with_cluster: bool = False) -> "Ren
 
 
 def _kind(record: "RunRecord") -> str:
+    from holdfast.models.base import is_merged
+
     if record.read_again:
         return "verification"
+    if record.job == "backup" and is_merged(record.backup_id):
+        return "merge"
     return record.kind if record.job == "backup" else record.job
 
 

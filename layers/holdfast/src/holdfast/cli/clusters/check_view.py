@@ -30,7 +30,7 @@ def wait_indicator() -> Iterator[Callable[["Pending"], None]]:
     with screen.status("checking") as status:
 
         def wait(pending: "Pending") -> None:
-            text = f"{pending.stage}: waiting for {', '.join(step.node for step in pending.steps)}"
+            text = f"{pending.stage}: waiting for {', '.join(step.node for step in pending.steps) or 'the log'}"
             status.update(Text(one_line(text)))
             if not screen.is_terminal and text not in printed:
                 screen.print(text)

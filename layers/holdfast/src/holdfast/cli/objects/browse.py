@@ -27,13 +27,15 @@ from holdfast.cli.objects.options import (
 )
 from holdfast.cli.objects.views import print_comparison, print_listing, print_objects
 from holdfast.cli.output.render import console, echo
+from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, target_of
+from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.objects.kinds import split_objects
 
 
 def list_objects(
     context: typer.Context,
     cluster: ClusterArgument,
-    backup: BackupArgument,
+    backup: BackupOrPoint = None,
     namespace: NamespacesOption = None,
     all_namespaces: AllNamespacesOption = False,
     exclude_namespace: ExcludeNamespacesOption = None,
@@ -43,10 +45,16 @@ def list_objects(
     count: CountOption = False,
     decrypt: DecryptOption = False,
     encryption_config: EncryptionConfigOption = None,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """List the Kubernetes objects in a backup."""
     from holdfast.engine.objects import listing
 
+    source, _ = split_arguments(
+        context, target_of(context, at, revision, before_deletion, namespace), backup, at_most=0
+    )
     selection = object_selection(
         namespace,
         kind,
@@ -57,9 +65,9 @@ def list_objects(
     )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup = resolve_backup(session, cluster, backup)
+    backup, point = readable_backup(session, cluster, source)
     with open_backup_snapshot(
-        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point
     ) as snapshot:
         objects = listing.list_objects(snapshot, selection(snapshot.kind_name), count_only=count)
     print_listing(objects, as_json=session.as_json)
@@ -104,8 +112,10 @@ def get_object(
 def diff(
     context: typer.Context,
     cluster: ClusterArgument,
-    backup: BackupArgument,
-    other: Annotated[str, typer.Argument(metavar="OTHER", help='A later backup, or "live" for the running cluster.')],
+    backup: BackupOrPoint = None,
+    other: Annotated[
+        str | None, typer.Argument(metavar="OTHER", help='A later backup, or "live" for the running cluster.')
+    ] = None,
     namespace: NamespacesOption = None,
     all_namespaces: AllNamespacesOption = False,
     exclude_namespace: ExcludeNamespacesOption = None,
@@ -115,11 +125,19 @@ def diff(
     everything: EverythingOption = False,
     decrypt: DecryptOption = False,
     encryption_config: EncryptionConfigOption = None,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """Show which objects changed since a backup, and who changed them."""
     from holdfast.engine.objects.diff import compare
     from holdfast.engine.objects.snapshot import kind_resolver
 
+    target = target_of(context, at, revision, before_deletion, namespace)
+    source, rest = split_arguments(context, target, backup, other, at_most=1)
+    if not rest:
+        context.fail("Missing argument 'OTHER'.")
+    other = rest[0]
     selection = object_selection(
         namespace,
         kind,
@@ -130,17 +148,18 @@ def diff(
     )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup = resolve_backup(session, cluster, backup)
+    backup, point = readable_backup(session, cluster, source)
     open_backup = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
         from holdfast.engine.live.connection import connect
         from holdfast.engine.objects.live_diff import compare_live, served_kinds
 
-        with connect(session.services, session.services.clusters.get(cluster)) as live, open_backup(backup) as old:
+        spec = session.services.clusters.get(cluster)
+        with connect(session.services, spec) as live, open_backup(backup, point=point) as old:
             wanted = selection(kind_resolver(old, served=partial(served_kinds, live)))
             comparison = compare_live(old, live, wanted, everything=everything)
     else:
         other = resolve_backup(session, cluster, other)
-        with open_backup(backup) as old, open_backup(other) as new:
+        with open_backup(backup, point=point) as old, open_backup(other) as new:
             comparison = compare(old, new, selection(kind_resolver(old, new)), everything=everything)
     print_comparison(comparison, as_json=session.as_json)

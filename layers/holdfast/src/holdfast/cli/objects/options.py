@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from holdfast.cli.context import Session
     from holdfast.engine.objects.snapshot import Filter, Snapshot
     from holdfast.models.backup import Manifest
+    from holdfast.models.continuous import RecoveryPoint
     from holdfast.objects.encryption import Keyring
     from holdfast.objects.kinds import KindName
 
@@ -97,8 +98,12 @@ def open_backup_snapshot(
     *,
     decrypt: bool = False,
     encryption_config: Path | None = None,
+    point: "RecoveryPoint | None" = None,
 ) -> "Iterator[Snapshot]":
-    """Open a backup by its full id. The first read of an encrypted value is recorded in the audit trail."""
+    """Open a backup by its full id, or merge it with the log up to `point`.
+
+    The first read of an encrypted value is recorded in the audit trail.
+    """
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.engine.objects.stored_backup import open_backup
 
@@ -117,6 +122,13 @@ def open_backup_snapshot(
             f" To create it: holdfast backup index {cluster}",
         )
 
+    if point:
+        from holdfast.engine.continuous.merged import open_point
+
+        echo(console(stderr=True), f"note: downloading {backup} to merge it with the log")
+        with open_point(session.services, point, load_keys=keys if decrypt or file_keyring else None) as merged:
+            yield merged
+        return
     with open_backup(
         session.services,
         cluster,

@@ -11,9 +11,8 @@ import typer
 from holdfast.cli.backups.run_commands import ClusterOption, RunArgument
 from holdfast.cli.context import session_of
 from holdfast.cli.dry_run_option import DryRunOption
-from holdfast.cli.ids import resolve_backup, resolve_cluster, resolve_run
+from holdfast.cli.ids import resolve_cluster, resolve_run
 from holdfast.cli.objects.options import (
-    BackupArgument,
     ClusterArgument,
     DecryptOption,
     EncryptionConfigOption,
@@ -25,12 +24,15 @@ from holdfast.cli.objects.options import (
     open_backup_snapshot,
 )
 from holdfast.cli.output.render import print_result, table
+from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, stored_backup, target_of
+from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from holdfast.cli.context import Session
+    from holdfast.models.continuous import RecoveryTarget
     from holdfast.models.object_restore import ObjectRequest
     from holdfast.models.plan import Finding
     from holdfast.planning.object_restore.export import ExportedObject
@@ -47,6 +49,7 @@ NamesArgument = Annotated[
     list[str] | None,
     typer.Argument(metavar="KIND/NAME", help="Objects, such as deploy/web or ns/shop (default: the whole namespace)."),
 ]
+FolderOption = Annotated[Path, typer.Option("--output-dir", "-o", metavar="DIR", help="New or empty directory.")]
 AllOption = Annotated[bool, typer.Option("--all-namespaces", "-A", help="Select every namespace.")]
 UnknownFieldsOption = Annotated[
     bool,
@@ -83,8 +86,8 @@ WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until th
 def extract(
     context: typer.Context,
     cluster: ClusterArgument,
-    backup: BackupArgument,
-    folder: Annotated[Path, typer.Option("--output-dir", "-o", metavar="DIR", help="New or empty directory.")],
+    backup: BackupOrPoint = None,
+    folder: FolderOption = ...,  # type: ignore[assignment]  # required, but follows an optional argument
     names: NamesArgument = None,
     namespace: NamespacesOption = None,
     all_namespaces: AllOption = False,
@@ -100,6 +103,9 @@ def extract(
     decrypt: DecryptOption = False,
     encryption_config: EncryptionConfigOption = None,
     allow_unknown_fields: UnknownFieldsOption = False,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """Write objects from a backup as manifests for git or kubectl apply.
 
@@ -113,16 +119,18 @@ def extract(
     from holdfast.planning.object_restore.export import DEPENDENCIES_FOLDER, export, export_warnings
     from holdfast.planning.object_restore.summary import cli_arguments
 
+    point_target = target_of(context, at, revision, before_deletion, namespace)
+    origin, names = split_arguments(context, point_target, backup, *(names or ()))
     fields = selection_fields(names, namespace, kind, exclude_namespace, exclude_kind, into_namespace, storage_class)
     fields |= {"all_namespaces": all_namespaces, "selector": selector, "no_dependencies": no_dependencies}
     fields |= {"decrypt": decrypt or encryption_config is not None, "allow_unknown_fields": allow_unknown_fields}
     require_empty(folder)
     session, cluster, _, request = _resolve(context, cluster, into, fields, mutating=False)
-    backup = resolve_backup(session, cluster, backup)
+    backup, point = readable_backup(session, cluster, origin)
     if reveal:
         record_reveal(session.services, cluster, backup, f"the Secrets of {cli_arguments(request)}")
     with open_backup_snapshot(
-        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point
     ) as snapshot:
         selected = select(snapshot, request)
     exported = list(export(selected.candidates, request, include_secrets=reveal))
@@ -175,7 +183,7 @@ def _extract_summary(
 def restore(
     context: typer.Context,
     cluster: ClusterArgument,
-    backup: BackupArgument,
+    backup: BackupOrPoint = None,
     names: NamesArgument = None,
     namespace: NamespacesOption = None,
     all_namespaces: AllOption = False,
@@ -199,6 +207,9 @@ def restore(
     dry_run: DryRunOption = False,
     verbose: VerboseOption = False,
     wait: WaitOption = False,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """Restore namespaces or individual objects into a running cluster.
 
@@ -206,13 +217,17 @@ def restore(
     """
     from holdfast.engine.object_restore.request import parse_timeout, selection_fields
 
+    point_target = target_of(context, at, revision, before_deletion, namespace)
+    origin, names = split_arguments(context, point_target, backup, *(names or ()))
     fields = selection_fields(names, namespace, kind, exclude_namespace, exclude_kind, into_namespace, storage_class)
     fields |= {"all_namespaces": all_namespaces, "selector": selector, "no_dependencies": no_dependencies}
     fields |= {"overwrite": overwrite, "decrypt": decrypt, "allow_unknown_fields": allow_unknown_fields}
     fields |= {"ready_timeout_s": parse_timeout(ready_timeout)}
     session, source, target, objects = _resolve(context, cluster, into, fields, mutating=not dry_run)
-    backup = resolve_backup(session, source, backup, mutating=not dry_run)
-    _run(session, target, backup, objects, allow, dry_run=dry_run, verbose=verbose, wait=wait)
+    # The audit record of a copy for another cluster names the backup, so the point is merged before the run starts.
+    if isinstance(origin, str) or (objects.from_cluster and not dry_run):
+        origin = stored_backup(session, source, origin, mutating=not dry_run)
+    _run(session, target, origin, objects, allow, dry_run=dry_run, verbose=verbose, wait=wait)
 
 
 def undo(
@@ -240,7 +255,7 @@ def undo(
 def _run(
     session: "Session",
     cluster: str,
-    backup: str,
+    backup: "str | RecoveryTarget",
     objects: "ObjectRequest",
     allow: list[OverrideCode] | None,
     *,
@@ -251,7 +266,8 @@ def _run(
     from holdfast.cli.restores.restore import show_preview, start_run
     from holdfast.engine.restore.commands import change_request
 
-    request = change_request(cluster=cluster, backup=backup, objects=objects, allow=sorted(set(map(str, allow or ()))))
+    origin = {"backup" if isinstance(backup, str) else "target": backup}
+    request = change_request(cluster=cluster, **origin, objects=objects, allow=sorted(set(map(str, allow or ()))))
     if dry_run:
         show_preview(session, request, verbose=verbose)
     else:

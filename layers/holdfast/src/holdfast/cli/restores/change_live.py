@@ -20,6 +20,7 @@ from holdfast.cli.output.render import echo, human_seconds, moment
 from holdfast.engine.restore.approval import approval_hint, deadline_text
 from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
+from holdfast.engine.restore.point import MERGING
 from holdfast.engine.restore.step_states import State, StepState, step_states
 from holdfast.models.restore import CHANGE_PHASES, CONTROL_PLANE_PHASES
 from holdfast.planning.restores.lost_nodes import describe_unreachable
@@ -129,7 +130,9 @@ def _phases_of(observation: ObservedChange) -> tuple[str, ...]:
 
 
 def wait_reason(progress: "Progress") -> str:
-    """Return why an approved run has not started, or ""."""
+    """Return why a run has no plan yet, or why an approved run has not started, or ""."""
+    if progress.step == MERGING:
+        return "merging the point into a backup"
     return "waiting for a backup that is in progress" if progress.step == WAITING_FOR_BACKUP else ""
 
 

@@ -15,6 +15,7 @@ from holdfast.cli.restores.change_live import (
 )
 from holdfast.cli.restores.object_view import restored_objects
 from holdfast.engine.restore.commands import next_steps
+from holdfast.engine.restore.impact import point_facts
 from holdfast.engine.restore.step_states import StepState, step_states, unresolved_failures
 from holdfast.planning.text.step_labels import STATE_LABELS
 
@@ -46,6 +47,8 @@ def _header(status: "ChangeStatus", states: tuple[StepState, ...]) -> Iterator[t
     record = status.record
     yield "run", record.run_id
     yield "job", f"{record.job} of {record.cluster_id}" + (f" from {record.backup_id}" if record.backup_id else "")
+    if status.plan and status.plan.point:
+        yield from point_facts(status.plan.point, None)
     if status.plan and status.plan.mode:
         yield "mode", status.plan.mode
     if status.plan and status.plan.replaced:

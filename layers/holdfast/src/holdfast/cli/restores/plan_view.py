@@ -68,7 +68,8 @@ def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
         yield "nodes", f"{', '.join(nodes_of(plan)) or '-'}, over {plan.transport} ({plan.driver})"
         if plan.backup_id:
             hashed = "" if plan.hash_kv is None else f", HashKV {plan.hash_kv}"
-            yield "database", f"revision {plan.revision}{hashed}, {sum(plan.counts.values())} keys"
+            keys = "" if plan.unmerged else f", {sum(plan.counts.values())} keys"
+            yield "database", f"revision {plan.revision}{hashed}{keys}"
         yield "fallback", _emergency_backup_text(plan)
     if plan.requested_by:
         yield "requested by", plan.requested_by
@@ -77,19 +78,20 @@ def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
 
 
 def describe_plan(plan: "RestorePlan") -> str:
+    origin = f"revision {plan.point.revision}" if plan.point else plan.backup_id
     if plan.objects and plan.objects.request.undo:
         return f"put back the objects of {plan.cluster_id} that {plan.objects.request.undo} overwrote"
     if plan.objects and (source := plan.objects.request.from_cluster):
-        return f"restore objects of {source} from {plan.backup_id} into {plan.cluster_id}"
+        return f"restore objects of {source} from {origin} into {plan.cluster_id}"
     if plan.objects:
-        return f"restore objects of {plan.cluster_id} from {plan.backup_id}"
+        return f"restore objects of {plan.cluster_id} from {origin}"
     if plan.job == "approve-csrs":
         return f"approve kubelet certificate requests in {plan.cluster_id}"
     if plan.job == "replace-member":
         return f"replace the member of {plan.cluster_id} on {plan.replaced}"
     if plan.job == "restore-quorum":
         return f"restore the quorum of {plan.cluster_id} from a surviving member"
-    return f"restore {plan.cluster_id} from {plan.backup_id}, mode {plan.mode}"
+    return f"restore {plan.cluster_id} from {origin}, mode {plan.mode}"
 
 
 def _emergency_backup_text(plan: "RestorePlan") -> str:

@@ -15,12 +15,15 @@ from holdfast.cli.errors import REFUSED
 from holdfast.cli.ids import resolve_backup, resolve_cluster, resolve_run
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import print_result, spinner
+from holdfast.cli.point_backup import target_of
+from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.models.restore_options import Allowance, RestoreMode
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from holdfast.cli.context import Session
+    from holdfast.models.continuous import RecoveryTarget
     from holdfast.models.restore import ChangeRequest, RestoreStep
     from holdfast.models.run import StartedRun
 
@@ -45,7 +48,7 @@ AllowOption = Annotated[
 ]
 OptionalBackup = Annotated[
     str | None,
-    typer.Argument(metavar="BACKUP", help='Backup id or "latest" (the newest verified backup); omit with --quorum.'),
+    typer.Argument(metavar="BACKUP", help='Backup id or "latest" (the newest verified); omit with --at or --quorum.'),
 ]
 QuorumOption = Annotated[
     bool,
@@ -71,16 +74,18 @@ def plan(
     allow: AllowOption = None,
     verbose: VerboseOption = False,
     commands: Annotated[bool, typer.Option("--commands", help="Also show the source code of every script.")] = False,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """Show what a restore would do, or what blocks it. Changes nothing.
 
     Exit code 3 if the restore would be refused.
     """
     session = session_of(context)
-    cluster = resolve_cluster(session, cluster)
-    request = _restore_request(
-        session, cluster, backup, _mode(context, mode, new_hosts=new_hosts), allow, quorum=quorum
-    )
+    cluster, target = resolve_cluster(session, cluster), target_of(context, at, revision, before_deletion)
+    mode = _mode(context, mode, new_hosts=new_hosts)
+    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, target=target)
     show_preview(session, request, verbose=verbose, commands=commands)
 
 
@@ -134,20 +139,26 @@ def _restore_request(
     *,
     quorum: bool,
     mutating: bool = False,
+    target: "RecoveryTarget | None" = None,
 ) -> "ChangeRequest":
     """Build the request.
 
-    Raises InvalidInputError `input_invalid` unless exactly one of BACKUP and --quorum is given.
+    Raises InvalidInputError `input_invalid` unless exactly one of BACKUP, a target and --quorum is given.
     """
     from holdfast.engine.restore.commands import change_request
     from holdfast.errors import InvalidInputError
 
+    fields = {"cluster": cluster, "allow": override_codes(allow)}
+    if target and (backup is not None or quorum):
+        problem = f"{'--quorum' if quorum else 'BACKUP'} cannot be combined with --at, --revision or --before-deletion"
+        raise InvalidInputError("input_invalid", problem, hint="omit one of them; a point chooses its own backup")
+    if target:
+        return change_request(**fields, target=target, mode=mode)
     if (backup is None) != quorum:
         problem = "--quorum takes no BACKUP" if quorum else "BACKUP is missing"
         raise InvalidInputError(
             "input_invalid", problem, hint='pass a backup id or "latest"; with --quorum, omit the backup'
         )
-    fields = {"cluster": cluster, "allow": override_codes(allow)}
     if backup is None:
         return change_request(**fields, quorum=True)
     return change_request(**fields, backup=resolve_backup(session, cluster, backup, mutating=mutating), mode=mode)
@@ -172,12 +183,18 @@ def run(
     allow: AllowOption = None,
     wait: WaitOption = False,
     dry_run: DryRunOption = False,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
     """Start a restore. Changes nothing until its plan is approved."""
 
     session = session_of(context)
     mode = _mode(context, mode, new_hosts=new_hosts)
-    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, mutating=not dry_run)
+    target = target_of(context, at, revision, before_deletion)
+    request = _restore_request(
+        session, cluster, backup, mode, allow, quorum=quorum, mutating=not dry_run, target=target
+    )
     start_run(session, request, wait=wait, dry_run=dry_run)
 
 

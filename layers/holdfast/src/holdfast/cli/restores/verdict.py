@@ -7,7 +7,7 @@ from rich.text import Text
 
 from holdfast.cli.output.render import key_value_table
 from holdfast.engine.restore.impact import estimate_impact
-from holdfast.planning.restores.restore_loss import WRITTEN_SINCE
+from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -24,9 +24,9 @@ def verdict(plan: "RestorePlan") -> "Iterator[RenderableType]":
     else:
         yield Text.assemble(("possible", "bold green"), ": no check blocks it")
     reasons = (f"{finding.text}\n  {finding.hint}" if finding.hint else finding.text for finding in refusals)
-    yield key_value_table([*(("why", text) for text in reasons), *estimate_impact(plan)])
+    yield key_value_table([*(("why", text) for text in reasons), *estimate_impact(plan, None)])
 
 
 def is_in_summary(finding: "Finding") -> bool:
     """Return whether the summary already contains the finding."""
-    return finding.level == "refuse" or finding.code == WRITTEN_SINCE
+    return finding.level == "refuse" or finding.code in (WRITTEN_SINCE, NEWER_IN_LOG)

@@ -92,7 +92,7 @@ class GkectlPlanner(RestoreOnlyPlanner):
             return refuse("mode_unsupported", text, hint)
         return refuse(
             "mode_unsupported",
-            f"gkectl does not support {f'restore in mode {request.mode}' if request.backup else request.job}",
+            f"gkectl does not support {f'restore in mode {request.mode}' if request.restores_data else request.job}",
             "To replace a single failed node, set autoRepair.enabled in the cluster's configuration file. If two of "
             f"three have failed: {_quorum_restore_command(spec)}",
         )

@@ -34,12 +34,12 @@ class Rke1Planner(RestoreOnlyPlanner):
     modes = ("etcd",)
 
     def precheck(self, spec: ClusterSpec, request: ChangeRequest) -> None:
-        if request.backup and request.mode == "new-hosts":
-            raise refusal_error(_new_hosts_refusal(spec, request.backup))
+        if request.restores_data and request.mode == "new-hosts":
+            raise refusal_error(_new_hosts_refusal(spec, request.backup or "--at TIME"))
 
     def unsupported(self, spec: ClusterSpec, request: ChangeRequest) -> Finding:
-        if request.backup and request.mode == "new-hosts":
-            return _new_hosts_refusal(spec, request.backup)
+        if request.restores_data and request.mode == "new-hosts":
+            return _new_hosts_refusal(spec, request.backup or "--at TIME")
         if request.replace:
             return refuse("mode_unsupported", f"Holdfast cannot replace members of {spec.driver}", _REPLACE_HINT)
         hint = f"On the original hosts: holdfast restore plan {spec.id} latest. On new hosts, {_USE_RKE}"

@@ -17,7 +17,8 @@ class Rke1RunbookText(RunbookText):
             "run this in the same terminal, replacing SECRETS with the secrets bucket and HOST with a new host that "
             "has the `etcd` role:"
         )
-        key = bundle_key(plan.cluster_id, plan.backup_id or "", nodes_of(plan)[0])
+        owner = plan.point.base if plan.point else plan.backup_id or ""
+        key = bundle_key(plan.cluster_id, owner, nodes_of(plan)[0])
         _, *rest = rke_restore_commands(None, ".")
         fetch = f"aws s3 cp s3://SECRETS/{key} bundle.tar.packed"
         unpack = "{ zstd -dcq bundle.tar.packed || gzip -dc <bundle.tar.packed; }"

@@ -42,6 +42,7 @@ from holdfast.planning.naming import (
     backup_key,
     backup_prefix,
     cluster_prefix,
+    merged_backup_id,
     run_key,
 )
 from holdfast.version import release
@@ -83,6 +84,8 @@ def start(
 
 def run_of_request(request: BackupRequest, run_id: str, started_at: datetime) -> BackupRun:
     backup = backup_id_of_run(request.cluster, run_id, started_at, request.kind)
+    if request.target:
+        backup = merged_backup_id(started_at, run_id)  # until the point is known
     return BackupRun(
         run_id=run_id, cluster_id=request.cluster, backup_id=backup, kind=request.kind, started_at=started_at
     )
@@ -172,7 +175,7 @@ def take_snapshot(services: Services, state: BackupState) -> BackupState:
     """
     run = state.run
     enter_phase(services, run, "Snapshot")
-    _refuse_sealed(services, run)
+    refuse_sealed(services, run)
     plan = load_plan(services, state)
     spec = spec_of_run(services, run)
     if plan.adopted and not plan.adopted.node:
@@ -221,7 +224,7 @@ def _planned_transport(spec: ClusterSpec, plan: BackupPlan) -> NodeTransport | N
     return transport_spec
 
 
-def _refuse_sealed(services: Services, run: BackupRun) -> None:
+def refuse_sealed(services: Services, run: BackupRun) -> None:
     stored = find_backup(services.reader, run.cluster_id, run.backup_id)
     if stored and stored.state != "unsealed":
         raise RefusedError(
@@ -265,13 +268,14 @@ def put_manifest(
         # Do not use the current time: a retry must write the same bytes for the conditional put to succeed.
         sealed_at=snapshot.finished_at,
         holdfast_version=release(),
-        source=_source(plan, database, settled=not state.rolled_out),
+        source=plan.merge.source if plan.merge else _source(plan, database, settled=not state.rolled_out),
         snapshot=snapshot,
         database=database,
         bundles=state.bundles,
         warnings=(*warnings, *state.notes, *((_POSSIBLY_DIRTY_WARNING,) if state.possibly_dirty else ())),
         plan_sha256=plan_sha256,
         possibly_dirty=state.possibly_dirty,
+        merge=plan.merge.origin if plan.merge else None,
     )
     body = manifest.model_dump_json(indent=2).encode()
     key = backup_key(run.cluster_id, run.backup_id, MANIFEST)

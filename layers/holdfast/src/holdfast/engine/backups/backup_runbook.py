@@ -57,7 +57,7 @@ def _plan(
 ) -> RestorePlan:
     """Plan under a separate run id, so that no other restore shares this plan's cluster token or directories."""
     run_id = f"{spec.id}-{backup.manifest.backup_id}-by-hand"
-    return distribution.planner.plan(
+    plan = distribution.planner.plan(
         spec,
         cluster_from_backup(distribution.assumed_facts, backup),
         backup,
@@ -67,3 +67,4 @@ def _plan(
         findings=(),
         now=now,
     )
+    return plan.model_copy(update={"point": backup.point})

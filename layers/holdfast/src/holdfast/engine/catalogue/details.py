@@ -15,7 +15,7 @@ from holdfast.errors import DamagedError, HoldfastError
 from holdfast.models.backup import DamageReport, Hold, Manifest, VerificationReport
 from holdfast.models.copies import CopyState
 from holdfast.models.signature import SignatureState
-from holdfast.planning.naming import backup_prefix
+from holdfast.planning.naming import backup_prefix, bundle_owner
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class BackupDetails:
     def lost_bundles(self) -> tuple[str, ...]:
         """The nodes whose secrets bundle is gone. Empty if the caller may not list the secrets bucket."""
         keys = {each.key for each in self.locks if each.bucket == "secrets"}
-        if backup_prefix(self.manifest.cluster_id, self.manifest.backup_id) in keys:
+        if backup_prefix(self.manifest.cluster_id, bundle_owner(self.manifest)) in keys:
             return ()
         return tuple(bundle.node for bundle in self.manifest.bundles if bundle.key not in keys)
 
@@ -56,7 +56,7 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
         current_damage(services, signed.manifest),
         signed.signature,
         hold_of(services, cluster, backup),
-        lock_statuses(services, cluster, backup),
+        lock_statuses(services, cluster, backup, bundles_of=bundle_owner(signed.manifest)),
         _copy_state_or_unknown(services, cluster, backup),
         failed_drill_of(services.reader, cluster, backup, services.clock()),
     )
@@ -68,7 +68,7 @@ def unchecked_parts(services: Services, manifest: Manifest) -> UncheckedParts:
     lost: tuple[str, ...] = ()
     if manifest.bundles:
         with suppress(HoldfastError):  # the bundles are reported as not checked in any case
-            keys = {each.key for each in services.secrets_reader.list(backup_prefix(cluster, backup))}
+            keys = {each.key for each in services.secrets_reader.list(backup_prefix(cluster, bundle_owner(manifest)))}
             lost = tuple(each.node for each in manifest.bundles if each.key not in keys)
     unchecked = tuple(each.node for each in manifest.bundles if each.node not in lost)
     return UncheckedParts(unchecked, lost, failed_drill_of(services.reader, cluster, backup, services.clock()))

@@ -82,17 +82,23 @@ def hold_of(services: Services, cluster_id: str, backup: str) -> Hold | None:
         return Hold()
 
 
-def lock_statuses(services: Services, cluster_id: str, backup: str) -> tuple[ObjectLockStatus, ...]:
-    """Return each object's lock. If the caller may not list the secrets, they appear as one row without a state."""
+def lock_statuses(
+    services: Services, cluster_id: str, backup: str, *, bundles_of: str = ""
+) -> tuple[ObjectLockStatus, ...]:
+    """Return each object's lock. If the caller may not list the secrets, they appear as one row without a state.
+
+    `bundles_of` is the backup whose secrets a merged backup uses.
+    """
+    owner = bundles_of or backup
     locks_by_bucket = _locks_by_bucket(services)
     keys: dict[Bucket, list[str] | None] = {
         "snapshots": _snapshot_keys(services, cluster_id, backup),
-        "secrets": _if_allowed(lambda: _secret_keys(services, cluster_id, backup)),
+        "secrets": _if_allowed(lambda: _secret_keys(services, cluster_id, owner)),
     }
     rows: list[ObjectLockStatus] = []
     for bucket, listed in keys.items():
         if listed is None:
-            rows.append(ObjectLockStatus(bucket, backup_prefix(cluster_id, backup), None))
+            rows.append(ObjectLockStatus(bucket, backup_prefix(cluster_id, owner), None))
         rows += [
             ObjectLockStatus(bucket, key, _if_allowed(partial(locks_by_bucket[bucket].lock_state, key)))
             for key in listed or ()

@@ -24,6 +24,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import RefusedError, none_on
 from holdfast.models.audit import Removal
 from holdfast.models.backup import State
+from holdfast.models.base import is_merged
 from holdfast.models.retention import Verdict
 from holdfast.planning.lifecycle.catalog_key import hold_key
 from holdfast.planning.lifecycle.retention import Lock, lock_reason
@@ -75,7 +76,7 @@ def remove_if_still_eligible(
     locks = [*_locks(services, cluster_id, verdict.backup_id)]
     reason = next((reason for lock in locks if (reason := lock_reason(lock, now))), "")
     was_locked = any(lock.until for lock in locks)
-    if not reason:
+    if not reason and not is_merged(verdict.backup_id):  # the evidence does not cover merged backups
         _record_removal(services, cluster_id, verdict, locks, by)
     # Check again: a hold may have been placed during the calls above.
     reason = reason or _hold_reason(services, cluster_id, verdict.backup_id)

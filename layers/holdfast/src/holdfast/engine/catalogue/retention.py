@@ -13,6 +13,7 @@ from itertools import islice
 from holdfast.engine.backups.secrets import find_orphaned_secrets
 from holdfast.engine.catalogue.damage import damage_if_readable
 from holdfast.engine.catalogue.listing import with_failed_drills
+from holdfast.engine.catalogue.merged_retention import with_merged_backups
 from holdfast.engine.catalogue.removal import locks_of, remove_if_still_eligible, remove_orphan, remove_superseded
 from holdfast.engine.catalogue.retention_facts import (
     MAX_SPOT_CHECKS,
@@ -29,6 +30,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
 from holdfast.models.audit import Removal
 from holdfast.models.backup import BackupEntry
+from holdfast.models.base import is_merged
 from holdfast.models.continuous import LogFile
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.retain import Applied, RetentionRequest, Spared
@@ -116,6 +118,9 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     damage_times |= _damage_times(services.reader, cluster_id, plan.removals, now)
     if locks or damage_times:
         plan = plan.model_copy(update={"verdicts": decide_verdicts(entries, locks=locks, damage_times=damage_times)})
+    if facts.merged:
+        verdicts = with_merged_backups(services, cluster_id, plan.verdicts, facts.merged, now)
+        plan = plan.model_copy(update={"verdicts": verdicts})
     forced = any(each.backup_id == current and each.possibly_dirty for each in facts.entries)
     return RetentionDecision(plan, floor(facts.entries, spec), facts.superseded, forced, expired_log)
 
@@ -273,6 +278,8 @@ def retain(services: Services, run: BackupRun) -> tuple[Verdict, ...]:
     with a forced backup.)
     """
     enter_phase(services, run, "Retain")
+    if is_merged(run.backup_id):  # nothing is removed in the middle of a recovery
+        return ()
     until = services.clock() + TIME_LIMIT
     decision = plan_retention(services, run.cluster_id, current=run.backup_id)
     verdicts = decision.plan.verdicts

@@ -42,6 +42,7 @@ class RetentionFacts:
     newly_damaged: frozenset[str] = frozenset()
     uncatalogued: frozenset[str] = frozenset()
     has_log: bool = False
+    merged: frozenset[str] = frozenset()  # the ids of the merged backups, which are not among `entries`
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -50,7 +51,8 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     listed = {entry.backup_id: entry for entry in catalog.entries}
     # Listing all of the cluster's folders reveals a continuous log without another call.
     names = set(reader.folders(f"{cluster_id}/"))
-    folders = frozenset(each for name in names if (each := backup_of_folder(cluster_id, name)) and not is_merged(each))
+    stored = frozenset(each for name in names if (each := backup_of_folder(cluster_id, name)))
+    folders = frozenset(each for each in stored if not is_merged(each))
     unlisted = folders - listed.keys()
     entries = None
     if len(unlisted) <= MAX_SPOT_CHECKS and spec.keep_at_least <= MAX_SPOT_CHECKS:
@@ -66,7 +68,9 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     damaged = frozenset(entry.backup_id for entry in entries if entry.state == "damaged")
     uncatalogued = unlisted & {entry.backup_id for entry in entries if entry.state == "verified"}
     has_log = log_prefix(cluster_id) in names
-    return RetentionFacts(entries, folders, catalog.superseded, damaged & verified, uncatalogued, has_log)
+    return RetentionFacts(
+        entries, folders, catalog.superseded, damaged & verified, uncatalogued, has_log, stored - folders
+    )
 
 
 def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[str, ...]:

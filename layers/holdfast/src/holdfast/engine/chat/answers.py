@@ -21,6 +21,7 @@ _HELP = (
     Markup("*/holdfast drill CLUSTER [BACKUP]* runs a test restore; *drills CLUSTER* lists the results"),
     Markup("*/holdfast restore CLUSTER* plans a restore of the newest verified backup and requests approval"),
     Markup("*/holdfast restore CLUSTER BACKUP* uses another backup; *allow CODE* overrides a check"),
+    Markup("*/holdfast restore CLUSTER at TIME* restores a point (UTC); also *revision N*, *before-deletion ns/NAME*"),
     Markup("*/holdfast run RUN* shows a run; *run CLUSTER* shows the cluster's newest run"),
     Markup("A restore changes nothing until its plan is approved."),
 )

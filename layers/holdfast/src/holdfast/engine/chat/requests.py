@@ -1,6 +1,7 @@
 """Execute each Slack command or button click once, in the user's name, and reply."""
 
 from collections.abc import Callable
+from datetime import UTC
 from typing import NamedTuple
 
 from holdfast.chat.blocks import Message, format_markup, message
@@ -30,6 +31,8 @@ from holdfast.errors import HoldfastError, InvalidInputError, PermanentError
 from holdfast.models.chat import ChatEvent, ChatRequest
 from holdfast.models.run import StartedRun
 from holdfast.planning.access import format_caller, person_of
+from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.continuous.targets import parse_target
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.text.chat_command import ChatCommand, parse_command
 from holdfast.planning.text.figures import age, minute
@@ -139,15 +142,20 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
     """Request a restore. The SNS topic later announces that the plan is ready for approval."""
     authorize(services, request.caller, "restore")
     cluster = require_exact_cluster_id(services, command.args[0])
-    backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])
-    change = change_request(cluster=cluster, backup=backup, mode=command.mode, allow=command.allow)
+    now = services.clock()
+    if target := parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC):
+        change = change_request(cluster=cluster, target=target, mode=command.mode, allow=command.allow)
+        data_loss = format_markup("The point is {}: everything written after it will be lost.", target_options(target))
+    else:
+        backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])
+        change = change_request(cluster=cluster, backup=backup, mode=command.mode, allow=command.allow)
+        taken_at, _ = parse_backup_id(backup)
+        backup_age = age((now - taken_at).total_seconds())
+        data_loss = format_markup(
+            "The backup is from {}, {} ago: everything written since then will be lost.", minute(taken_at), backup_age
+        )
     started = start_for(services, request.caller, change, request.id)
-    taken_at, _ = parse_backup_id(backup)
-    backup_age = age((services.clock() - taken_at).total_seconds())
     summary = format_markup("{} requested a restore of {}", _requester_name(services, request), cluster)
-    data_loss = format_markup(
-        "The backup is from {}, {} ago: everything written since then will be lost.", minute(taken_at), backup_age
-    )
     next_step = format_markup(
         "Nothing has been changed yet. The plan will appear here for approval in a minute or two."
     )

@@ -45,7 +45,10 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
     log = objects.log
     if not log.timeline.ranges:
         raise no_range(log.cluster_id)
-    if target.at is not None:
+    if target.newest:
+        last = log.timeline.ranges[-1]
+        choice = _Choice(last, last.last_revision, last.end)
+    elif target.at is not None:
         choice = _at_time(log, target.at, command)
     elif target.revision is not None:
         choice = _at_revision(log, target.revision, command)

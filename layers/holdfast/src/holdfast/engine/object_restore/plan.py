@@ -9,6 +9,7 @@ from functools import cached_property
 from itertools import chain
 
 from holdfast.engine.catalogue.catalog import newest_verified
+from holdfast.engine.continuous.merged import open_point
 from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.live.connection import connect
 from holdfast.engine.object_restore.parts import PartedSelection, repeated_dependencies, select_any, without_repeated
@@ -143,7 +144,10 @@ def _planner(
             manifest = backup.manifest
             if manifest.source.transport == "api" and objects.all_namespaces and not objects.names:
                 objects = objects.model_copy(update={"whole_cluster": True})
-            snapshot = stack.enter_context(open_backup(services, manifest.cluster_id, manifest.backup_id))
+            if backup.point and backup.unmerged:
+                snapshot = stack.enter_context(open_point(services, backup.point, allow=request.allow))
+            else:
+                snapshot = stack.enter_context(open_backup(services, manifest.cluster_id, manifest.backup_id))
             source = _from_backup(services, spec, objects, backup, indexed(snapshot))
         else:
             source = _from_run(services, spec, objects.undo or "")

@@ -8,7 +8,7 @@ import hashlib
 
 from holdfast.engine.objects.reveal import record_reveal
 from holdfast.engine.services import Services
-from holdfast.errors import RefusedError
+from holdfast.errors import InvalidInputError, RefusedError
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.naming import reveal_key
 from holdfast.planning.object_restore.summary import cli_arguments
@@ -16,6 +16,9 @@ from holdfast.planning.object_restore.summary import cli_arguments
 
 def record_source_access(services: Services, request: ChangeRequest, run_id: str) -> None:
     """Write the audit record for a run that is about to start. Raises RefusedError `reveal_denied`."""
+    if request.objects and request.objects.from_cluster and request.target:
+        hint = f"Merge the point first, and pass its backup: POST /clusters/{request.objects.from_cluster}/points"
+        raise InvalidInputError("input_invalid", "a restore into another cluster needs a backup id", hint=hint)
     if request.objects and request.backup and (source := request.objects.from_cluster):
         subject = f"the Secrets of {cli_arguments(request.objects)} --into {request.cluster}"
         record_reveal(services, source, request.backup, subject, caller=request.requested_by, tag=_tag(request, run_id))

@@ -1,34 +1,57 @@
 """The impact of a restore: the age of the backup, the data loss and the downtime of the API."""
 
 from collections.abc import Iterator
+from datetime import UTC, tzinfo
 from itertools import dropwhile
 
 from holdfast.distributions import distribution_of
 from holdfast.engine.restore.step_states import PREPARATIONS
+from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.restore import RestorePlan, RestoreStep
+from holdfast.planning.continuous.targets import describe_point
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import impact
-from holdfast.planning.restores.restore_loss import WRITTEN_SINCE
+from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 
 UNKNOWN_LOSS = "everything written since the backup (amount unknown)"
 
 
-def estimate_impact(plan: RestorePlan) -> Iterator[tuple[str, str]]:
-    """Yield (label, value) pairs, the most important first. Yields nothing for jobs that do not revert any data."""
+def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tuple[str, str]]:
+    """Yield (label, value) pairs, the most important first. Yields nothing for jobs that do not revert any data.
+
+    A point's times are shown in `zone`; None is the local one.
+    """
+    if plan.point:
+        yield from point_facts(plan.point, zone)
     if plan.objects:
         yield from impact(plan.objects)
     elif plan.job == "restore" and plan.backup_id:
-        yield "lost", next((each.text for each in plan.findings if each.code == WRITTEN_SINCE), UNKNOWN_LOSS)
-    if (
+        unknown = "everything written since the point (amount unknown)" if plan.point else UNKNOWN_LOSS
+        yield "lost", next((each.text for each in plan.findings if each.code == WRITTEN_SINCE), unknown)
+    if plan.point:
+        yield "backup", f"merged from {plan.point.base} and the continuous log"
+    elif (
         plan.job in ("restore", "restore-objects")
         and plan.backup_id
         and not (plan.objects and plan.objects.request.undo)
     ):
         taken_at, _ = parse_backup_id(plan.backup_id)
         yield "backup", f"taken {minute(taken_at)}, {age((plan.made_at - taken_at).total_seconds())} before this plan"
+    yield from (("newer", f"{each.text}. {each.hint}") for each in plan.findings if each.code == NEWER_IN_LOG)
     if plan.job in ("restore", "restore-quorum"):
         yield "downtime", _downtime(plan)
+
+
+def point_facts(point: RecoveryPoint, zone: tzinfo | None) -> Iterator[tuple[str, str]]:
+    """Yield the point's time and revision, the changes that follow it, and its notes."""
+    when, *lines = describe_point(point, zone)
+    yield "point", when.removeprefix("Point: ")
+    end = len(lines) - len(point.notes)
+    if point.next_changes:
+        yield "avoids", "\n".join(line.strip() for line in lines[end - len(point.next_changes) : end])
+    if point.notes:
+        yield "note", "\n".join(line.removeprefix("Note: ") for line in lines[end:])
 
 
 def _downtime(plan: RestorePlan) -> str:

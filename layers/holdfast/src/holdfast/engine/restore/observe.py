@@ -191,6 +191,7 @@ def _build_chosen_backup(services: Services, signed: SignedManifest) -> ChosenBa
         plan=load_backup_plan(services, manifest),
         signature=signed.signature,
         manifest_sha256=signed.sha256,
+        point=manifest.merge.point if manifest.merge else None,
     )
 
 

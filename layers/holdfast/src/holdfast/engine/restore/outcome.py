@@ -38,6 +38,7 @@ from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.executions.base import ExecutionView
+from holdfast.models.base import is_merged
 from holdfast.models.plan import Finding
 from holdfast.models.restore import (
     CHANGE_PHASES,
@@ -338,7 +339,8 @@ def _store_report(services: Services, run: ChangeRun, outcome: Outcome) -> Outco
     key = run_key(run.cluster_id, run.run_id, REPORT)
     try:
         steps, approval = Journal(services, run).records(), find_approval(services, run)
-        report = ChangeReport(outcome=outcome, approval=approval, steps=steps)
+        plan = plan_if_intact(services, run) if is_merged(run.backup_id) else None
+        report = ChangeReport(outcome=outcome, approval=approval, steps=steps, point=plan.point if plan else None)
         services.writer.put(key, report.model_dump_json(indent=2).encode())
     except HoldfastError as error:
         return outcome.model_copy(update={"warnings": (*outcome.warnings, f"{key} was not stored: {error}")})

@@ -1,6 +1,7 @@
 """The Started state: inspect the cluster and the backup, plan or refuse the run, and take the emergency backup."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime
 
 from holdfast.distributions import distribution_of, planner_of
@@ -12,6 +13,7 @@ from holdfast.engine.restore.emergency import EmergencyPlans
 from holdfast.engine.restore.lost_record import rebuilt_record
 from holdfast.engine.restore.observe import load_chosen_backup, newest_backup_for_node, observe_for_restore
 from holdfast.engine.restore.plan_signature import sign_plan
+from holdfast.engine.restore.point import poll_merge, preview_point, with_log_facts
 from holdfast.engine.restore.run_state import (
     LEASE_DURATION,
     PLAN,
@@ -23,7 +25,7 @@ from holdfast.engine.restore.run_state import (
 )
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.change_tasks import AbortRun, ApproveCsrs, ReplaceMember, RestoreBackup, RestoreObjects, ResumeRun
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.etcd import EndpointFailure
@@ -49,10 +51,19 @@ def start(
     if isinstance(task, ResumeRun | AbortRun):
         return resume_or_abort(services, request, execution, rebuilt_record(services, request, execution))
     run = _new_run(request, execution, started_at)
+    merged = poll_merge(services, request, request.target, run, poll) if request.target else None
+    if isinstance(merged, StartedPoll):
+        return ChangeState(run=run, look=merged)
+    if merged:
+        request = request.model_copy(update={"backup": merged.backup_id})
+        run, poll = _new_run(request, execution, started_at), None if poll and poll.merging else poll
     now = services.clock()
     if poll is None:
         initial_spec = lease_cluster(services, run.cluster_id, run.run_id, LEASE_DURATION)
-        services.runs.open(record_of(run, initial_spec.model_dump_json()))
+        first_record = record_of(run, initial_spec.model_dump_json())
+        services.runs.open(first_record)
+        if merged:  # the record was opened before the backup was known
+            services.runs.reopen(first_record, was=first_record)
     else:
         take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
         services.runs.open(record_of(run))  # keeps an existing record
@@ -63,13 +74,15 @@ def start(
     require_spec_allows(spec, request)
     if poll is not None and poll.emergency is not None:
         return _poll_emergency_backup(services, spec, run, poll, poll.emergency)
-    backup = _choose_backup(services, request)
+    backup = _choose_backup(services, spec, request)
+    if backup and merged:  # the notes and next changes belong to this target, not to the first one with this revision
+        backup = replace(backup, point=merged.point)
     if isinstance(task, RestoreObjects):
         planned = poll_object_plan(services, spec, request, task.objects, backup, run, poll)
         if isinstance(planned, StartedPoll):
             return ChangeState(run=run, look=planned)
         raise_if_refused(planned.findings)
-        return _ready_for_approval(services, run, planned)
+        return _ready_for_approval(services, run, _with_point(planned, backup, request))
     observed = _observe(services, spec, request, run.run_id, poll, backup)
     if isinstance(observed, StartedPoll):
         return ChangeState(run=run, look=observed)
@@ -122,7 +135,26 @@ def plan_of(
         findings=findings,
         now=now,
     )
-    return plan.model_copy(update={"requested_by": request.requested_by})
+    if backup and backup.point and not any(step.grant == "snapshot" for step in plan.steps):
+        raise RefusedError(
+            "mode_unsupported",
+            f"{spec.id} is restored from its vendor's own archive, which cannot hold a point in time",
+            hint=f"Restore a backup, and then the point's objects: holdfast object restore {spec.id} --at TIME -A",
+        )
+    plan = plan.model_copy(update={"requested_by": request.requested_by})
+    return _with_point(plan, backup, request) if isinstance(request.task, RestoreBackup) else plan
+
+
+def _with_point(plan: RestorePlan, backup: ChosenBackup | None, request: ChangeRequest) -> RestorePlan:
+    """Add the point, which the approval then covers, and the notes about the log."""
+    if backup is None or not (backup.point or backup.notes):
+        return plan
+    notes = () if plan.objects and backup.unmerged else backup.notes  # its dry run merges the point
+    plan = plan.model_copy(update={"point": backup.point, "findings": (*plan.findings, *notes)})
+    if backup.unmerged:
+        unknown = {"hash_kv": None, "compact_revision": None, "raised": None, "counts": {}, "snapshot_key": ""}
+        return plan.model_copy(update={"unmerged": request.target, **unknown})
+    return plan
 
 
 def preview(
@@ -140,9 +172,20 @@ def preview(
     """
     require_spec_allows(spec, request)
     now = services.clock()
-    task, backup = request.task, _choose_backup(services, request)
+
+    def sleep(seconds: float) -> None:
+        wait(StartedPoll(wait_s=round(seconds), since=now, merging=True))
+
+    backup: ChosenBackup | None
+    if request.target:
+        backup = with_log_facts(services, spec, preview_point(services, request, request.target, sleep))
+        request, now = request.model_copy(update={"backup": backup.manifest.backup_id}), services.clock()
+    else:
+        backup = _choose_backup(services, spec, request)
+    task = request.task
     if isinstance(task, RestoreObjects):
-        return plan_objects(services, spec, request, task.objects, backup, run_id=run_id, preview=True)
+        plan = plan_objects(services, spec, request, task.objects, backup, run_id=run_id, preview=True)
+        return _with_point(plan, backup, request)
     observed = _observe(services, spec, request, run_id, None, backup)
     while isinstance(observed, StartedPoll):
         wait(observed)
@@ -153,13 +196,14 @@ def preview(
     return plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
 
 
-def _choose_backup(services: Services, request: ChangeRequest) -> ChosenBackup | None:
+def _choose_backup(services: Services, spec: ClusterSpec, request: ChangeRequest) -> ChosenBackup | None:
     """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
     match request.task:
         case RestoreBackup(backup=backup):
-            return load_chosen_backup(services, request.cluster, backup)
+            return with_log_facts(services, spec, load_chosen_backup(services, request.cluster, backup))
         case RestoreObjects(backup=backup, objects=objects) if not objects.undo:
-            return load_chosen_backup(services, objects.from_cluster or request.cluster, backup)
+            source = objects.from_cluster or request.cluster
+            return with_log_facts(services, spec, load_chosen_backup(services, source, backup))
         case ReplaceMember(node=node):
             return newest_backup_for_node(services, request.cluster, node)
         case _:

@@ -30,6 +30,8 @@ def parse_target(
     if (at, revision, before_deletion).count(None) < 2:
         text = "--at, --revision and --before-deletion exclude each other"
         raise InvalidInputError("usage", text, hint="Give only one of them.")
+    if at is not None and at.strip().lower() in ("latest", "newest"):
+        return RecoveryTarget(newest=True)
     if at is not None:
         return RecoveryTarget(at=parse_time(at, now=now, zone=zone))
     if revision is not None:

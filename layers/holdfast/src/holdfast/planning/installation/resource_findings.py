@@ -101,8 +101,8 @@ def _stack_role_prefixes(facts: InstallationFacts, stack: StackState) -> tuple[s
 def _required_services(stack: StackState, specs: Sequence[ClusterSpec]) -> frozenset[str]:
     """Return the required services.
 
-    SSM and STS are needed only if a cluster uses them. Step Functions is needed only with StoreInVpc, which moves more
-    functions into the VPC. Lambda is needed only if the HTTP API is enabled as well.
+    SSM and STS are needed only if a cluster uses them. Step Functions is needed only for continuous backup, or with
+    StoreInVpc, which moves more functions into the VPC. Lambda is needed only with StoreInVpc and the HTTP API.
     """
     uses_ssm = any(each.transport.kind == "ssm" for each in specs)
     uses_role = '"role"' in stack.outputs.get("Storage", "") or any(
@@ -110,7 +110,8 @@ def _required_services(stack: StackState, specs: Sequence[ClusterSpec]) -> froze
     )
     store_in_vpc = stack.parameters.get("StoreInVpc") == "yes"
     api_in_vpc = store_in_vpc and stack.parameters.get("HttpApi") == "yes"
-    optional = {"ssm": uses_ssm, "sts": uses_role, "states": store_in_vpc, "lambda": api_in_vpc}
+    uses_states = store_in_vpc or any(each.continuous for each in specs)
+    optional = {"ssm": uses_ssm, "sts": uses_role, "states": uses_states, "lambda": api_in_vpc}
     return frozenset(SERVICES) - {service for service, is_needed in optional.items() if not is_needed}
 
 

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 
 from holdfast.models.backup import Manifest, SecretsBundle, State, VerificationReport
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.etcd import EndpointFailure, EtcdFacts, Member
 from holdfast.models.node import NodeSurvey
-from holdfast.models.plan import BackupPlan
+from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import RestoreFacts, RestoreMode
 from holdfast.models.signature import SignatureState
 from holdfast.planning.restores.quorum import Tally, tally
@@ -28,6 +29,10 @@ class ChosenBackup:
     signature: SignatureState = "unchecked"
     manifest_sha256: str = ""
     failed_drill: str = ""  # the id of its last conclusive drill, if that drill failed
+    point: RecoveryPoint | None = None  # set for a merged backup
+    unmerged: bool = False  # in a dry run, the base stands in for a point that has no backup yet
+    on_current_timeline: bool = False  # the log has been unbroken since the point, so no restore came in between
+    notes: tuple[Finding, ...] = ()  # about the continuous log
 
     def bundle_of(self, node: str) -> SecretsBundle | None:
         return next((bundle for bundle in self.manifest.bundles if bundle.node == node), None)

@@ -79,7 +79,7 @@ class Planner(ABC):
 
     def is_supported_restore(self, request: ChangeRequest) -> bool:
         """Return whether the request is a restore in a supported mode."""
-        return bool(request.backup) and request.mode in self.modes
+        return request.restores_data and request.mode in self.modes
 
     def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
         """Return the member name that the distribution assigns to a node, even if its host is lost.

@@ -4,6 +4,7 @@ import json
 
 from holdfast.models.restore import Change, RestoreMode, RestorePlan
 from holdfast.models.run import CaughtError, ErrorInfo, Job
+from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.text.failure import AWS_ERRORS, error_of, phase_of
 
@@ -90,13 +91,14 @@ def with_advice(
 
 def rerun_command(plan: RestorePlan) -> str:
     """Return the command that starts a new run with this plan's options."""
-    command = start_command(plan.job, plan.cluster_id, plan.backup_id, mode=plan.mode, node=plan.replaced)
+    backup = target_options(plan.unmerged) if plan.unmerged else plan.backup_id
+    command = start_command(plan.job, plan.cluster_id, backup, mode=plan.mode, node=plan.replaced)
     if plan.objects:
         request = plan.objects.request
         source, into = (
             (request.from_cluster, f" --into {plan.cluster_id}") if request.from_cluster else (plan.cluster_id, "")
         )
-        verb = "undo" if request.undo else f"restore {source} {plan.backup_id}"
+        verb = "undo" if request.undo else f"restore {source} {backup}"
         command = f"holdfast object {verb} {cli_arguments(request)}{into}"
     return command + "".join(f" --allow {code}" for code in plan.allowed)
 

@@ -53,6 +53,10 @@ def check_signature(backup: ChosenBackup) -> Iterator[Finding]:
             "If the backup predates the signing key, use --allow manifest_unsigned. Otherwise find out who wrote to "
             "the bucket.",
         )
+    # The signature of a merged backup vouches for no more than what went into it.
+    for code in backup.manifest.merge.allowed if backup.manifest.merge else ():
+        text = f"{backup.manifest.backup_id} was merged with --allow {code}"
+        yield refuse(code, text, f"To restore it anyway: --allow {code}.")
 
 
 def check_member_names(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:

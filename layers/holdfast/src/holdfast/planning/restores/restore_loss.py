@@ -2,11 +2,16 @@
 
 from collections.abc import Iterator
 
+from holdfast.models.backup import Manifest
+from holdfast.models.continuous import Timeline
 from holdfast.models.plan import Finding, info
+from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.text.figures import moment
 
 WRITTEN_SINCE = "written_since_backup"
+NEWER_IN_LOG = "newer_in_log"
 
 
 def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Iterator[Finding]:
@@ -18,11 +23,27 @@ def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Ite
     if backup is None or not statuses:
         return
     newest, backed_up = max(status.revision for status in statuses), backup.manifest.database.revision
+    since = "since the point" if backup.point else "since the backup"
     if newest - backed_up >= MIN_REVISION_BUMP:
-        text = "everything written since the backup; the amount is unknown, because the cluster was restored in between"
+        text = f"everything written {since}; the amount is unknown, because the cluster was restored in between"
+    elif backup.point and (newest < backed_up or not backup.on_current_timeline):
+        text = f"everything written {since}; the amount is unknown, because the log was interrupted after it"
     elif newest > backed_up:
         writes = "1 write" if newest == backed_up + 1 else f"{newest - backed_up} writes"
-        text = f"everything written since the backup: {writes}, from revision {backed_up} to {newest}"
+        text = f"everything written {since}: {writes}, from revision {backed_up} to {newest}"
     else:
-        text = f"nothing: no writes since the backup (the members are at revision {newest})"
+        text = f"nothing: no writes {since} (the members are at revision {newest})"
     yield info(WRITTEN_SINCE, text)
+
+
+def newer_in_log(timeline: Timeline, manifest: Manifest) -> Iterator[Finding]:
+    """Report that the continuous log can recover a later state than the backup's."""
+    if not timeline.ranges:
+        return
+    newest = timeline.ranges[-1]
+    if newest.end > parse_backup_id(manifest.backup_id)[0] and newest.last_revision != manifest.database.revision:
+        yield info(
+            NEWER_IN_LOG,
+            f"the continuous log has newer writes, up to {moment(newest.end)} (revision {newest.last_revision})",
+            "To keep them, replace the backup with --at latest, or with --at TIME for an earlier point.",
+        )

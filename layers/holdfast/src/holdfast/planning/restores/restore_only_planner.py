@@ -15,7 +15,7 @@ from holdfast.planning.restores.restore_findings import override_and_sort
 
 def describe_request(request: ChangeRequest) -> str:
     """Name the request for a message: "restore mode full", "replace-member"."""
-    return f"restore mode {request.mode}" if request.backup else request.job
+    return f"restore mode {request.mode}" if request.restores_data else request.job
 
 
 class RestoreOnlyPlanner(Planner):

@@ -1,6 +1,7 @@
 """Parse the text after `/holdfast`, tolerating the changes made by phone keyboards and by copy and paste."""
 
 import re
+import shlex
 import unicodedata
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -34,7 +35,8 @@ _ALIASES = {
     ("run", "watch"): "run",
 }
 # Options take a value, flags do not. A run's progress is always posted to the chat, so --wait has no effect.
-_OPTIONS = ("allow", "mode")
+_POINT_OPTIONS = ("at", "revision", "before-deletion")
+_OPTIONS = ("allow", "mode", *_POINT_OPTIONS)
 _FLAGS = ("new-hosts", "wait")
 _ACCEPTED_OPTIONS = {"restore": (*_OPTIONS, *_FLAGS), "backup": ("wait",), "drill": ("wait",)}
 # Smart quotes, and punctuation that gets copied along with a word.
@@ -44,7 +46,9 @@ _STAMP = re.compile(r"\d{8}t\d{0,6}z?")
 _RUN = re.compile(r"[a-z0-9-]+-\d{8}t\d{6}z-[rmp]-[0-9a-f]{6}", re.IGNORECASE)
 _DASHES = re.compile("[\u2010-\u2015\u2212\u2e3a\u2e3b]")
 # A phone may also drop the space before a long dash: "latest\u2014new-hosts".
-_DASH_WITHOUT_SPACE = re.compile(r"(?<=\w)[\u2013-\u2015](?=(?:allow|mode|new\Whosts|wait)\b)", re.IGNORECASE)
+_DASH_WITHOUT_SPACE = re.compile(
+    r"(?<=\w)[\u2013-\u2015](?=(?:allow|at|before\Wdeletion|revision|mode|new\Whosts|wait)\b)", re.IGNORECASE
+)
 
 
 @dataclass(frozen=True)
@@ -55,6 +59,9 @@ class ChatCommand:
     args: tuple[str, ...] = ()
     allow: tuple[str, ...] = ()
     mode: str = "etcd"
+    at: str | None = None
+    revision: int | None = None
+    before_deletion: str | None = None
 
     @property
     def command_line(self) -> str:
@@ -62,8 +69,10 @@ class ChatCommand:
         args = " ".join(self.args)
         options = "".join(f" --allow {code}" for code in self.allow)
         options += f" --mode {self.mode}" if self.mode != "etcd" else ""
+        values = zip(_POINT_OPTIONS, (self.at, self.revision, self.before_deletion), strict=True)
+        point = "".join(f" --{option} {shlex.quote(str(value))}" for option, value in values if value is not None)
         if self.name == "restore":
-            return f"holdfast restore run {args}{'' if self.args[1:] else ' latest'}{options}"
+            return f"holdfast restore run {args}{point or ('' if self.args[1:] else ' latest')}{options}"
         return {
             "help": "holdfast --help",
             "backups": f"holdfast backup list {args}",
@@ -100,7 +109,13 @@ def parse_command(text: str) -> ChatCommand:
     ids = [each if name == "run" and not _RUN.fullmatch(each) else _canonical_id(each) for each in rest]
     allowed = tuple(dict.fromkeys(each.lower().replace("-", "_") for each in options.get("allow", ())))
     modes = ["new-hosts"] if "new-hosts" in options else [each.lower() for each in options.get("mode", ())]
-    return ChatCommand(name, tuple(ids), allowed, (modes or ["etcd"])[-1])
+    at, revision, deleted = (" ".join(options[each]) if each in options else None for each in _POINT_OPTIONS)
+    if (at, revision, deleted) != (None, None, None) and ids[1:]:
+        raise _invalid("a point cannot be combined with a backup", "omit the backup: a point chooses its own")
+    if revision is not None and not re.fullmatch(r"[0-9]{1,19}", revision):
+        raise _invalid(f"{revision[:40]} is not a revision", "pass a number, such as --revision 48213")
+    number = None if revision is None else int(revision)
+    return ChatCommand(name, tuple(ids), allowed, (modes or ["etcd"])[-1], at, number, deleted)
 
 
 def _canonical_id(word: str) -> str:
@@ -119,19 +134,24 @@ def _visible_characters(text: str) -> Iterator[str]:
 
 
 def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
-    """Separate arguments from options, written as `--allow CODE`, `allow CODE` or `allow=CODE`."""
+    """Separate arguments from options, written as `--allow CODE`, `allow CODE` or `allow=CODE`.
+
+    A time may have several words, so the value of `--at` lasts until the next option.
+    """
     positional: list[str] = []
     options: dict[str, list[str]] = {}
-    pending_option = ""
+    pending_option = last_option = ""
     for word in words:
         name, sign, value = word.lstrip("-").partition("=")
-        name, dashed = name.lower(), word.startswith("-")
+        name, dashed = name.lower(), word.startswith("-") and not (last_option == "at" and name[:1].isdigit())
         if pending_option:
             options[pending_option].append(word)
             pending_option = ""
         elif dashed or (name in (*_OPTIONS, "new-hosts") and positional[1:]):
             options.setdefault(name, []).extend([value] if sign else [])
-            pending_option = name if name in _OPTIONS and not sign else ""
+            pending_option, last_option = name if name in _OPTIONS and not sign else "", name
+        elif last_option == "at" and positional[1:]:
+            options["at"].append(word)
         else:
             positional.append(word)
     if pending_option:

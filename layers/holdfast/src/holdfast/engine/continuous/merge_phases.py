@@ -1,0 +1,162 @@
+"""The Started and Snapshot states of a merge: a run that turns a point of the continuous log into a backup.
+
+A merge never contacts the cluster, which may be down or gone. The new backup takes the layout of the nodes from its
+base, and refers to the base's secrets bundles, because no role may copy them. Retention keeps that base meanwhile.
+"""
+
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from holdfast.engine.backups.backup import load_plan, open_run, refuse_sealed, run_of_request, save_plan
+from holdfast.engine.backups.transfer import transfer_snapshot
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.continuous.merged import CAPTURE_POLL_S, backup_of_point, is_capture_due, merged_file, pages_of
+from holdfast.engine.continuous.points import resolve_point
+from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.leases import lease_cluster
+from holdfast.engine.optional_services import pin_storage
+from holdfast.engine.progress import ProgressReporter, enter_phase
+from holdfast.engine.restore.observe import load_backup_plan
+from holdfast.engine.services import Services
+from holdfast.errors import InvalidInputError, PermanentError, RefusedError
+from holdfast.etcd.format.inventory import read_summary
+from holdfast.models.backup import Manifest, MergeOrigin, SecretsBundle
+from holdfast.models.continuous import MergedPoint, RecoveryPoint
+from holdfast.models.plan import BackupPlan, MemberChoice, MergePlan
+from holdfast.models.run import BackupRequest, BackupRun, BackupState, ErrorInfo, Pending
+from holdfast.planning.backups.backup_plan import LEASE_DURATION
+from holdfast.planning.backups.parts import part_size
+from holdfast.planning.continuous.merges import can_decrypt, has_other_keys, merge_overrides, require_mergeable_size
+from holdfast.planning.naming import SNAPSHOT, backup_key, backup_prefix
+
+_READ_BYTES = 1 << 20
+
+
+def start_merge(
+    services: Services, request: BackupRequest, run_id: str, started_at: datetime, pending: Pending | None = None
+) -> BackupState:
+    """Resolve the target and plan its merge. The run is skipped if the point already has a backup.
+
+    It is skipped as well if the target is refused, so that a mistyped time raises no alarm about failed backups.
+    """
+    del pending  # each poll starts afresh
+    run, target, allowed = run_of_request(request, run_id, started_at), request.target, merge_overrides(request.allow)
+    if target is None:
+        raise InvalidInputError("input_invalid", "a merge needs a target")
+    spec = services.clusters.get(request.cluster)
+    pin_storage(services, spec)
+    if is_capture_due(services, spec.id, target, started_at):
+        return BackupState(run=run, pending=Pending(stage="capture", wait_s=CAPTURE_POLL_S, since=started_at))
+    try:
+        point = resolve_point(services, spec.id, target, allow=allowed)
+        backup, exists = backup_of_point(services.reader, point, allowed)
+        run = run.model_copy(update={"backup_id": backup})
+        if exists:
+            reason = f"revision {point.revision} was already merged into backup {backup}"
+            return BackupState(run=run, skipped=reason, merged=MergedPoint(point=point, backup_id=backup))
+        plan = _plan(services, run, MergeOrigin(point=point, allowed=allowed))
+        leased = lease_cluster(services, spec.id, run_id, LEASE_DURATION)
+    except (InvalidInputError, RefusedError) as error:
+        return BackupState(run=run, skipped=error.code, refusal=ErrorInfo.of(error))
+    if leased != spec:
+        text = f"the configuration of {spec.id} changed while the merge was starting"
+        raise PermanentError("cluster_changed", text, hint="Run the command again.")
+    open_run(services, run, spec)
+    # The backup is not locked: it expires within days, and its base and the log are locked already.
+    return save_plan(services, spec, run, plan).model_copy(update={"bundled": False, "lock": None})
+
+
+def _plan(services: Services, run: BackupRun, origin: MergeOrigin) -> BackupPlan:
+    base = _signed_manifest(services, run.cluster_id, origin.point.base, origin)
+    require_mergeable_size(base)
+    layout, source = load_backup_plan(services, base), base.source
+    reason = f"merged from backup {base.backup_id} and the continuous log"
+    return BackupPlan(
+        cluster_id=run.cluster_id,
+        run_id=run.run_id,
+        backup_id=run.backup_id,
+        kind=run.kind,
+        made_at=services.clock(),
+        driver=source.driver,
+        transport=source.transport,
+        etcd_cluster_id=source.etcd_cluster_id,
+        member=MemberChoice(
+            endpoint=source.endpoint,
+            member_id=source.member_id,
+            name=source.member_name,
+            version=source.etcd_version,
+            reason=reason,
+            node=source.node,
+        ),
+        expected_bytes=base.snapshot.raw_size,
+        part_bytes=part_size(base.snapshot.raw_size),
+        surveys=layout.surveys if layout else (),
+        pair=layout.pair if layout else False,
+        keep_at=layout.keep_at if layout else None,
+        merge=MergePlan(
+            origin=origin,
+            source=source.model_copy(update={"reason": reason, "own_snapshot": ""}),
+            base=base.snapshot,
+            bundles=base.bundles,
+            next_bundles=_next_bundles(services, base, origin.point),
+        ),
+        findings=(),
+        phases=(),
+    )
+
+
+def _signed_manifest(services: Services, cluster_id: str, backup: str, origin: MergeOrigin) -> Manifest:
+    """Load the base. Raises RefusedError `manifest_unsigned`, because the new signature would vouch for it."""
+    signed = load_signed(services, cluster_id, backup)
+    if signed.signature == "missing" and "manifest_unsigned" not in origin.allowed:
+        raise RefusedError(
+            "manifest_unsigned",
+            f"the manifest of the point's base {backup} has no signature, although this installation signs its backups",
+            hint="If the backup predates the signing key, use --allow manifest_unsigned. Otherwise find out who wrote "
+            "to the bucket.",
+        )
+    return signed.manifest
+
+
+def _next_bundles(services: Services, base: Manifest, point: RecoveryPoint) -> tuple[SecretsBundle, ...]:
+    """Return the bundles of the first backup after the point, if the encryption keys changed in between."""
+    if not base.bundles:
+        return ()
+    ranges = (
+        each for each in read_timeline(services.reader, point.cluster_id).ranges if each.timeline == point.timeline
+    )
+    later = next((each for found in ranges for each in found.bases if each.revision > point.revision), None)
+    if later is None:
+        return ()
+    signed = load_signed(services, point.cluster_id, later.backup_id)
+    bundles = signed.manifest.bundles
+    return bundles if signed.signature != "missing" and has_other_keys(base.bundles, bundles) else ()
+
+
+def merge_snapshot(services: Services, state: BackupState, work_dir: Path) -> BackupState:
+    """Merge the point in `work_dir`, upload it, and choose the bundles that can decrypt it."""
+    run = state.run
+    enter_phase(services, run, "Snapshot")
+    refuse_sealed(services, run)
+    merge = load_plan(services, state).merge
+    if merge is None:
+        raise PermanentError("backup_plan_changed", f"the plan of {run.run_id} names no point")
+    services.writer.abort_uploads(backup_prefix(run.cluster_id, run.backup_id))
+    with merged_file(services, merge.origin.point, merge.base, work_dir, merge.origin.allowed) as file:
+        size = file.seek(0, 2)
+        file.seek(0)
+        snapshot = transfer_snapshot(
+            iter(partial(file.read, _READ_BYTES), b""),
+            services.writer,
+            backup_key(run.cluster_id, run.backup_id, SNAPSHOT),
+            part_bytes=part_size(size),
+            clock=services.clock,
+            progress=ProgressReporter(services, run, "Snapshot", size).report,
+        )
+        bundles = merge.bundles
+        if merge.next_bundles:
+            keys = read_summary(pages_of(file), snapshot.sha256, size).encryption_keys
+            if not can_decrypt(bundles, keys) and can_decrypt(merge.next_bundles, keys):
+                bundles = merge.next_bundles
+    return state.model_copy(update={"snapshot": snapshot, "bundles": bundles})

@@ -1,0 +1,121 @@
+"""Find the backup of a point, or merge the point in a temporary file."""
+
+import errno
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryFile, gettempdir
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple
+
+from holdfast.engine.backups.readback import require_disk_space
+from holdfast.engine.catalogue.catalog import find_backup, load_manifest, stored_backup_ids
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.continuous.log import open_log
+from holdfast.engine.continuous.merging import merge_log
+from holdfast.engine.continuous.points import resolve_point
+from holdfast.engine.objects.snapshot import Snapshot
+from holdfast.engine.objects.stored_backup import download_snapshot
+from holdfast.engine.services import Services
+from holdfast.errors import RefusedError, none_on
+from holdfast.etcd.format.source import FileSource
+from holdfast.etcd.format.trailer import TRAILER_BYTES
+from holdfast.models.backup import Manifest, SnapshotObject
+from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
+from holdfast.planning.continuous.merges import awaits_capture, merged_ids
+from holdfast.storage.base import ObjectReader
+
+if TYPE_CHECKING:
+    from holdfast.objects.encryption import Keyring
+
+CAPTURE_POLL_S = 3
+
+
+class PointBackup(NamedTuple):
+    """The id of a point's backup. Unless `exists` is set, it is the id that a merge would use."""
+
+    backup_id: str
+    exists: bool
+
+
+def is_capture_due(services: Services, cluster_id: str, target: RecoveryTarget, requested_at: datetime) -> bool:
+    """Return whether to wait for the next capture before resolving the target."""
+    spec = none_on("cluster_unknown", partial(services.clusters.get, cluster_id))
+    if spec is None or spec.continuous is None or (state := services.captures.get(cluster_id)) is None:
+        return False
+    return awaits_capture(target, state, spec.continuous.interval, requested_at=requested_at, now=services.clock())
+
+
+def await_point(
+    services: Services,
+    cluster_id: str,
+    target: RecoveryTarget,
+    *,
+    sleep: Callable[[float], None],
+    allow: Collection[str] = (),
+) -> RecoveryPoint:
+    """Resolve a target, after the next capture if it needs that. Raises the same errors as `resolve_point`."""
+    requested_at = services.clock()
+    while is_capture_due(services, cluster_id, target, requested_at):
+        sleep(CAPTURE_POLL_S)
+    return resolve_point(services, cluster_id, target, allow=allow)
+
+
+def backup_of_point(reader: ObjectReader, point: RecoveryPoint, allowed: Sequence[str] = ()) -> PointBackup:
+    """Return the verified backup that was merged from this point with these overrides, or an id for it."""
+    stored = {each[-8:]: each for each in stored_backup_ids(reader, point.cluster_id, merged=True)}
+    candidates = merged_ids(point, allowed)
+    while True:
+        candidate = next(candidates)
+        backup = stored.get(candidate[-8:], candidate)
+        entry = find_backup(reader, point.cluster_id, backup)
+        if entry is None or entry.state == "unsealed":
+            return PointBackup(backup, exists=False)
+        if entry.state == "verified" and _holds(load_manifest(reader, point.cluster_id, backup)[0], point):
+            return PointBackup(backup, exists=True)
+
+
+def _holds(manifest: Manifest, point: RecoveryPoint) -> bool:
+    merged = manifest.merge.point if manifest.merge else None
+    return merged is not None and (merged.timeline, merged.revision) == (point.timeline, point.revision)
+
+
+@contextmanager
+def merged_file(
+    services: Services, point: RecoveryPoint, base: SnapshotObject, work_dir: Path, allow: Collection[str] = ()
+) -> Iterator[BinaryIO]:
+    """Merge a point into an unnamed temporary file. Raises `disk_short`, and the same errors as `merge_log`."""
+    require_disk_space(work_dir, 2 * base.raw_size)
+    log = open_log(services, point.cluster_id, point.timeline, allow)
+    with TemporaryFile(dir=work_dir) as file:
+        try:
+            with download_snapshot(services.reader, base, work_dir) as source:
+                merge_log(file, source, log, point.revision)
+            file.flush()
+        except OSError as error:
+            if error.errno != errno.ENOSPC:
+                raise
+            text = f"{work_dir} has no room for both backup {point.base} and revision {point.revision}"
+            raise RefusedError("disk_short", text, hint="Use a backup, or a point closer to one.") from error
+        yield file
+
+
+def pages_of(file: BinaryIO) -> FileSource:
+    return FileSource(file.fileno(), file.seek(0, 2) - TRAILER_BYTES)
+
+
+@contextmanager
+def open_point(
+    services: Services,
+    point: RecoveryPoint,
+    *,
+    load_keys: "Callable[[Manifest], Keyring] | None" = None,
+    allow: Collection[str] = (),
+) -> Iterator[Snapshot]:
+    """Merge a point on this machine to read its objects. This stores nothing, and needs no lease."""
+    manifest = load_signed(services, point.cluster_id, point.base).manifest
+    load_keyring = (lambda: load_keys(manifest)) if load_keys else None
+    command = f"holdfast object list {point.cluster_id} --revision {point.revision}"
+    with merged_file(services, point, manifest.snapshot, Path(gettempdir()), allow) as file:
+        yield Snapshot(pages_of(file), None, load_keyring, command, ())

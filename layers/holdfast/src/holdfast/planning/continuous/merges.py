@@ -1,0 +1,78 @@
+"""Decisions about merging a point of the continuous log into a backup."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import count
+
+from holdfast.errors import RefusedError
+from holdfast.models.backup import Manifest, SecretsBundle
+from holdfast.models.continuous import CaptureState, RecoveryPoint, RecoveryTarget
+from holdfast.objects.key_names import key_name, missing_keys
+from holdfast.planning.naming import merged_backup_id
+from holdfast.planning.text.figures import human_bytes
+
+# The function's 10 GiB of temporary storage hold the base and the result, which may have grown.
+MAX_BASE_BYTES = 4 << 30
+# How late a capture may be: EventBridge Scheduler has a precision of one minute.
+_CAPTURE_DELAY = timedelta(seconds=75)
+
+
+def merge_overrides(allow: Iterable[str]) -> tuple[str, ...]:
+    """Return those of the overridden checks that concern the base or the log."""
+    return tuple(sorted({"log_unsigned", "manifest_unsigned"}.intersection(allow)))
+
+
+def merged_ids(point: RecoveryPoint, allowed: Sequence[str]) -> Iterator[str]:
+    """Yield the ids for a point's backup. A later one is used only if the backup before it is unusable.
+
+    The last six characters identify the point. Its time is an estimate, which may change.
+    """
+    for attempt in count():
+        yield merged_backup_id(point.at, " ".join((point.timeline, str(point.revision), str(attempt), *allowed)))
+
+
+def awaits_capture(
+    target: RecoveryTarget, state: CaptureState, interval: timedelta, *, requested_at: datetime, now: datetime
+) -> bool:
+    """Return whether the target may lie after the last capture, and the next capture can still be expected.
+
+    A deletion always waits for a capture after the request, or an earlier deletion of that name could be chosen.
+    """
+    if target.revision is not None and target.revision <= state.revision:
+        return False
+    return state.until < min(target.at or requested_at, requested_at) and now < state.until + interval + _CAPTURE_DELAY
+
+
+def require_mergeable_size(base: Manifest) -> None:
+    """Raise RefusedError `point_too_large` if the function has no room for the merge."""
+    if base.snapshot.raw_size > MAX_BASE_BYTES:
+        raise RefusedError(
+            "point_too_large",
+            f"the database of backup {base.backup_id} has {human_bytes(base.snapshot.raw_size)}, and a point can be "
+            f"restored only up to {human_bytes(MAX_BASE_BYTES)}",
+            hint=f"Restore that backup, or extract the point's objects on this machine: holdfast object extract "
+            f"{base.cluster_id} --at TIME -n NAMESPACE -o DIR",
+        )
+
+
+def has_other_keys(bundles: Sequence[SecretsBundle], later: Sequence[SecretsBundle]) -> bool:
+    """Return whether later bundles are of the same nodes, and list other encryption keys."""
+    keys, later_keys = ({each.node: set(each.encryption_keys) for each in group} for group in (bundles, later))
+    return keys.keys() == later_keys.keys() and keys != later_keys
+
+
+def can_decrypt(bundles: Sequence[SecretsBundle], labels: Collection[str]) -> bool:
+    """Return whether the bundles have a database's keys. Nodes without an API server list none, and do not count."""
+    needed = {key_name(label) for label in labels}
+    listed = [each.encryption_keys for each in bundles if each.encryption_keys]
+    return not any(missing_keys(needed, keys) for keys in listed or [()])
+
+
+def target_options(target: RecoveryTarget) -> str:
+    """Return the command-line options that name a target."""
+    if target.before_deletion:
+        kind, _, name = target.before_deletion.partition("/")
+        return f"--before-deletion {'/'.join(filter(None, (kind, target.namespace, name)))}"
+    if target.at:
+        return f"--at {target.at.isoformat().replace('+00:00', 'Z')}"
+    return "--at latest" if target.newest else f"--revision {target.revision}"

@@ -1,0 +1,312 @@
+"""A point of the continuous log becomes a backup once, and is restored like any other."""
+
+import json
+from datetime import UTC, timedelta
+from pathlib import Path
+
+import pytest
+
+from builders.command_line import holdfast
+from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
+from builders.fake_node_backups import attach_transport, with_advancing_clock
+from builders.fake_node_restores import RestorableNodes
+from builders.fake_nodes import nodes_spec
+from builders.http_api import HttpApi
+from builders.machine import BackupMachine, run_merges
+from builders.messages import mentions
+from builders.services import services_with
+from holdfast.engine.backups.verification import load_report
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest, load_runbook
+from holdfast.engine.catalogue.holds import hold
+from holdfast.engine.catalogue.retention import apply_retention, plan_retention
+from holdfast.engine.continuous.merge_runs import merge_point
+from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.started import start
+from holdfast.engine.short_ids import resolve_backup_id
+from holdfast.errors import HoldfastError
+from holdfast.models.backup import SecretsBundle
+from holdfast.models.continuous import MergedPoint, RecoveryTarget
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.retention import RetentionSpec
+from holdfast.notify.message import detail_type
+from holdfast.planning.continuous.merges import (
+    MAX_BASE_BYTES,
+    can_decrypt,
+    has_other_keys,
+    require_mergeable_size,
+    target_options,
+)
+from holdfast.planning.continuous.targets import parse_target
+from holdfast.planning.naming import SIGNATURE, backup_key
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.text.chat_command import parse_command
+from holdfast.planning.text.last_runs import last_failures
+from holdfast.storage.memory import MemoryBucket
+
+KEY = "/registry/configmaps/default/late"
+
+
+class _ClusterWithNodes(LoggedCluster):
+    nodes: RestorableNodes
+
+    def backup(self) -> str:
+        self.nodes.snapshot_file = self.snapshot()
+        self.services.clock.advance(timedelta(seconds=1))
+        outcome = with_advancing_clock(BackupMachine(self.services)).execute(CLUSTER, self.services.clock())
+        assert outcome.backup_id, outcome.error
+        return outcome.backup_id
+
+
+def cluster_with_nodes() -> _ClusterWithNodes:
+    changes = {"continuous": ContinuousSpec(keep="1h"), "retention": RetentionSpec(keep_last=1, keep_at_least=1)}
+    cluster = _ClusterWithNodes(services_with(nodes_spec().model_copy(update=changes)))
+    cluster.services.bucket = MemoryBucket(clock=cluster.services.clock)
+    cluster.nodes = RestorableNodes(cluster.services)
+    attach_transport(cluster.nodes)
+    cluster.put("/registry/configmaps/default/early")
+    cluster.start_timeline()
+    return cluster
+
+
+def write_then_delete(cluster: LoggedCluster) -> tuple[str, int]:
+    """Take a backup, then create and delete a key. Return the backup and the revision that has the key."""
+    base = cluster.backup()
+    revision = cluster.put(KEY)
+    cluster.capture()
+    cluster.delete(KEY)
+    cluster.capture()
+    return base, revision
+
+
+def merge(cluster: LoggedCluster, revision: int) -> MergedPoint:
+    services = cluster.services
+    services.clock.advance(timedelta(seconds=1))
+    return merge_point(services, CLUSTER, RecoveryTarget(revision=revision), "a", sleep=lambda _: run_merges(services))
+
+
+def planned(cluster: LoggedCluster, **fields: object) -> RestorePlan:
+    """Run the Started state, and return the plan that waits for approval."""
+    services, request = cluster.services, ChangeRequest.model_validate({"cluster": CLUSTER, **fields})
+    now = services.clock()
+    name = f"restore-{now:%H%M%S%f}"
+    state = start(services, request, name, now, None)
+    while state.look:
+        services.clock.advance(timedelta(seconds=state.look.wait_s))
+        run_merges(services)
+        state = start(services, request, name, now, state.look)
+    return load_plan(services, state.run)
+
+
+def test_point_is_merged_once_into_a_verified_backup_that_counts_for_nothing() -> None:
+    cluster = cluster_with_nodes()
+    services, (base, revision) = cluster.services, write_then_delete(cluster)
+    cluster.nodes.unreachable = frozenset(nodes_spec().transport.node_names)
+
+    merged = merge(cluster, revision).backup_id
+
+    manifest, _ = load_manifest(services.reader, CLUSTER, merged)
+    report = load_report(services.reader, CLUSTER, merged)
+    assert (report.database.head.revision, report.database.live_keys) == (revision, 2)
+    assert manifest.bundles == load_manifest(services.reader, CLUSTER, base)[0].bundles != ()
+    assert manifest.bundles[0].key in load_runbook(services.reader, CLUSTER, merged)
+    objects = set(services.bucket.objects)
+    assert (merge(cluster, revision).backup_id, set(services.bucket.objects)) == (merged, objects)
+    assert [each.backup_id for each in list_backups(services.reader, CLUSTER)] == [base]
+    assert [each.backup_id for each in read_timeline(services.reader, CLUSTER).ranges[0].bases] == [base]
+    assert [resolve_backup_id(services, CLUSTER, typed) for typed in ("latest", merged[-6:])] == [base, merged]
+    assert mentions(holdfast("backup", "list", CLUSTER, services=services).stdout, merged, "verified, merged")
+    assert "is gone" not in holdfast("backup", "show", CLUSTER, merged, services=services).stdout
+    outcome = services.runs.list(CLUSTER, 1)[0].outcome
+    assert outcome
+    assert detail_type(outcome) == "Holdfast Merge Succeeded"
+
+
+def test_refused_target_reaches_the_caller_but_is_no_failed_backup() -> None:
+    cluster = logged_cluster()
+    write_then_delete(cluster)
+    with pytest.raises(HoldfastError, match="point_unrecoverable"):
+        merge(cluster, 3)
+    assert len(cluster.services.runs.list(CLUSTER, 10)) == 1
+    assert last_failures(cluster.services.runs.list(CLUSTER, 10)) == ()
+
+
+def test_merge_waits_for_the_next_capture_unless_captures_have_stopped() -> None:
+    cluster = logged_cluster()
+    services = cluster.services
+    write_then_delete(cluster)
+    revision = cluster.put(KEY)
+    services.clock.advance(timedelta(seconds=5))
+
+    def capture_meanwhile(_: float) -> None:
+        run_merges(services, lambda _: cluster.capture() and None)
+
+    target = RecoveryTarget(revision=revision)
+    assert merge_point(services, CLUSTER, target, "a", sleep=capture_meanwhile).point.revision == revision
+    lost = cluster.put(KEY)
+    services.clock.advance(timedelta(minutes=10))
+    with pytest.raises(HoldfastError, match="point_unrecoverable"):
+        merge(cluster, lost)
+    newest = merge_point(services, CLUSTER, RecoveryTarget(newest=True), "b", sleep=lambda _: run_merges(services))
+    assert newest.point.revision == revision
+
+
+def test_damaged_merged_backup_is_replaced() -> None:
+    cluster = logged_cluster()
+    _, revision = write_then_delete(cluster)
+    first = merge(cluster, revision).backup_id
+    cluster.services.bucket.remove([backup_key(CLUSTER, first, "snapshot.db.zst")])
+    second = merge(cluster, revision).backup_id
+    assert first != second == merge(cluster, revision).backup_id
+
+
+def test_signature_of_a_merged_backup_does_not_cover_up_an_unsigned_base() -> None:
+    cluster = cluster_with_nodes()
+    base, revision = write_then_delete(cluster)
+    assert cluster.services.bucket.remove([backup_key(CLUSTER, base, SIGNATURE)])
+    with pytest.raises(HoldfastError, match="manifest_unsigned"):
+        merge(cluster, revision)
+    plan = planned(cluster, target={"revision": revision}, allow=["cluster_healthy", "manifest_unsigned"])
+    with pytest.raises(HoldfastError, match="manifest_unsigned"):
+        planned(cluster, backup=plan.backup_id, allow=["cluster_healthy"])
+
+
+def test_merged_backup_keeps_its_bundles_and_expires_unless_held() -> None:
+    cluster = cluster_with_nodes()
+    services, (base, revision) = cluster.services, write_then_delete(cluster)
+    merged, held = merge(cluster, revision).backup_id, merge(cluster, revision + 1).backup_id
+    hold(services, CLUSTER, held)
+    assert plan_retention(services, CLUSTER).plan.removals == ()
+    services.clock.advance(timedelta(days=4))
+    cluster.start_timeline("gap")
+    newest = cluster.backup()
+    cluster.capture(timedelta(hours=2))
+    apply_retention(services, CLUSTER, digest=plan_retention(services, CLUSTER).plan.digest, owner="test")
+    assert {each.backup_id for each in list_backups(services.reader, CLUSTER, merged=True)} == {newest, held, base}
+    assert not any(merged in key and "/runs/" not in key for key in services.bucket.objects)
+
+
+def test_expired_merged_backup_stays_while_a_restore_waits_for_approval() -> None:
+    cluster = cluster_with_nodes()
+    _, revision = write_then_delete(cluster)
+    merged = merge(cluster, revision).backup_id
+    cluster.services.clock.advance(timedelta(days=4))
+    assert merged in {each.backup_id for each in plan_retention(cluster.services, CLUSTER).plan.removals}
+    plan = planned(cluster, target={"revision": revision}, allow=["cluster_healthy"])
+    verdict = next(each for each in plan_retention(cluster.services, CLUSTER).plan.verdicts if each.backup_id == merged)
+    assert (verdict.keep, plan.run_id in verdict.reason) == (True, True)
+
+
+def test_plan_for_a_point_before_a_restore_binds_the_point_and_bumps_past_every_revision() -> None:
+    cluster = cluster_with_nodes()
+    cluster.nodes.facts = {"tool_bumps": True, "etcd_tool": "3.4.23"}
+    _, revision = write_then_delete(cluster)
+    fields = {"target": {"revision": revision}, "allow": ["cluster_healthy"]}
+    first = planned(cluster, **fields)
+    assert first.raised
+    cluster.revision = first.raised.revision
+    cluster.services.clock.advance(timedelta(minutes=5))
+    cluster.start_timeline("restore")
+
+    plan = planned(cluster, **fields)
+
+    assert plan.point
+    assert plan.raised
+    assert (plan.point.revision, plan.revision, plan.backup_id) == (revision, revision, first.backup_id)
+    assert plan.raised.revision > max(cluster.revision + 1_000_000, MIN_REVISION_BUMP)
+    assert plan.digest != plan.model_copy(update={"point": None}).digest
+    assert cluster.services.runs.get(CLUSTER, plan.run_id).backup_id == plan.backup_id
+    lost = next(each.text for each in plan.findings if each.code == "written_since_backup")
+    assert mentions(lost, "since the point", "unknown")
+
+
+def test_dry_runs_store_nothing_and_the_plan_of_latest_names_the_newer_writes() -> None:
+    cluster = cluster_with_nodes()
+    services, (base, revision) = cluster.services, write_then_delete(cluster)
+    attach_transport(cluster.nodes, polls=0)
+    objects, plan = set(services.bucket.objects), ("restore", "plan", CLUSTER, "--allow", "cluster_healthy")
+
+    at_point = holdfast(*plan, "--revision", str(revision), services=services)
+    latest = holdfast(*plan, "latest", services=services)
+    listed = holdfast("object", "list", CLUSTER, "--revision", str(revision), services=services)
+
+    assert mentions(at_point.stdout, "point", f"revision {revision}")
+    assert mentions(at_point.stdout, "point_not_merged", base)
+    assert mentions(at_point.stdout, f"holdfast restore run {CLUSTER} --revision {revision}")
+    assert mentions(latest.stdout, "newer writes", "--at latest")
+    assert "late" in listed.stdout
+    assert (set(services.bucket.objects), services.executions.payloads) == (objects, {})
+
+
+def test_download_of_a_point_is_the_snapshot_of_that_revision(tmp_path: Path) -> None:
+    cluster = logged_cluster()
+    services, (_, revision) = cluster.services, write_then_delete(cluster)
+    arguments = ("backup", "download", CLUSTER, "--revision", str(revision), str(tmp_path / "out"))
+    result = holdfast(*arguments, services=services, while_waiting=[lambda: run_merges(services)])
+    assert result.code == 0, result.stderr
+    assert (tmp_path / "out" / "snapshot.db").read_bytes() == cluster.snapshot(revision)
+
+
+@pytest.mark.parametrize(
+    "command", ["restore run", "object list", "object restore -n shop", "object extract -n shop -o nowhere"]
+)
+def test_backup_and_point_exclude_each_other(command: str) -> None:
+    result = holdfast(*command.split(), CLUSTER, "latest", "--revision", "5", services=logged_cluster().services)
+    assert (result.code, "BACKUP" in result.stderr) == (2, True)
+
+
+def test_api_merges_a_point_and_starts_one_restore_for_a_repeated_relative_time() -> None:
+    cluster = cluster_with_nodes()
+    services, (_, revision) = cluster.services, write_then_delete(cluster)
+    api = HttpApi(services)
+    path = f"/clusters/{CLUSTER}/" + api.post(f"/clusters/{CLUSTER}/points", {"revision": revision}).headers["Location"]
+    assert api.get(path).value["status"] == "running"
+    run_merges(services)
+    assert api.get(path).value["backup_id"] == merge(cluster, revision).backup_id
+    assert api.post(f"/clusters/{CLUSTER}/points", {}).status == 400
+
+    for is_new in (True, False):
+        response = api.post(f"/clusters/{CLUSTER}/restores", {"at": "1m ago"}, key="k")
+        assert (response.status, response.value["new"]) == (202, is_new)
+        services.clock.advance(timedelta(seconds=10))
+    (payload,) = services.restore_executions.payloads.values()
+    assert json.loads(payload)["target"].keys() == {"at"}
+
+
+@pytest.mark.parametrize(
+    ("text", "options"),
+    [
+        ("at 10 minutes ago allow cluster_healthy", "--at '10 minutes ago' --allow cluster_healthy"),
+        ("\u2014at \u201c2026-11-20 14:09:30 -05:00\u201d", "--at '2026-11-20 14:09:30 -05:00'"),
+        ("--revision=42 --wait", "--revision 42"),
+        ("before-deletion ns/shop", "--before-deletion ns/shop"),
+    ],
+)
+def test_chat_accepts_a_point(text: str, options: str) -> None:
+    assert parse_command(f"restore {CLUSTER} {text}").command_line == f"holdfast restore run {CLUSTER} {options}"
+
+
+def test_options_of_a_target_name_the_same_target() -> None:
+    now = services_with().clock()
+    for target in (RecoveryTarget(at=now), RecoveryTarget(before_deletion="cm/a", namespace="b")):
+        value = target_options(target).split()[1]
+        assert parse_target(target.at and value, None, target.before_deletion and value, now=now, zone=UTC) == target
+
+
+def test_bundles_are_chosen_by_the_keys_that_they_have() -> None:
+    def bundle(node: str, *keys: str) -> SecretsBundle:
+        sizes = {"size": 1, "files": 1, "object_sha256": "0" * 64, "compression": "zstd"}
+        return SecretsBundle.model_validate({"node": node, "key": node, "encryption_keys": keys, **sizes})
+
+    old, new = [bundle("cp", "aescbc:a"), bundle("etcd")], [bundle("cp", "aescbc:a", "aescbc:b"), bundle("etcd")]
+    assert [has_other_keys(old, later) for later in (new, old, new[:1])] == [True, False, False]
+    assert [can_decrypt(each, ["aescbc:v1:b"]) for each in (old, new, [bundle("cp")])] == [False, True, False]
+
+
+def test_base_that_is_too_large_is_refused() -> None:
+    cluster = logged_cluster()
+    manifest, _ = load_manifest(cluster.services.reader, CLUSTER, cluster.backup())
+    snapshot = manifest.snapshot.model_copy(update={"raw_size": MAX_BASE_BYTES + 1})
+    with pytest.raises(HoldfastError, match="point_too_large"):
+        require_mergeable_size(manifest.model_copy(update={"snapshot": snapshot}))
