@@ -539,6 +539,7 @@ Resources:
         - !If [MakesSigningKey, !Ref SigningKeyAlias, ""]
     DependsOn:
       - BackupStoppedFunction
+      - CaptureFunction
       - CheckFreshnessFunction
       - Dashboard
       - EvidenceFunction
@@ -1296,6 +1297,75 @@ Resources:
               - Effect: Allow
                 Action: [dynamodb:GetItem, dynamodb:Query]
                 Resource: !GetAtt Table.Arn
+
+  CaptureFunction:
+    Type: AWS::Serverless::Function
+    Properties:
+      FunctionName: !Sub ${AWS::StackName}-capture
+      Description: "Continuous backup: stores the events of a cluster's etcd"
+      CodeUri: functions/capture
+      Role: !GetAtt CaptureRole.Arn
+      # With an interval under a minute, an invocation stays for up to 130 seconds.
+      Timeout: 180
+      # The function mostly waits, and runs every minute. Its size and its traces would be most of the cost.
+      MemorySize: 320
+      Tracing: PassThrough
+      # The next invocation replaces a failed one.
+      EventInvokeConfig: {MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 120}
+      VpcConfig:
+        !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
+      Environment:
+        Variables:
+          HOLDFAST_STATE_MACHINE_ARN: !Ref StateMachine
+          HOLDFAST_SIGNING_KEY_ARN:
+            !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
+
+  CaptureRole:
+    Type: AWS::IAM::Role
+    Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
+      ManagedPolicyArns:
+        - !Ref TelemetryPolicy
+        - !Ref SnapshotsKeyUsePolicy
+        - !Ref ClusterAccessPolicy
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
+        - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
+      Policies:
+        - PolicyName: work
+          PolicyDocument:
+            Version: "2012-10-17"
+            Statement:
+              - Effect: Allow
+                Action: dynamodb:GetItem
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS, CAPTURES]}}
+              - Effect: Allow
+                Action: dynamodb:PutItem
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CAPTURES]}}
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
+              # To continue a timeline after the table was lost.
+              - Effect: Allow
+                Action: s3:ListBucket
+                Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/log/*
+              # To start the backup that a new timeline needs, when no other run is in progress.
+              - Effect: Allow
+                Action: dynamodb:Query
+                Resource: !Sub ${Table.Arn}/index/by_start
+              - Effect: Allow
+                Action: states:StartExecution
+                Resource: !Ref StateMachine
 
   BackupStartedFunction:
     Type: AWS::Serverless::Function
@@ -3930,7 +4000,9 @@ Resources:
             Statement:
               - Effect: Allow
                 Action: lambda:InvokeFunction
-                Resource: !GetAtt StartBackupFunction.Arn
+                Resource:
+                  - !GetAtt StartBackupFunction.Arn
+                  - !GetAtt CaptureFunction.Arn
 
   # ---------------------------------------------------------------- policies for people
   # The account's administrator attaches these to users, groups or permission sets (docs/reference/iam.md).
@@ -4795,6 +4867,8 @@ Outputs:
     Value: !GetAtt ScheduleRole.Arn
   StartFunctionArn:
     Value: !GetAtt StartBackupFunction.Arn
+  CaptureFunctionArn:
+    Value: !GetAtt CaptureFunction.Arn
   Storage:
     Value: !Ref Storage
   CopyBucket:

@@ -109,6 +109,7 @@ administrator role. It omits `holdfast-evidence`, which auditors invoke:
   "Resource": [
     "arn:aws:lambda:*:*:function:holdfast-amazon-q-*", "arn:aws:lambda:*:*:function:holdfast-api*",
     "arn:aws:lambda:*:*:function:holdfast-backup-*", "arn:aws:lambda:*:*:function:holdfast-chat-*",
+    "arn:aws:lambda:*:*:function:holdfast-capture",
     "arn:aws:lambda:*:*:function:holdfast-check-*", "arn:aws:lambda:*:*:function:holdfast-drill",
     "arn:aws:lambda:*:*:function:holdfast-notify-*", "arn:aws:lambda:*:*:function:holdfast-restore-*",
     "arn:aws:lambda:*:*:function:holdfast-schedule-*", "arn:aws:lambda:*:*:function:holdfast-start-*"

@@ -159,6 +159,14 @@ def test_version_watch_sample_starts_a_run_that_skips_the_backup(
     assert services.runs.list(CLUSTER, 10) == []
 
 
+def test_capture_sample_starts_a_log_only_with_continuous_backup(services: MemoryServices) -> None:
+    assert watched("capture", sample("capture-schedule"), services) == (None, {"clusters"})
+    services.clusters.put(cluster_spec(CLUSTER, continuous=True), replace=True)
+    state, used = watched("capture", sample("capture-schedule"), services)
+    assert state == services.captures.get(CLUSTER)
+    assert used - REACHING == USES["capture"] - {"signing"}
+
+
 def test_console_run_needs_only_the_cluster_id(services: MemoryServices) -> None:
     event = sample("backup_started-console")
     assert event["input"] == sample("console-backup")

@@ -15,6 +15,7 @@ from template.stack import ROOT, declared_machines, functions, machine, resource
 MAX_LINES = 40
 # Functions that are not a state of a state machine.
 OUTSIDE = {"evidence", "amazon_q_answer", "chat_worker", "check_freshness", "start_backup"} | {
+    "capture",
     "notify_amazon_q",
     "notify_slack",
     "notify_webhook",

@@ -69,6 +69,7 @@ REACHING = {"BackupCompareRole", "BackupStartedRole", "BackupSnapshotRole", "Bac
     "RestoreFailedRole",
     "RestoreStoppedRole",
     "ApiReachRole",
+    "CaptureRole",
 }
 NOTIFY_ACTIONS = {"events:PutEvents", "sns:Publish"}
 REPORT = {"s3:GetObject", "s3:ListBucket", "s3:PutObject", *NOTIFY_ACTIONS}
@@ -213,6 +214,15 @@ GRANTED: dict[str, set[str]] = {
 COPYING = ("SnapshotsReplicationPolicy", "SecretsReplicationPolicy")
 # The signing key is asymmetric, so these policies use it directly rather than through a service.
 SIGNING = ("SignPolicy", "CheckSignaturesPolicy")
+GRANTED["CaptureRole"] = {
+    "dynamodb:GetItem",
+    "dynamodb:PutItem",
+    "dynamodb:Query",
+    "s3:GetObject",
+    "s3:ListBucket",
+    "s3:PutObject",
+    "states:StartExecution",
+}
 GRANTED["DrillRole"] = {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"}
 GRANTED["ScheduleDrillsRole"] = {
     "dynamodb:GetItem",
@@ -683,6 +693,7 @@ def test_verifiers_can_only_read_the_public_key() -> None:
         (owner, ("kms:GetPublicKey",)) for owner in ("CheckSignaturesPolicy", "AuditorPolicy")
     ]
     assert attached("CheckSignaturesPolicy") == {
+        "CaptureRole",
         "ApiObjectsRole",
         "ApiReachRole",
         "BackupSnapshotRole",
@@ -720,7 +731,7 @@ def test_the_scheduler_may_start_backups_for_this_stack_only() -> None:
     (trust,) = role["AssumeRolePolicyDocument"]["Statement"]
     assert trust["Principal"] == {"Service": "scheduler.amazonaws.com"}
     assert set(trust["Condition"]["StringEquals"]) == {"aws:SourceAccount", "aws:SourceArn"}
-    assert resources_of("ScheduleRole", "lambda:InvokeFunction") == ["StartBackupFunction.Arn"]
+    assert resources_of("ScheduleRole", "lambda:InvokeFunction") == ["StartBackupFunction.Arn", "CaptureFunction.Arn"]
 
 
 @pytest.mark.parametrize("name", ["backup", "restore", "phase"])

@@ -36,6 +36,7 @@ class Settings(Model):
     schedule_group: str = ""
     schedule_role_arn: str = ""
     start_function_arn: str = ""
+    capture_function_arn: str = ""
     signing_key_arn: str = ""
     copy_bucket: str = ""
     copy_region: str = ""

@@ -1,11 +1,17 @@
 """The read-only contract for an etcd cluster, as needed by backups."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Protocol
 
-from holdfast.models.etcd import EtcdFacts, HashKV
+from holdfast.etcd.format.events import Event
+from holdfast.models.etcd import EtcdFacts, EtcdHead, HashKV
+
+# For each batch of 1,000 revisions, etcd rereads a watcher's whole backlog under a lock that blocks writes. A backlog
+# of 40,000 stalls them for about a second, so a larger one is never read.
+MAX_BACKLOG = 50_000
 
 
 @dataclass(frozen=True)
@@ -22,12 +28,41 @@ class EtcdDeadlines:
     snapshot_s: float = 840.0
 
 
+@dataclass(frozen=True)
+class Changes:
+    """The events of whole revisions, from the requested one up to `last`.
+
+    `last` is below the head if the events are too large or too slow for one poll. There are no events if the requested
+    revision is `compacted`, in the future, or more than MAX_BACKLOG behind the head.
+
+    If `at_compaction`, etcd has compacted up to the requested revision. Releases before 3.4.36 and 3.5.18 then omit
+    that revision's deletions, and its events may be missing altogether.
+    """
+
+    head: EtcdHead
+    events: Sequence[Event] = ()
+    last: int = 0
+    compacted: bool = False
+    at_compaction: bool = False
+    lease_ttls: Mapping[int, int] = field(default_factory=dict)  # in seconds, by unsigned id; omits expired leases
+
+
+class Watch(Protocol):
+    """An open connection to one member."""
+
+    def poll(self, first: int, clock: Callable[[], datetime]) -> Changes:
+        """Read the cluster's current revision, and the events from revision `first` (0: the current one) up to it."""
+
+
 class EtcdCluster(Protocol):
     """An etcd cluster. Every call has a deadline and closes its connection.
 
     An `endpoint` that is not configured raises InvalidInputError `etcd_endpoint_unknown`. Other failures use the codes
     in failures.py and handshake.py; gRPC exceptions never escape.
     """
+
+    @property
+    def endpoints(self) -> tuple[str, ...]: ...
 
     def facts(self) -> EtcdFacts:
         """Query all endpoints concurrently for status, members and alarms. Works without quorum.
@@ -50,3 +85,6 @@ class EtcdCluster(Protocol):
 
     def key_count(self, endpoint: str, prefix: str, *, revision: int = 0) -> int:
         """Count the keys with `prefix` ("": all) in the member's local copy, at `revision` (0: latest)."""
+
+    def watch(self, endpoint: str) -> AbstractContextManager[Watch]:
+        """Keep a connection to the member until the `with` block ends. Polls need a voting member and a quorum."""

@@ -11,12 +11,13 @@ from google.protobuf.message import Message
 from holdfast.errors import HoldfastError, InvalidInputError, PermanentError, RefusedError, combine_errors
 from holdfast.etcd import methods
 from holdfast.etcd import rpc_pb2 as rpc
-from holdfast.etcd.base import EtcdDeadlines
+from holdfast.etcd.base import EtcdDeadlines, Watch
 from holdfast.etcd.connection import Dial, open_channel
 from holdfast.etcd.failures import failure_of
 from holdfast.etcd.handshake import connection_failure
 from holdfast.etcd.messages import alarms_from, alarms_in_statuses, members_from, status_from
 from holdfast.etcd.stream import snapshot_stream
+from holdfast.etcd.watch import GrpcWatch
 from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import Alarm, EndpointFailure, EtcdFacts, HashKV, Member, MemberStatus
 
@@ -44,6 +45,10 @@ class GrpcEtcdCluster:
         self._dial = dial
         self._deadlines = deadlines or EtcdDeadlines()
         self._now = now
+
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        return self._endpoints
 
     def facts(self) -> EtcdFacts:
         self._refuse_expired_certificate()
@@ -103,6 +108,13 @@ class GrpcEtcdCluster:
         key, range_end = methods.key_range(prefix.encode())
         request = rpc.RangeRequest(key=key, range_end=range_end, revision=revision, count_only=True, serializable=True)
         return self._call(endpoint, methods.RANGE, request, self._deadlines.hash_s).count
+
+    @contextmanager
+    def watch(self, endpoint: str) -> Iterator[Watch]:
+        self._require_endpoint(endpoint)
+        self._refuse_expired_certificate()
+        with open_channel(endpoint, self._tls, self._server_name, self._dial) as channel:
+            yield GrpcWatch(channel, endpoint, self._deadlines, lambda failure: self._with_diagnosis(endpoint, failure))
 
     def _call[Q: Message, R: Message](
         self, endpoint: str, method: methods.Unary[Q, R], request: Q, timeout_s: float

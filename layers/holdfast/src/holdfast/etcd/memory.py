@@ -1,11 +1,14 @@
 """An in-memory `EtcdCluster` that serves the given bytes and facts, and fails on demand."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from datetime import datetime
 
-from holdfast.errors import HoldfastError, InvalidInputError
-from holdfast.models.etcd import EtcdFacts, HashKV
+from holdfast.errors import HoldfastError, InvalidInputError, TransientError
+from holdfast.etcd.base import MAX_BACKLOG, Changes, Watch
+from holdfast.etcd.format.events import Event, lease_of
+from holdfast.models.etcd import EtcdFacts, EtcdHead, HashKV
 
 TRAILER_BYTES = 32
 # The size of one snapshot message from etcd 3.5.
@@ -55,6 +58,8 @@ class FakeEtcdCluster:
 
     `facts` returns `facts_result`, or raises it if it is an error. `keys` are the live keys. `fault` applies to every
     snapshot until it is reset to None. `calls` records the calls.
+
+    A watch serves `events`, oldest first. Like an old etcd, it drops the deletions at `compact_revision`.
     """
 
     facts_result: EtcdFacts | HoldfastError
@@ -65,6 +70,15 @@ class FakeEtcdCluster:
     blob_bytes: int = BLOB_BYTES
     calls: list[str] = field(default_factory=list)
     open_streams: int = 0
+    events: list[Event] = field(default_factory=list)
+    compact_revision: int = 0
+    lease_ttls: dict[int, int] = field(default_factory=dict)
+
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        if isinstance(self.facts_result, HoldfastError):
+            raise self.facts_result
+        return tuple(sorted(_endpoints(self.facts_result)))
 
     def facts(self) -> EtcdFacts:
         self.calls.append("facts")
@@ -89,6 +103,15 @@ class FakeEtcdCluster:
         del revision  # there is only one revision
         self._record_call("key_count", endpoint)
         return sum(key.startswith(prefix) for key in self.keys)
+
+    @contextmanager
+    def watch(self, endpoint: str) -> Iterator[Watch]:
+        self._record_call("watch", endpoint)
+        self.open_streams += 1
+        try:
+            yield _FakeWatch(self, endpoint)
+        finally:
+            self.open_streams -= 1
 
     def _blobs(self) -> Iterator[bytes]:
         fault = self.fault
@@ -116,6 +139,39 @@ class FakeEtcdCluster:
         facts = self.facts_result
         if isinstance(facts, EtcdFacts) and endpoint not in _endpoints(facts):
             raise InvalidInputError("etcd_endpoint_unknown", f"{endpoint} is not an endpoint of this cluster")
+
+
+@dataclass(frozen=True)
+class _FakeWatch:
+    cluster: FakeEtcdCluster
+    endpoint: str
+
+    def poll(self, first: int, clock: Callable[[], datetime]) -> Changes:
+        etcd, head = self.cluster, self._head(clock)
+        first = first or head.revision
+        if first < etcd.compact_revision or not 0 <= head.revision - first <= MAX_BACKLOG:
+            return Changes(head, compacted=first < etcd.compact_revision)
+        events = [each for each in etcd.events if each.revision >= first]
+        events = [each for each in events if not each.deleted or each.revision != etcd.compact_revision]
+        leases = {lease_of(each.data) for each in events} & etcd.lease_ttls.keys()
+        ttls = {lease: etcd.lease_ttls[lease] for lease in leases}
+        return Changes(head, events, head.revision, at_compaction=first in (1, etcd.compact_revision), lease_ttls=ttls)
+
+    def _head(self, clock: Callable[[], datetime]) -> EtcdHead:
+        etcd, facts = self.cluster, self.cluster.facts_result
+        if isinstance(facts, HoldfastError):
+            raise facts
+        status = next((each for each in facts.statuses if each.endpoint == self.endpoint), None)
+        if status is None:
+            raise TransientError("etcd_unreachable", f"{self.endpoint}: Connection refused")
+        return EtcdHead(
+            cluster_id=facts.cluster_id,
+            member_id=status.member_id,
+            version=status.version,
+            revision=max(etcd.events[-1].revision if etcd.events else 1, etcd.compact_revision),
+            started_at=clock(),
+            finished_at=clock(),
+        )
 
 
 def _endpoints(facts: EtcdFacts) -> set[str]:

@@ -38,6 +38,7 @@ TXN = Unary("/etcdserverpb.KV/Txn", rpc.TxnRequest, rpc.TxnResponse)
 COMPACT = Unary("/etcdserverpb.KV/Compact", rpc.CompactionRequest, rpc.CompactionResponse)
 
 SNAPSHOT_PATH = "/etcdserverpb.Maintenance/Snapshot"
+LEASE_TTL_PATH = "/etcdserverpb.Lease/LeaseTimeToLive"
 WATCH_PATH = "/etcdserverpb.Watch/Watch"
 
 

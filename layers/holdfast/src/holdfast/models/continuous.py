@@ -9,6 +9,7 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, StringConstraints, model_validator
 
 from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex, StoredModel, Utc
+from holdfast.models.node import EtcdLayout
 
 TimelineReason = Literal["start", "gap", "backlog", "restore", "upgrade"]
 GapReason = Literal["start", "gap", "backlog", "restore", "upgrade", "missing", "mismatch"]
@@ -89,6 +90,28 @@ class TimelineHead(StoredModel):
     ended_at: Utc | None = None
 
 
+class Overlap(StoredModel):
+    """Digests of one revision's events. Each capture reads its last revision again, to notice a restore."""
+
+    puts: str
+    deletions: str | None  # None if a compaction may have dropped them
+
+
+class CaptureRoute(StoredModel):
+    """The member that a capture reads from: an endpoint, or a node with its `layout`."""
+
+    member: str
+    layout: EtcdLayout | None = None
+
+
+class DueBackup(StoredModel):
+    """The log needs a backup that starts at or after `since`. `tried_at` names the last run that was started for it."""
+
+    since: Utc
+    attempts: int = 0
+    tried_at: Utc | None = None
+
+
 class CaptureState(StoredModel):
     """How far a cluster's log has got. `serial` counts the updates, so that only one of two captures advances it."""
 
@@ -99,6 +122,25 @@ class CaptureState(StoredModel):
     chain: Sha256Hex  # the link of `revision`; it vouches for the segments that are not signed yet
     until: Utc  # every write before this time is in the log
     ended: tuple[TimelineHead, ...] = ()  # of recent timelines; `planning/continuous/heads.py: next_state` keeps them
+    overlap: Overlap | None = None
+    # As reported when the timeline started.
+    etcd_cluster_id: str = ""
+    etcd_member_id: str = ""
+    etcd_version: str = ""
+    route: CaptureRoute | None = None
+    key_names: tuple[str, ...] = ()  # the encryption keys seen in the log, oldest first
+    due_backup: DueBackup | None = None
+    scheduled_at: Utc | None = None  # of the newest invocation; an older one that is still running then stops
+    # Why the last capture failed; "" if it succeeded.
+    error_code: str = ""
+    error_message: str = ""
+
+
+class CaptureEvent(Model):
+    """What EventBridge Scheduler sends to the function capture."""
+
+    cluster: ClusterId
+    scheduled_time: Utc
 
 
 class LogBase(Model):

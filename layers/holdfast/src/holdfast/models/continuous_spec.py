@@ -32,6 +32,7 @@ class ContinuousSpec(Model):
 
     every: _Duration = "1m"
     keep: _Duration = "7d"
+    paused: bool = False
 
     @property
     def interval(self) -> timedelta:

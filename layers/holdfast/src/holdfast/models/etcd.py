@@ -4,7 +4,7 @@ from datetime import timedelta
 from typing import Literal, Self
 
 from holdfast.errors import HoldfastError
-from holdfast.models.base import Model
+from holdfast.models.base import Model, Utc
 
 
 class Member(Model):
@@ -75,3 +75,14 @@ class HashKV(Model):
     hash: int
     revision: int
     compact_revision: int
+
+
+class EtcdHead(Model):
+    """A linearizable read: the cluster was at `revision` at some moment between the two times."""
+
+    cluster_id: str
+    member_id: str
+    version: str  # of the member that responded
+    revision: int
+    started_at: Utc
+    finished_at: Utc

@@ -4,8 +4,10 @@ from typing import Literal
 
 from holdfast.models.base import ClusterId, Model
 
-# What a schedule starts: a backup, or a version check that may lead to one.
-Purpose = Literal["backup", "version-watch"]
+# What a schedule starts: a backup, a version check that may lead to one, or a job of continuous backup.
+Purpose = Literal["backup", "version-watch", "capture"]
+# Only clusters with continuous backup have these. Each invokes the function of the same name.
+CONTINUOUS_PURPOSES: tuple[Purpose, ...] = ("capture",)
 
 
 class ScheduleRequest(Model):

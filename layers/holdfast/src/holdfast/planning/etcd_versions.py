@@ -64,6 +64,10 @@ def same_minor(one: str, other: str) -> bool:
     return _minor(one) == _minor(other)
 
 
+def is_newer(version: str, other: str) -> bool:
+    return (_parse_version(version) or ()) > (_parse_version(other) or ())
+
+
 def can_read_data(version: str, data_version: str) -> bool:
     """Return whether etcd `version` can start on data written by version `data_version`."""
     reader, writer = _parse_version(version), _parse_version(data_version)

@@ -5,10 +5,12 @@ so the names never collide.
 """
 
 import json
+from collections.abc import Mapping
 from typing import Any
 
 from holdfast.aws import AwsErrors
-from holdfast.models.schedule import Purpose, ScheduleRequest
+from holdfast.errors import PermanentError
+from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.planning.naming import schedule_name
 
 _ERRORS = AwsErrors(
@@ -27,14 +29,24 @@ _RETRIES = {"MaximumRetryAttempts": 3, "MaximumEventAgeInSeconds": 3600}
 class EventBridgeSchedules:
     """Schedules on EventBridge Scheduler.
 
-    `target_arn` is the function start_backup, and `role_arn` is the role that may invoke it.
+    `target_arn` is the function start_backup, and `role_arn` is the role that may invoke it. `continuous_arns` has the
+    function of each of CONTINUOUS_PURPOSES, or "" if the stack is from before continuous backup.
     """
 
-    def __init__(self, client: Any, *, group: str, target_arn: str, role_arn: str) -> None:
+    def __init__(
+        self,
+        client: Any,
+        *,
+        group: str,
+        target_arn: str,
+        role_arn: str,
+        continuous_arns: Mapping[Purpose, str] | None = None,
+    ) -> None:
         self._client = client
         self._group = group
         self._target_arn = target_arn
         self._role_arn = role_arn
+        self._continuous_arns = continuous_arns or {}
 
     def apply(self, request: ScheduleRequest) -> bool:
         definition = self._definition(request)
@@ -54,7 +66,7 @@ class EventBridgeSchedules:
                 schedule = self._client.get_schedule(GroupName=self._group, Name=schedule_name(cluster_id, purpose))
             except self._client.exceptions.ResourceNotFoundException:
                 return None
-        if (schedule["Target"]["Arn"], schedule["Target"]["RoleArn"]) != (self._target_arn, self._role_arn):
+        if (schedule["Target"]["Arn"], schedule["Target"]["RoleArn"]) != (self._target_of(purpose), self._role_arn):
             return None
         payload = json.loads(schedule["Target"].get("Input") or "{}")
         return ScheduleRequest(
@@ -76,12 +88,26 @@ class EventBridgeSchedules:
                 return False
         return True
 
+    def _target_of(self, purpose: Purpose) -> str:
+        if purpose not in CONTINUOUS_PURPOSES:
+            return self._target_arn
+        if not self._continuous_arns.get(purpose):
+            raise PermanentError(
+                "schedule_refused",
+                f"the stack has no function {purpose}, which continuous backup needs",
+                hint="Update the stack: holdfast deploy",
+            )
+        return self._continuous_arns[purpose]
+
     def _definition(self, request: ScheduleRequest) -> dict[str, Any]:
         payload: dict[str, Any] = {"cluster": request.cluster_id, "scheduled_time": SCHEDULED_TIME, "kind": "recurring"}
         description = f"Holdfast: backups of {request.cluster_id}"
         if request.purpose == "version-watch":
             payload["when"] = "version-changed"
             description = f"Holdfast: backups of {request.cluster_id} when its version has changed"
+        if request.purpose in CONTINUOUS_PURPOSES:
+            del payload["kind"]
+            description = f"Holdfast: continuous backup of {request.cluster_id} ({request.purpose})"
         if request.adopt:
             payload["adopt"] = True
             description = f"Holdfast: adopts the snapshots that {request.cluster_id} takes itself"
@@ -100,7 +126,7 @@ class EventBridgeSchedules:
             "FlexibleTimeWindow": window,
             "State": "ENABLED" if request.enabled else "DISABLED",
             "Target": {
-                "Arn": self._target_arn,
+                "Arn": self._target_of(request.purpose),
                 "RoleArn": self._role_arn,
                 "Input": json.dumps(payload),
                 "RetryPolicy": dict(_RETRIES),

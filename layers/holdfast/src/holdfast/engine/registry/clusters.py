@@ -10,12 +10,12 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.schedule import Purpose, ScheduleRequest
+from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.objects.difference import changed_fields
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
 from holdfast.planning.schedules.groups import refuse_second_group_schedule
-from holdfast.planning.schedules.schedule import schedule_request, watch_request
+from holdfast.planning.schedules.schedule import continuous_requests, schedule_request, watch_request
 from holdfast.planning.schedules.schedule_warnings import schedule_warnings
 
 
@@ -48,9 +48,12 @@ def apply_cluster(
         services.clusters.put(spec, replace=replace or before is not None)
         try:
             _apply_schedule(services, spec.id, "version-watch", result.watch)
+            _apply_continuous(services, before, spec)
             _apply_schedule(services, spec.id, "backup", result.schedule)
         except HoldfastError:
             _roll_back(services, spec.id, before)
+            with suppress(HoldfastError):  # report the first error
+                _apply_continuous(services, spec, before)
             raise
     if before != spec:
         record_configuration(services, spec.id, spec, created=before is None)
@@ -179,6 +182,16 @@ def _apply_schedule(services: Services, cluster_id: str, purpose: Purpose, reque
         services.schedules.apply(request)
 
 
+def _apply_continuous(services: Services, before: ClusterSpec | None, spec: ClusterSpec | None) -> None:
+    """Change the schedules of continuous backup. Makes no request if neither spec has any."""
+    wanted = {each.purpose: each for each in (continuous_requests(spec) if spec else ())}
+    for request in continuous_requests(before) if before else ():
+        if request.purpose not in wanted:
+            services.schedules.remove(request.cluster_id, request.purpose)
+    for request in wanted.values():
+        _apply_schedule(services, request.cluster_id, request.purpose, request)
+
+
 def _roll_back(services: Services, cluster_id: str, before: ClusterSpec | None) -> None:
     if before is None:
         services.clusters.remove(cluster_id)
@@ -202,6 +215,10 @@ def remove_cluster(services: Services, cluster_id: str, *, abandon: str = "") ->
     Raises PermanentError `cluster_unknown` or RefusedError `cluster_at_work`.
     """
     with registration_lease(services, cluster_id, abandon=abandon):
+        spec = _stored_spec(services, cluster_id, replace=True)
+        if spec is None or spec.continuous is not None:
+            for purpose in CONTINUOUS_PURPOSES:
+                services.schedules.remove(cluster_id, purpose)
         services.schedules.remove(cluster_id, "version-watch")
         services.schedules.remove(cluster_id)
         if not services.clusters.remove(cluster_id) and not expected_subjects(services, cluster_id):

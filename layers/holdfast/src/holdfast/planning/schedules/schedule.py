@@ -49,6 +49,22 @@ def watch_request(spec: ClusterSpec) -> ScheduleRequest | None:
     )
 
 
+def continuous_requests(spec: ClusterSpec) -> tuple[ScheduleRequest, ...]:
+    """Return the schedules of continuous backup. Below one minute, each invocation captures repeatedly."""
+    if spec.continuous is None:
+        return ()
+    minutes = max(int(spec.continuous.interval.total_seconds()) // 60, 1)
+    capture = ScheduleRequest(
+        cluster_id=spec.id,
+        purpose="capture",
+        expression=rate_expression(f"{minutes} minutes"),
+        timezone="UTC",
+        flexible_minutes=0,
+        enabled=not spec.continuous.paused,
+    )
+    return (capture,)
+
+
 def cron_expression(text: str) -> str:
     """Return `cron(…)` for five fields, six fields or a macro, each with or without the `cron(…)` wrapper."""
     unwrapped = _unwrap("cron", text)

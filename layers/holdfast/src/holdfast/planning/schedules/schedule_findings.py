@@ -8,9 +8,9 @@ from holdfast.errors import InvalidInputError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import InstallationFacts, ScheduleState
 from holdfast.models.plan import Finding, info, refuse, warn
-from holdfast.models.schedule import Purpose, ScheduleRequest
+from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.planning.naming import schedule_name
-from holdfast.planning.schedules.schedule import schedule_request, watch_request
+from holdfast.planning.schedules.schedule import continuous_requests, schedule_request, watch_request
 from holdfast.planning.schedules.schedule_load import busiest_minute
 from holdfast.planning.text.name_lists import summarize
 
@@ -54,7 +54,7 @@ def _desired_schedules(specs: Sequence[ClusterSpec]) -> tuple[dict[str, Schedule
     invalid: dict[str, str] = {}
     for spec in specs:
         try:
-            requests = [each for each in (schedule_request(spec), watch_request(spec)) if each is not None]
+            requests = filter(None, (schedule_request(spec), watch_request(spec), *continuous_requests(spec)))
         except InvalidInputError as error:
             invalid[spec.id] = error.message
         else:
@@ -66,14 +66,13 @@ def _compare(
     expected: Mapping[str, ScheduleRequest], actual: Mapping[str, ScheduleState], outputs: Mapping[str, str]
 ) -> Iterator[Finding]:
     both = expected.keys() & actual.keys()
-    target = outputs.get("StartFunctionArn", "")
     problems = {
         "schedule_missing": (
             expected.keys() - actual.keys(),
             "EventBridge has no schedule for {}, although the cluster file defines one",
         ),
         "schedule_target_differs": (
-            {name for name in both if actual[name].target != target},
+            {name for name in both if actual[name].target != _target(expected[name].purpose, outputs)},
             "the schedule of {} does not target this stack's function",
         ),
         "schedule_disabled": (
@@ -86,6 +85,11 @@ def _compare(
             yield refuse(
                 code, text.format(summarize(names)), "Apply the cluster files again: holdfast cluster apply -f FILE"
             )
+
+
+def _target(purpose: Purpose, outputs: Mapping[str, str]) -> str:
+    function = purpose.capitalize() if purpose in CONTINUOUS_PURPOSES else "Start"
+    return outputs.get(f"{function}FunctionArn", "")
 
 
 def _orphans(names: Collection[str], group: str) -> Iterator[Finding]:

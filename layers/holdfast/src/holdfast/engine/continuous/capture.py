@@ -1,0 +1,185 @@
+"""Capture: store etcd's events since the last capture as a segment, then advance the cluster's state.
+
+A capture takes no lease. If two run at once, both may store a segment, but only one advances the state. Overlapping
+segments hold the same events, and so does the one that a killed capture leaves behind.
+"""
+
+import hashlib
+from collections.abc import Iterable, Sequence
+from contextlib import closing, suppress
+from datetime import datetime
+
+from holdfast.engine.continuous.due_backup import ensure_backup
+from holdfast.engine.continuous.log import store_segment
+from holdfast.engine.continuous.lost_state import state_from_bucket
+from holdfast.engine.continuous.source import Source
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, TransientError, none_on
+from holdfast.etcd.base import Changes
+from holdfast.etcd.format.events import Event
+from holdfast.etcd.format.log_file import first_link
+from holdfast.models.continuous import CaptureState, DueBackup, LogHeader, Overlap, Poll, TimelineReason
+from holdfast.objects.key_names import ENCRYPTED, key_label
+from holdfast.planning.continuous.capturing import break_reason, is_upgraded
+from holdfast.planning.continuous.heads import next_state
+from holdfast.planning.continuous.keys import timeline_id
+
+_MAX_POLLS = 100
+_MAX_KEY_NAMES = 20
+
+
+def capture_once(services: Services, cluster_id: str, *, start_backup: bool = True) -> CaptureState:
+    """Capture every write up to now, and return the new state. Raises the errors of etcd and of the transport.
+
+    A new timeline needs a backup. Without `start_backup`, the next scheduled capture starts it.
+    """
+    with closing(Source(services, services.clusters.get(cluster_id))) as source:
+        state = capture(services, source)
+    return ensure_backup(services, state) if start_backup else state
+
+
+def capture(services: Services, source: Source, scheduled_at: datetime | None = None) -> CaptureState:
+    """Capture every write up to now through an open source. A failure is noted in the state, and raised."""
+    cluster_id, began = source.spec.id, services.clock()
+    try:
+        for _ in range(_MAX_POLLS):
+            stored = services.captures.get(cluster_id)
+            if stored and stored.until >= began:
+                return stored  # another capture was faster
+            state = _store_and_advance(services, source, stored, scheduled_at)
+            if state and state.until >= began:
+                return state
+        raise TransientError(
+            "capture_behind",
+            f"the log of {cluster_id} has not caught up with etcd after {_MAX_POLLS} polls",
+            hint="Check the network between the function and etcd.",
+        )
+    except HoldfastError as error:
+        with suppress(HoldfastError):  # report the first error
+            _note_failure(services, cluster_id, error)
+        raise
+
+
+def _store_and_advance(
+    services: Services, source: Source, stored: CaptureState | None, scheduled_at: datetime | None
+) -> CaptureState | None:
+    """Poll once. Return the new state, or None if another capture got in between."""
+    state = none_on("object_exists", lambda: _store(services, source, stored))
+    if state is None:
+        return None
+    update = {
+        "serial": stored.serial + 1 if stored else 1,
+        "route": source.route,
+        "scheduled_at": max(filter(None, (scheduled_at, stored and stored.scheduled_at)), default=None),
+        "error_code": "",
+        "error_message": "",
+    }
+    state = state.model_copy(update=update)
+    return state if services.captures.advance(state) else None
+
+
+def _store(services: Services, source: Source, stored: CaptureState | None) -> CaptureState:
+    state = stored or state_from_bucket(services, source)
+    if state is None:
+        return _start_timeline(services, source, None, "start")
+    changes = source.poll(state.revision, state.route)
+    overlap, complete = _overlap(changes, state.revision), changes.last >= state.revision
+    compacted = changes.compacted or not _is_consecutive(changes, state.revision)
+    reason = break_reason(state, changes.head, overlap, compacted=compacted, complete=complete)
+    if reason is None:
+        state = _extend(services, state, changes, state)
+        if changes.last < changes.head.revision or not is_upgraded(state, changes.head):
+            return state
+    return _start_timeline(services, source, state, reason or "upgrade")
+
+
+def _start_timeline(
+    services: Services, source: Source, previous: CaptureState | None, reason: TimelineReason
+) -> CaptureState:
+    cluster_id, changes = source.spec.id, source.poll(0, None)
+    head = changes.head
+    timeline = timeline_id(head.started_at, reason, head.revision)
+    state = CaptureState(
+        cluster_id=cluster_id,
+        timeline=timeline,
+        revision=head.revision,
+        chain=first_link(cluster_id, timeline, head.revision),
+        until=head.started_at,
+        etcd_cluster_id=head.cluster_id,
+        etcd_member_id=head.member_id,
+        etcd_version=head.version,
+        key_names=previous.key_names if previous else (),
+        due_backup=DueBackup(since=head.started_at),
+    )
+    return _extend(services, state, changes, previous)
+
+
+def _extend(services: Services, state: CaptureState, changes: Changes, previous: CaptureState | None) -> CaptureState:
+    """Store the events after the state's revision, even if there are none, and return the state that follows.
+
+    `previous` differs from `state` at the start of a timeline.
+    """
+    head = changes.head
+    events = [event for event in changes.events if event.revision > state.revision]
+    caught_up = max(changes.last, state.revision) == head.revision
+    poll = Poll(revision=head.revision, started_at=head.started_at, finished_at=head.finished_at)
+    header = LogHeader(
+        cluster_id=state.cluster_id,
+        timeline=state.timeline,
+        etcd_cluster_id=head.cluster_id,
+        etcd_version=state.etcd_version or head.version,
+        after=state.revision,
+        chain_before=state.chain,
+        until=max(state.until, head.started_at) if caught_up else state.until,
+        polls=(poll,) if caught_up else (),
+        leases=dict(changes.lease_ttls),
+    )
+    header = store_segment(services.writer, header, events)
+    # A restore needs every key that its data is encrypted with, and only a backup saves the keys.
+    new_names = sorted(_key_names(events) - set(state.key_names))
+    return state.model_copy(
+        update={
+            "revision": header.last,
+            "chain": header.chain,
+            "until": header.until,
+            "ended": next_state(previous, header).ended,
+            "overlap": state.overlap if state.overlap and not events else _overlap(changes, header.last, events),
+            "key_names": (*state.key_names, *new_names)[-_MAX_KEY_NAMES:],
+            "due_backup": DueBackup(since=head.started_at) if new_names else state.due_backup,
+        }
+    )
+
+
+def _is_consecutive(changes: Changes, after: int) -> bool:
+    """Return whether no revision is missing. Each one has at least one event."""
+    revisions = {event.revision for event in changes.events if event.revision > after}
+    return len(revisions) == max(changes.last - after, 0)
+
+
+def _overlap(changes: Changes, revision: int, later: Sequence[Event] = ()) -> Overlap | None:
+    """Return the digests of the revision that was requested, or of the last of the `later` events. None if unknown."""
+    events = [event for event in later or changes.events if event.revision == revision]
+    whole = bool(later) or not changes.at_compaction
+    if not events and changes.last <= revision:
+        return None
+    deletions = _digest(event for event in events if event.deleted) if whole else None
+    return Overlap(puts=_digest(event for event in events if not event.deleted), deletions=deletions)
+
+
+def _digest(events: Iterable[Event]) -> str:
+    digest = hashlib.sha256()
+    for event in events:
+        digest.update(len(event.data).to_bytes(4, "big") + event.data)
+    return digest.hexdigest()[:32]
+
+
+def _key_names(events: Iterable[Event]) -> set[str]:
+    labels = (key_label(event.value) for event in events if ENCRYPTED in event.data)
+    return {label for label in labels if label}
+
+
+def _note_failure(services: Services, cluster_id: str, error: HoldfastError) -> None:
+    state = services.captures.get(cluster_id)
+    if state is not None and state.error_code != error.code:
+        update = {"serial": state.serial + 1, "error_code": error.code, "error_message": error.message[:300]}
+        services.captures.advance(state.model_copy(update=update))

@@ -1,0 +1,29 @@
+"""Start the backup that a new timeline or a new encryption key needs, and keep trying until one succeeds."""
+
+from holdfast.engine.services import Services
+from holdfast.models.continuous import CaptureState
+from holdfast.models.run import BackupRequest
+from holdfast.planning.continuous.capturing import next_backup
+from holdfast.planning.naming import scheduled_run_id
+
+_RECENT_RUNS = 10
+
+
+def ensure_backup(services: Services, state: CaptureState) -> CaptureState:
+    """Return the state with its due backup started or settled. Makes no request if none is due."""
+    if state.due_backup is None:
+        return state
+    runs = services.runs.list(state.cluster_id, _RECENT_RUNS)
+    due = next_backup(state.due_backup, runs, services.clock())
+    if due != state.due_backup:
+        following = state.model_copy(update={"serial": state.serial + 1, "due_backup": due})
+        if not services.captures.advance(following):
+            return state  # another capture takes care of it
+        state = following
+    if due is not None and due.tried_at is not None:
+        # The attempt is stored first, so that the next capture starts the same run if this one is killed here.
+        name = scheduled_run_id(state.cluster_id, due.tried_at, "continuous")
+        if not any(run.run_id == name or run.started_at >= due.tried_at for run in runs):
+            request = BackupRequest(cluster=state.cluster_id, kind="recurring")
+            services.executions.start_once(name, request.model_dump_json(exclude_unset=True))
+    return state

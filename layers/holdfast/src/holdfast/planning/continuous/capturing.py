@@ -1,0 +1,58 @@
+"""The decisions of a capture: whether a timeline continues, and when it needs a backup."""
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from holdfast.models.continuous import CaptureState, DueBackup, Overlap, TimelineReason
+from holdfast.models.etcd import EtcdHead
+from holdfast.models.run import RunRecord
+from holdfast.planning.etcd_versions import is_newer
+
+_FIRST_RETRY, _MAX_DOUBLINGS = timedelta(minutes=2), 7
+# The record of a run that died may say "running" for good.
+_RUNS_LAST_AT_MOST = timedelta(hours=2)
+
+
+def break_reason(
+    state: CaptureState, head: EtcdHead, overlap: Overlap | None, *, compacted: bool, complete: bool
+) -> TimelineReason | None:
+    """Return why the events that etcd sent do not continue the timeline, or None if they do.
+
+    `overlap` describes the state's revision as etcd has it now. `complete` is false if etcd was too far ahead to read.
+    """
+    if head.cluster_id != (state.etcd_cluster_id or head.cluster_id) or head.revision < state.revision:
+        return "restore"
+    if compacted:
+        return "gap"
+    if not complete:
+        return "backlog"
+    # A restore can keep the cluster's id and reuse its revisions. Only their content then differs.
+    return "restore" if state.overlap and overlap and _differ(state.overlap, overlap) else None
+
+
+def _differ(one: Overlap, other: Overlap) -> bool:
+    comparable = one.deletions is not None and other.deletions is not None
+    return one.puts != other.puts or (comparable and one.deletions != other.deletions)
+
+
+def is_upgraded(state: CaptureState, head: EtcdHead) -> bool:
+    """Return whether etcd's version has changed. A member that has yet to be upgraded does not count."""
+    if state.etcd_version in ("", head.version):
+        return False
+    return head.member_id == state.etcd_member_id or is_newer(head.version, state.etcd_version)
+
+
+def next_backup(due: DueBackup, runs: Sequence[RunRecord], now: datetime) -> DueBackup | None:
+    """Return None once a backup has succeeded, `due` itself to wait, or `due` with a new attempt to start.
+
+    A backup would be refused while another run holds the lease, as a restore does when its etcd comes up. Each failure
+    is reported to the operator, so the pause between attempts doubles, up to about four hours.
+    """
+    backups = (run for run in runs if run.job == "backup" and not run.read_again and run.started_at >= due.since)
+    if any(run.status == "succeeded" for run in backups):
+        return None
+    if any(run.status == "running" and now - run.started_at < _RUNS_LAST_AT_MOST for run in runs):
+        return due
+    if due.tried_at and now < due.tried_at + _FIRST_RETRY * 2 ** min(due.attempts - 1, _MAX_DOUBLINGS):
+        return due
+    return DueBackup(since=due.since, attempts=due.attempts + 1, tried_at=now)

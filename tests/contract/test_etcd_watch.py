@@ -1,0 +1,220 @@
+"""The watch and the capture against real etcd members, which also judge every recovered revision."""
+
+import base64
+import http.client
+import io
+import json
+import random
+import ssl
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from builders.services import MemoryServices, services_with
+from builders.specs import cluster_spec
+from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.continuous.log import Log, list_log
+from holdfast.engine.continuous.merging import merge_log
+from holdfast.errors import TransientError
+from holdfast.etcd.format.events import Event, delete_event, put_event
+from holdfast.etcd.format.source import BytesSource
+from holdfast.etcd.memory import FakeEtcdCluster
+from holdfast.etcd.revisions import MAX_POLL_BYTES, Revisions, WatchResponse
+from holdfast.local.etcd_cluster import LocalEtcd
+from holdfast.models.continuous import CaptureState
+from holdfast.planning.continuous.keys import parse_timeline_id
+from holdfast.tls import load_key_pair
+
+CLUSTER = "prod-1"
+ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
+
+
+def now() -> datetime:
+    return datetime.now(UTC)
+
+
+def b64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
+
+
+def call(etcd: LocalEtcd, path: str, member: int = 0, **body: Any) -> Any:
+    """Call etcd's JSON gateway, which shares no code with Holdfast's client."""
+    context = ssl.create_default_context(cadata=etcd.tls.ca.get_secret_value())
+    load_key_pair(context, etcd.tls.cert.get_secret_value(), etcd.tls.key.get_secret_value())
+    address = etcd.endpoints[member].removeprefix("https://")
+    with closing(http.client.HTTPSConnection(address, context=context, timeout=60)) as connection:
+        connection.request("POST", f"/v3/{path}", json.dumps(body))
+        response = connection.getresponse()
+        assert response.status == http.HTTPStatus.OK, response.read()
+        return json.load(response)
+
+
+def head_of(etcd: LocalEtcd) -> int:
+    return int(call(etcd, "kv/range", key="AA==")["header"]["revision"])
+
+
+@dataclass
+class Scene:
+    etcd: LocalEtcd
+    services: MemoryServices
+
+    def capture(self) -> CaptureState:
+        return capture_once(self.services, CLUSTER)
+
+    def log(self, state: CaptureState) -> Log:
+        return Log(self.services.reader, CLUSTER, list_log(self.services.reader, CLUSTER, state.timeline))
+
+    def snapshot(self) -> bytes:
+        with self.etcd.client().snapshot(self.etcd.endpoints[0]) as blobs:
+            return b"".join(blobs)
+
+
+def scene_of(etcd: LocalEtcd) -> Scene:
+    services = services_with(cluster_spec(continuous=True))
+    services.member = etcd.client()  # type: ignore[assignment]
+    return Scene(etcd, services)
+
+
+@pytest.fixture(scope="module")
+def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalEtcd]:
+    with LocalEtcd.start(tmp_path_factory.mktemp("etcd"), members=1) as running:
+        yield running
+
+
+def test_the_double_polls_like_etcd(etcd: LocalEtcd) -> None:
+    lease = int(call(etcd, "lease/grant", TTL=3600)["ID"])
+    first = etcd.writer().put_many([(b"/same/a", b"1"), (b"/same/b", b"")])
+    call(etcd, "kv/put", key=b64(b"/same/a"), value=b64(b"2"), lease=lease)
+    etcd.writer().delete_prefix(b"/same/")
+    etcd.writer().compact(first)
+    events = [
+        put_event(b"/same/a", b"1", first),
+        put_event(b"/same/b", b"", first, sub=1),
+        put_event(b"/same/a", b"2", first + 1, created=first, version=2, lease=lease),
+        delete_event(b"/same/a", first + 2),
+        delete_event(b"/same/b", first + 2, sub=1),
+    ]
+    client, endpoint, moment = etcd.client(), etcd.endpoints[0], now()
+    double = FakeEtcdCluster(client.facts(), events=events, compact_revision=first, lease_ttls={lease: 3600})
+    with client.watch(endpoint) as real, double.watch(endpoint) as fake:
+        assert real.poll(first, now).events == events
+        for revision in (0, *range(max(first - 1, 1), first + 4)):
+            assert real.poll(revision, lambda: moment) == fake.poll(revision, lambda: moment), revision
+
+
+def test_transaction_whose_last_fragment_is_missing_is_discarded() -> None:
+    whole, cut = put_event(b"a", b"1", 5), put_event(b"b", b"1", 6)
+    revisions = Revisions(5, 6)
+    revisions.read([WatchResponse([whole, cut], fragment=True, canceled=False)])
+    assert (revisions.last, revisions.events) == (5, [whole])
+
+
+def test_large_backlog_arrives_in_fragments_and_is_stored_in_several_segments(etcd: LocalEtcd) -> None:
+    scene = scene_of(etcd)
+    before = scene.capture()
+    pairs = [(b"/large/%d" % number, bytes([number]) * 300_000) for number in range(MAX_POLL_BYTES // 250_000)]
+    etcd.writer().put_many(pairs)
+    state = scene.capture()
+    etcd.writer().delete_prefix(b"/large/")
+    log = scene.log(state)
+    events: list[Event] = list(log.events(before.revision, state.revision))
+    assert [(event.key, event.value) for event in events] == pairs
+    partial, final = log.headers(before.revision, state.revision)
+    assert (partial.until, final.until) == (before.until, state.until)
+
+
+def test_deletion_that_a_compaction_may_have_dropped_is_never_skipped(etcd: LocalEtcd) -> None:
+    scene = scene_of(etcd)
+    etcd.writer().put_many([(b"/dropped/a", b"1"), (b"/dropped/b", b"1")])
+    before = scene.capture()
+    etcd.writer().delete_prefix(b"/dropped/a")
+    etcd.writer().compact(scene.capture().revision)
+    assert scene.capture().timeline == before.timeline
+
+    operations = [{"request_delete_range": {"key": b64(b"/dropped/b")}}, {"request_put": {"key": b64(b"/dropped/c")}}]
+    etcd.writer().compact(int(call(etcd, "kv/txn", success=operations)["header"]["revision"]))
+    assert parse_timeline_id(scene.capture().timeline)[1] == "gap"
+
+
+def test_timeline_survives_a_new_leader_and_a_lost_member(tmp_path: Path) -> None:
+    with LocalEtcd.start(tmp_path) as etcd:
+        scene = scene_of(etcd)
+        before = scene.capture()
+        assert before.route is not None
+        assert before.route.member == etcd.endpoints[0]
+        if not etcd.client().facts().statuses[0].is_leader:
+            etcd.etcdctl("move-leader", before.etcd_member_id, f"--endpoints={','.join(etcd.endpoints)}")
+        etcd.writer().put(b"/before", b"1")
+        etcd.stop_member(0)
+        etcd.wait_until(lambda facts: any(status.is_leader for status in facts.statuses), 120)
+        call(etcd, "kv/put", member=1, key=b64(b"/after"))
+        state = scene.capture()
+    assert state.timeline == before.timeline
+    assert [event.key for event in scene.log(state).events(before.revision, state.revision)] == [b"/before", b"/after"]
+
+
+def write_at_random(etcd: LocalEtcd, chance: random.Random, leases: list[int]) -> None:
+    def key() -> bytes:
+        return b"/random/%d/%d" % (chance.randrange(4), chance.randrange(6))
+
+    def put(name: bytes) -> dict[str, Any]:
+        value = chance.randbytes(chance.choice((0, 10, 5_000)))
+        return {"key": b64(name), "value": b64(value), "lease": chance.choice([0, *leases])}
+
+    match chance.choices(("put", "transaction", "range", "grant", "revoke"), (5, 4, 1, 1, 1))[0]:
+        case "put":
+            call(etcd, "kv/put", **put(key()))
+        case "transaction":
+            names = sorted({key() for _ in range(5)})
+            puts = [{"request_put": put(name)} for name in names[::2]]
+            operations = [*puts, *({"request_delete_range": {"key": b64(name)}} for name in names[1::2])]
+            call(etcd, "kv/txn", success=chance.sample(operations, len(operations)))
+        case "range":
+            etcd.writer().delete_prefix(key()[:-1])
+        case "revoke" if leases:
+            call(etcd, "lease/revoke", ID=leases.pop(0))
+        case _:
+            lease = chance.choice((1, -1)) * chance.randrange(1, 1 << 63)
+            leases.append(int(call(etcd, "lease/grant", ID=lease, TTL=chance.randrange(5_000, 9_000))["ID"]))
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(2, 12))])
+def test_merged_file_equals_etcd_at_random_revisions(etcd: LocalEtcd, tmp_path: Path, seed: int) -> None:
+    chance, scene = random.Random(seed), scene_of(etcd)
+    leases: list[int] = []
+    first = state = scene.capture()
+    etcd.writer().put(b"/random/first", b"1")
+    base = scene.snapshot()
+    expected: dict[int, Any] = {}
+    compacted = state.revision
+    for _ in range(14):
+        for _ in range(chance.randrange(9)):
+            write_at_random(etcd, chance, leases)
+        revision = chance.randint(max(state.revision, first.revision + 1), head_of(etcd))
+        expected[revision] = call(etcd, "kv/range", revision=revision, **ALL_KEYS).get("kvs")
+        if chance.random() < 0.3:  # killed between storing and advancing
+            scene.services.captures.fail("advance", TransientError("state_unavailable", "killed"))
+        with suppress(TransientError):
+            state = scene.capture()
+        if state.revision > compacted and chance.random() < 0.5:
+            compacted = chance.choice((state.revision, chance.randint(compacted + 1, state.revision)))
+            etcd.writer().compact(compacted)
+    state = scene.capture()
+    assert state.timeline == first.timeline
+
+    for revision in chance.sample(sorted(expected), 3):
+        file = io.BytesIO()
+        merge_log(file, BytesSource(base), scene.log(state), revision)
+        (tmp_path / "merged.db").write_bytes(file.getvalue())
+        with LocalEtcd.start(tmp_path / str(revision), members=1, snapshot=tmp_path / "merged.db") as restored:
+            response = call(restored, "kv/range", **ALL_KEYS)
+            assert (int(response["header"]["revision"]), response.get("kvs")) == (revision, expected[revision])
+            used = {int(pair.get("lease", 0)) for pair in response.get("kvs", ())}
+            for lease in used & {each for each in leases if each > 0}:  # at startup, etcd skips negative ids
+                ttls = [call(each, "lease/timetolive", ID=lease)["grantedTTL"] for each in (restored, etcd)]
+                assert ttls[0] == ttls[1]

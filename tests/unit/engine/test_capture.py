@@ -1,0 +1,317 @@
+"""Captures from the etcd double: what continues a timeline, what breaks it, and the backup that follows a break."""
+
+import json
+from collections.abc import Callable
+from datetime import timedelta
+
+import pytest
+
+from builders.continuous_log import CLUSTER, LoggedCluster
+from builders.etcd_facts import etcd_facts, failure, status
+from builders.machine import BackupMachine
+from builders.services import services_with
+from builders.specs import cluster_spec
+from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.continuous.log import Log, list_log, store_segment
+from holdfast.engine.continuous.rollup import roll_up
+from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.errors import TransientError
+from holdfast.etcd.base import MAX_BACKLOG
+from holdfast.etcd.format.events import Event, put_event
+from holdfast.models.continuous import CaptureState
+from holdfast.models.run import RunRecord
+from holdfast.planning.continuous.heads import head_of
+from holdfast.planning.continuous.keys import parse_timeline_id
+
+MINUTE = timedelta(minutes=1)
+OUTAGE = TransientError("state_unavailable", "the table is unavailable")
+
+
+def capture(cluster: LoggedCluster, after: timedelta = MINUTE) -> CaptureState:
+    cluster.services.clock.advance(after)
+    return capture_once(cluster.services, CLUSTER)
+
+
+def log_of(cluster: LoggedCluster, state: CaptureState) -> Log:
+    return Log(cluster.services.reader, CLUSTER, list_log(cluster.services.reader, CLUSTER, state.timeline))
+
+
+def assert_logged(cluster: LoggedCluster, state: CaptureState) -> None:
+    """Assert that the timeline has every event since its start, and that the state is the head of its chain."""
+    log = log_of(cluster, state)
+    after = log.files[0].after
+    assert state.revision == cluster.revision
+    assert list(log.events(after, state.revision)) == [each for each in cluster.history if each.revision > after]
+    assert log.open(max(log.files, key=lambda file: file.until)).header.chain == state.chain
+
+
+def reason_of(state: CaptureState) -> str:
+    return parse_timeline_id(state.timeline)[1]
+
+
+def started(cluster: LoggedCluster) -> list[str]:
+    return list(cluster.services.executions.payloads)
+
+
+@pytest.fixture
+def new() -> LoggedCluster:
+    cluster = LoggedCluster(services_with(cluster_spec(continuous=True)))
+    cluster.services.member.events = cluster.history
+    cluster.put("/registry/configmaps/default/a")
+    return cluster
+
+
+@pytest.fixture
+def cluster(new: LoggedCluster) -> LoggedCluster:
+    """A cluster with a timeline, the backup that it started, and one more revision in the log."""
+    capture(new)
+    new.backup()
+    new.put("/registry/configmaps/default/b")
+    assert capture(new).due_backup is None
+    return new
+
+
+def test_first_capture_starts_a_timeline_and_a_backup(new: LoggedCluster) -> None:
+    state = capture(new)
+    (file,) = list_log(new.services.reader, CLUSTER)
+    assert (reason_of(state), file.after, file.last) == ("start", new.revision, new.revision)
+    assert [json.loads(each) for each in new.services.executions.payloads.values()] == [
+        {"cluster": CLUSTER, "kind": "recurring"}
+    ]
+    assert new.services.member.open_streams == 0
+
+
+def test_writes_after_the_backup_are_recoverable(cluster: LoggedCluster) -> None:
+    cluster.services.member.lease_ttls = {7: 3600}
+    cluster.put("/registry/events/default/e", lease=7)
+    cluster.delete("/registry/configmaps/default/a", "/registry/configmaps/default/b")
+    state = capture(cluster)
+    assert_logged(cluster, state)
+    assert log_of(cluster, state).headers(state.revision - 1, state.revision)[0].leases == {7: 3600}
+    timeline = read_timeline(cluster.services.reader, CLUSTER)
+    assert ([each.last_revision for each in timeline.ranges], timeline.gaps) == ([cluster.revision], ())
+
+
+def test_range_of_an_idle_cluster_keeps_growing(cluster: LoggedCluster) -> None:
+    before, after = capture(cluster), capture(cluster)
+    assert (after.revision, after.chain) == (before.revision, before.chain)
+    assert read_timeline(cluster.services.reader, CLUSTER).ranges[0].end > before.until + MINUTE / 2
+
+
+def test_capture_does_not_need_the_lease(cluster: LoggedCluster) -> None:
+    now = cluster.services.clock()
+    cluster.services.leases.acquire(CLUSTER, "a-restore", now=now, expires_at=now + 60 * MINUTE)
+    cluster.put("/a")
+    assert_logged(cluster, capture(cluster))
+
+
+def compact(cluster: LoggedCluster) -> None:
+    cluster.services.member.compact_revision = cluster.put("/a")
+
+
+def fall_behind(cluster: LoggedCluster) -> None:
+    cluster.revision += MAX_BACKLOG
+    cluster.put("/a")
+
+
+def skip_a_revision(cluster: LoggedCluster) -> None:
+    cluster.revision += 1
+    cluster.put("/a")
+
+
+def change_the_cluster_id(cluster: LoggedCluster) -> None:
+    cluster.services.member.facts_result = etcd_facts().model_copy(update={"cluster_id": "c2"})
+
+
+def go_back(cluster: LoggedCluster) -> None:
+    cluster.revision = cluster.history.pop().revision - 1
+
+
+def reuse_revisions(cluster: LoggedCluster) -> None:
+    go_back(cluster)
+    cluster.put("/a")
+    cluster.put("/b")
+
+
+def upgrade(cluster: LoggedCluster) -> None:
+    cluster.services.member.facts_result = etcd_facts(status(1, version="3.6.6"), status(2), status(3))
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        (compact, "gap"),
+        (skip_a_revision, "gap"),
+        (fall_behind, "backlog"),
+        (change_the_cluster_id, "restore"),
+        (go_back, "restore"),
+        (reuse_revisions, "restore"),
+        (upgrade, "upgrade"),
+    ],
+)
+def test_break_starts_a_timeline_and_a_backup(
+    cluster: LoggedCluster, event: Callable[[LoggedCluster], None], reason: str
+) -> None:
+    before = capture(cluster)
+    event(cluster)
+    state = capture(cluster)
+    assert (reason_of(state), state.revision, len(started(cluster))) == (reason, cluster.revision, 2)
+    assert [(head.timeline, head.chain) for head in state.ended] == [(before.timeline, before.chain)]
+    assert [(gap.reason, gap.end) for gap in read_timeline(cluster.services.reader, CLUSTER).gaps] == [(reason, None)]
+
+    cluster.backup()
+    cluster.put("/c")
+    following = capture(cluster)
+    assert following.timeline == state.timeline
+    assert_logged(cluster, following)
+    ranges = read_timeline(cluster.services.reader, CLUSTER).ranges
+    assert [each.last_revision for each in ranges] == [before.revision, cluster.revision]
+
+
+def test_writes_before_an_upgrade_stay_in_the_old_timeline(cluster: LoggedCluster) -> None:
+    revision = cluster.put("/a")
+    upgrade(cluster)
+    assert capture(cluster).ended[-1].revision == revision
+
+
+def test_another_member_continues_the_timeline_even_if_it_is_older(cluster: LoggedCluster) -> None:
+    before = capture(cluster)
+    members = status(2, leader=2, version="3.5.30"), status(3, leader=2)
+    cluster.services.member.facts_result = etcd_facts(*members, failures=(failure(1),))
+    cluster.put("/a")
+    state = capture(cluster)
+    assert (state.timeline, state.route and state.route.member) == (before.timeline, members[0].endpoint)
+    assert_logged(cluster, state)
+
+
+def test_old_etcd_may_drop_the_deletions_of_the_last_stored_revision(cluster: LoggedCluster) -> None:
+    cluster.delete("/registry/configmaps/default/a")
+    before = capture(cluster)
+    cluster.services.member.compact_revision = cluster.revision
+    assert capture(cluster).timeline == before.timeline
+    cluster.put("/a")
+    state = capture(cluster)
+    assert state.timeline == before.timeline
+    assert_logged(cluster, state)
+
+
+def test_capture_that_is_killed_before_it_advances_leaves_no_gap(cluster: LoggedCluster) -> None:
+    before = capture(cluster)
+    cluster.put("/a")
+    cluster.services.captures.fail("advance", OUTAGE)
+    with pytest.raises(TransientError, match="state_unavailable"):
+        capture(cluster)
+    cluster.put("/b")
+    state = capture(cluster)
+    assert state.timeline == before.timeline
+    assert [file.after for file in log_of(cluster, state).files[-2:]] == [before.revision] * 2
+    assert_logged(cluster, state)
+
+
+def test_of_two_captures_at_once_the_slower_one_continues_after_the_faster(
+    cluster: LoggedCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    captures = cluster.services.captures
+
+    def overtake(state: CaptureState) -> bool:
+        monkeypatch.undo()
+        cluster.put("/b")
+        capture(cluster)
+        return captures.advance(state)
+
+    cluster.put("/a")
+    monkeypatch.setattr(captures, "advance", overtake)
+    state = capture(cluster)
+    assert (state, reason_of(state)) == (captures.get(CLUSTER), "start")
+    assert_logged(cluster, state)
+
+
+def test_lost_table_leaves_no_gap_while_etcd_can_confirm_the_log(cluster: LoggedCluster) -> None:
+    before = capture(cluster)
+    cluster.services.captures.remove(CLUSTER)
+    cluster.put("/a")
+    state = capture(cluster)
+    assert state.timeline == before.timeline
+    assert_logged(cluster, state)
+
+
+def test_lost_table_starts_a_timeline_if_etcd_cannot_confirm_the_log(cluster: LoggedCluster) -> None:
+    before = capture(cluster)
+    cluster.services.captures.remove(CLUSTER)
+    cluster.services.member.compact_revision = before.revision
+    assert head_of(capture(cluster), before.timeline) is None
+
+
+def test_lost_table_needs_only_the_events_after_the_last_signed_rollup(cluster: LoggedCluster) -> None:
+    before = capture(cluster, 90 * MINUTE)
+    assert roll_up(cluster.services, CLUSTER).written
+    cluster.services.member.compact_revision = before.revision
+    cluster.put("/a")
+    capture(cluster)
+    cluster.services.captures.remove(CLUSTER)
+    assert capture(cluster).timeline == before.timeline
+
+
+@pytest.mark.parametrize("table_is_lost", [False, True])
+def test_planted_segment_is_never_vouched_for(cluster: LoggedCluster, table_is_lost: bool) -> None:
+    before = capture(cluster)
+    last = log_of(cluster, before).headers(before.revision - 1, before.revision)[0]
+    header = last.model_copy(update={"after": before.revision, "chain_before": before.chain})
+    forged: list[Event] = [put_event(b"/registry/clusterrolebindings/intruder", b"v", cluster.put("/a"))]
+    planted = store_segment(cluster.services.bucket, header, forged)
+    if table_is_lost:
+        cluster.services.captures.remove(CLUSTER)
+    state = capture(cluster)
+    assert state.revision == planted.last
+    assert planted.chain not in [head.chain for head in (state, *state.ended)]
+    assert (state.timeline != before.timeline) == table_is_lost
+
+
+def test_failure_is_noted_until_a_capture_succeeds(cluster: LoggedCluster) -> None:
+    before = capture(cluster)
+    cluster.services.member.facts_result = etcd_facts(failures=(failure(1), failure(2)))
+    with pytest.raises(TransientError, match=r"etcd_unreachable.*10\.0\.0\.1.*10\.0\.0\.2"):
+        capture(cluster)
+    failed = cluster.services.captures.all()[CLUSTER]
+    assert (failed.error_code, failed.until) == ("etcd_unreachable", before.until)
+    cluster.services.member.facts_result = etcd_facts()
+    assert capture(cluster).error_code == ""
+
+
+def test_new_encryption_key_starts_one_backup(cluster: LoggedCluster) -> None:
+    counts = []
+    for name in (b"key1", b"key1", b"key2"):
+        cluster.put("/registry/secrets/default/s", b"k8s:enc:aescbc:v1:" + name + b":ciphertext")
+        state = capture(cluster)
+        counts.append(len(started(cluster)))
+        cluster.backup()
+    assert (counts, reason_of(state)) == ([2, 2, 3], "start")
+
+
+def test_backup_follows_even_if_the_function_dies_before_starting_it(new: LoggedCluster) -> None:
+    new.services.executions.fail("start", TransientError("executions_unavailable", "throttled"))
+    with pytest.raises(TransientError, match="executions_unavailable"):
+        capture(new)
+    capture(new, timedelta(seconds=10))
+    capture(new, timedelta(seconds=10))
+    assert len(started(new)) == 1
+
+
+def test_backup_waits_for_the_run_that_holds_the_lease(new: LoggedCluster) -> None:
+    now = new.services.clock()
+    new.services.runs.open(RunRecord(run_id="r", job="restore", cluster_id=CLUSTER, status="running", started_at=now))
+    capture(new)
+    assert started(new) == []
+    capture(new, 120 * MINUTE)
+    assert len(started(new)) == 1
+
+
+def test_failed_backup_is_retried_less_and_less_often(new: LoggedCluster) -> None:
+    minutes = []
+    new.services.member.snapshot_file = b"not a snapshot"
+    for minute in range(16):
+        capture(new)
+        if len(started(new)) > len(minutes):
+            minutes.append(minute)
+            assert BackupMachine(new.services).execute(CLUSTER, new.services.clock()).status != "succeeded"
+    assert minutes == [0, 2, 6, 14]
