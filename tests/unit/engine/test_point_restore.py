@@ -14,13 +14,16 @@ from builders.fake_nodes import nodes_spec
 from builders.http_api import HttpApi
 from builders.machine import BackupMachine, run_merges
 from builders.messages import mentions
-from builders.services import services_with
+from builders.services import MemoryServices, services_with
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, load_runbook
 from holdfast.engine.catalogue.holds import hold
 from holdfast.engine.catalogue.retention import apply_retention, plan_retention
 from holdfast.engine.continuous.merge_runs import merge_point
 from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.recovery.execution import recover
+from holdfast.engine.recovery.plan import plan_recovery
+from holdfast.engine.recovery.source import Source
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
 from holdfast.engine.short_ids import resolve_backup_id
@@ -185,6 +188,20 @@ def test_merged_backup_keeps_its_bundles_and_expires_unless_held() -> None:
     apply_retention(services, CLUSTER, digest=plan_retention(services, CLUSTER).plan.digest, owner="test")
     assert {each.backup_id for each in list_backups(services.reader, CLUSTER, merged=True)} == {newest, held, base}
     assert not any(merged in key and "/runs/" not in key for key in services.bucket.objects)
+
+
+def test_recovery_copies_a_held_merged_backup_with_its_bundles_and_no_other() -> None:
+    cluster = cluster_with_nodes()
+    old, (base, revision) = cluster.services, write_then_delete(cluster)
+    held, _ = merge(cluster, revision).backup_id, merge(cluster, revision + 1)
+    hold(old, CLUSTER, held)
+    newest = cluster.backup()
+    new = MemoryServices(clock=old.clock, signing=old.signing)
+    new.clusters.put(old.clusters.get(CLUSTER), replace=True)
+    source = Source("old", old.bucket, secrets=old.secrets)
+    recover(new, plan_recovery(new, source, newest=1), source)
+    assert {each.backup_id for each in list_backups(new.reader, CLUSTER, merged=True)} == {newest, held, base}
+    assert {each.key for each in load_manifest(new.reader, CLUSTER, held)[0].bundles} <= new.secrets.objects.keys()
 
 
 def test_expired_merged_backup_stays_while_a_restore_waits_for_approval() -> None:

@@ -10,6 +10,7 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.retention import Verdict
 from holdfast.models.run import RunRecord
 from holdfast.planning.naming import backup_prefix, bundle_owner
+from holdfast.storage.base import ObjectReader
 
 KEEP_DAYS = 3
 _RUNS_TO_SEARCH = 200
@@ -20,7 +21,7 @@ def with_merged_backups(
 ) -> tuple[Verdict, ...]:
     """Add verdicts for the `merged` backups, and keep the backups whose secrets bundles they use."""
     entries = [entry for backup in merged if (entry := find_backup(services.reader, cluster_id, backup))]
-    users = {_bundles_of(services, entry): entry.backup_id for entry in entries}
+    users = {bundles_used_by(services.reader, entry): entry.backup_id for entry in entries}
     kept = (
         each.model_copy(update={"keep": True, "reason": f"has the secrets bundles of {users[each.backup_id]}"})
         if each.backup_id in users and not each.keep
@@ -31,9 +32,10 @@ def with_merged_backups(
     return tuple(sorted((*kept, *own), key=lambda each: each.backup_id, reverse=True))
 
 
-def _bundles_of(services: Services, entry: BackupEntry) -> str:
+def bundles_used_by(reader: ObjectReader, entry: BackupEntry) -> str:
+    """Return the backup that has a merged backup's secrets bundles, or its own id if it has none."""
     try:
-        return bundle_owner(load_manifest(services.reader, entry.cluster_id, entry.backup_id)[0])
+        return bundle_owner(load_manifest(reader, entry.cluster_id, entry.backup_id)[0])
     except PermanentError as error:
         if error.code not in UNUSABLE_MANIFEST:
             raise

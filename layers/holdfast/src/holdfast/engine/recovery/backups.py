@@ -3,15 +3,18 @@
 import hashlib
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import filterfalse
 from typing import NamedTuple
 
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_or_none, scan_objects
+from holdfast.engine.catalogue.merged_retention import bundles_used_by
 from holdfast.engine.catalogue.signing import load_signed, signature_state
 from holdfast.engine.recovery.source import Folder, Source
 from holdfast.engine.restore.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError, TransientError
 from holdfast.models.backup import BackupEntry, Manifest
+from holdfast.models.base import is_merged
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.recovery import BackupCopy, ClusterRecovery
 from holdfast.planning.naming import backup_of_bundle_key, backups_prefix, run_key
@@ -35,13 +38,13 @@ def plan_backups(
 ) -> tuple[ClusterRecovery, list[Finding]]:
     """Add the backups and holds to a cluster's plan, and report the backups that cannot be recovered."""
     cluster_id, reader = cluster.cluster_id, Folder(source.snapshots, cluster.folder or "")
-    stored = scan_objects(reader, cluster_id)
+    stored = [each for each in scan_objects(reader, cluster_id, merged=True) if _is_needed(each, cluster)]
     usable = [entry for entry in stored if entry.state in ("sealed", "verified")]
     own_bundles = _bundle_keys(services.secrets_reader, cluster_id)
     bundles = _bundle_keys(Folder(source.secrets, reader.name), cluster_id) if source.secrets else set()
-    own = scan_objects(services.reader, cluster_id)
+    own = scan_objects(services.reader, cluster_id, merged=True)
     present = _present(services, reader, cluster_id, own) - {backup_of_bundle_key(key) for key in bundles - own_bundles}
-    chosen = [entry for entry in _choose(usable, cluster, newest) if entry.backup_id not in present]
+    chosen = [entry for entry in _choose(reader, usable, cluster, newest) if entry.backup_id not in present]
     with ThreadPoolExecutor(max_workers=_THREADS) as pool:
         checked = list(pool.map(lambda entry: _check(services, source, reader, entry), chosen))
     accepted = [each for each in checked if not isinstance(each, HoldfastError)]
@@ -49,7 +52,7 @@ def plan_backups(
         entry.backup_id: each for entry, each in zip(chosen, checked, strict=True) if isinstance(each, HoldfastError)
     }
     recovered = {entry.backup_id for entry in usable if entry.backup_id in present}
-    newest_present = max(recovered, default=None)
+    newest_present = max(filterfalse(is_merged, recovered), default=None)
     recovered |= {each.copy.backup_id for each in accepted}
     changes = {
         "copies": tuple(each.copy for each in accepted),
@@ -74,15 +77,27 @@ def _bundle_keys(reader: ObjectReader, cluster_id: str) -> set[str]:
 
 def _present(services: Services, source: ObjectReader, cluster_id: str, own: Sequence[BackupEntry]) -> set[str]:
     """Return the backups that the installation has. A copy ends with the manifest, then the catalogue's entry."""
-    theirs, ours = ({entry.backup_id for entry in list_backups(each, cluster_id)} for each in (source, services.reader))
+    theirs, ours = (
+        {entry.backup_id for entry in list_backups(each, cluster_id, merged=True)} for each in (source, services.reader)
+    )
     sealed = {entry.backup_id for entry in own if entry.state != "unsealed" and entry.size}
     return sealed - (theirs - ours)
 
 
-def _choose(usable: Sequence[BackupEntry], cluster: ClusterRecovery, newest: int | None) -> list[BackupEntry]:
+def _is_needed(entry: BackupEntry, cluster: ClusterRecovery) -> bool:
+    """Return false for a merged backup that can just as well be merged again."""
+    in_use = cluster.interrupted is not None and entry.backup_id in cluster.interrupted.backups
+    return entry.held or in_use or not is_merged(entry.backup_id)
+
+
+def _choose(
+    reader: ObjectReader, usable: Sequence[BackupEntry], cluster: ClusterRecovery, newest: int | None
+) -> list[BackupEntry]:
     if newest is None:
         return list(usable)
-    wanted = [entry.backup_id for entry in usable if entry.state == "verified"][:newest]
+    merged = [entry for entry in usable if is_merged(entry.backup_id)]
+    wanted = [entry.backup_id for entry in usable if entry.state == "verified" and entry not in merged][:newest]
+    wanted += (bundles_used_by(reader, entry) for entry in merged)
     wanted += cluster.interrupted.backups if cluster.interrupted else ()
     return [entry for entry in usable if entry.held or entry.backup_id in wanted]
 
