@@ -546,6 +546,7 @@ Resources:
       - DrillStateMachine
       - FleetStateMachine
       - RestoreStoppedFunction
+      - RollupFunction
       - ScheduleGroup
       - ScheduleRole
       - SecretsKeyAlias
@@ -633,6 +634,7 @@ Resources:
                 aws:PrincipalArn:
                   - !GetAtt BackupRetainRole.Arn
                   - !GetAtt BackupFailedRole.Arn
+                  - !GetAtt RollupRole.Arn
                   - !GetAtt BreakGlassRole.Arn
           - Sid: NobodyHides
             Effect: Deny
@@ -654,7 +656,8 @@ Resources:
             Action: s3:PutObjectRetention
             Resource: !Sub ${SnapshotsBucket.Arn}/*
             Condition:
-              ArnNotLike: {aws:PrincipalArn: [!GetAtt BackupLockRole.Arn, !GetAtt BreakGlassRole.Arn]}
+              ArnNotLike:
+                aws:PrincipalArn: [!GetAtt BackupLockRole.Arn, !GetAtt RollupRole.Arn, !GetAtt BreakGlassRole.Arn]
           # Anyone whose policies allow it may place a hold. Releasing one is restricted.
           - Sid: OnlyBreakGlassReleasesHolds
             Effect: Deny
@@ -1141,7 +1144,7 @@ Resources:
               - ec2:UnassignPrivateIpAddresses
             Resource: "*"
 
-  # For backup-seal and restore-started (the emergency backup), which sign manifests, and for evidence and drill.
+  # For backup-seal and restore-started (the emergency backup), which sign manifests, and for evidence, drill and rollup.
   SignPolicy:
     Type: AWS::IAM::ManagedPolicy
     Condition: Signs
@@ -1366,6 +1369,66 @@ Resources:
               - Effect: Allow
                 Action: states:StartExecution
                 Resource: !Ref StateMachine
+
+  # It has no alarm of its own, which would cost every installation: the freshness check reports an overdue roll-up.
+  RollupFunction:
+    Type: AWS::Serverless::Function
+    Properties:
+      FunctionName: !Sub ${AWS::StackName}-rollup
+      Description: "Continuous backup: replaces an hour's segments with a signed roll-up"
+      CodeUri: functions/rollup
+      Role: !GetAtt RollupRole.Arn
+      Timeout: 900
+      MemorySize: 1024
+      # The next invocation replaces a failed one.
+      EventInvokeConfig: {MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 3600}
+      VpcConfig:
+        !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
+      Environment:
+        Variables:
+          HOLDFAST_SIGNING_KEY_ARN:
+            !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
+
+  RollupRole:
+    Type: AWS::IAM::Role
+    Properties:
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement: [{Effect: Allow, Principal: {Service: lambda.amazonaws.com}, Action: sts:AssumeRole}]
+      ManagedPolicyArns:
+        - !Ref TelemetryPolicy
+        - !Ref SnapshotsKeyUsePolicy
+        - !If [Signs, !Ref SignPolicy, !Ref AWS::NoValue]
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreInVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
+        - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
+      Policies:
+        - PolicyName: work
+          PolicyDocument:
+            Version: "2012-10-17"
+            Statement:
+              - Effect: Allow
+                Action: dynamodb:GetItem
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS, CAPTURES]}}
+              - Effect: Allow
+                Action: [s3:ListBucket, s3:ListBucketVersions]
+                Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow
+                Action: [s3:GetObject, s3:DeleteObjectVersion]
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
+              - Effect: Allow
+                Action: [s3:GetObject, s3:PutObject, s3:GetObjectRetention, s3:PutObjectRetention]
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.rollup
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.rollup.sig
+              # To find a roll-up's base, and the date until which it is locked.
+              - Effect: Allow
+                Action: [s3:GetObject, s3:GetObjectLegalHold, s3:GetObjectRetention]
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/manifest.json
 
   BackupStartedFunction:
     Type: AWS::Serverless::Function
@@ -4003,6 +4066,7 @@ Resources:
                 Resource:
                   - !GetAtt StartBackupFunction.Arn
                   - !GetAtt CaptureFunction.Arn
+                  - !GetAtt RollupFunction.Arn
 
   # ---------------------------------------------------------------- policies for people
   # The account's administrator attaches these to users, groups or permission sets (docs/reference/iam.md).
@@ -4869,6 +4933,8 @@ Outputs:
     Value: !GetAtt StartBackupFunction.Arn
   CaptureFunctionArn:
     Value: !GetAtt CaptureFunction.Arn
+  RollupFunctionArn:
+    Value: !GetAtt RollupFunction.Arn
   Storage:
     Value: !Ref Storage
   CopyBucket:

@@ -31,6 +31,7 @@ REACHING = {"clock", "etcd", "nodes", "own_snapshots", "webhook_sender", "testbe
 USES = {
     "start_backup": {"clusters", "executions", "fleets"},
     "capture": {"captures", "clusters", "credentials", "executions", "reader", "runs", "signing", "writer"},
+    "rollup": {"captures", "clusters", "locks", "reader", "remover", "signing", "writer"},
     "schedule_drills": {"clusters", "drills", "reader"},
     "amazon_q_answer": {
         "access",

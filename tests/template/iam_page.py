@@ -109,7 +109,7 @@ administrator role. It omits `holdfast-evidence`, which auditors invoke:
   "Resource": [
     "arn:aws:lambda:*:*:function:holdfast-amazon-q-*", "arn:aws:lambda:*:*:function:holdfast-api*",
     "arn:aws:lambda:*:*:function:holdfast-backup-*", "arn:aws:lambda:*:*:function:holdfast-chat-*",
-    "arn:aws:lambda:*:*:function:holdfast-capture",
+    "arn:aws:lambda:*:*:function:holdfast-capture", "arn:aws:lambda:*:*:function:holdfast-rollup",
     "arn:aws:lambda:*:*:function:holdfast-check-*", "arn:aws:lambda:*:*:function:holdfast-drill",
     "arn:aws:lambda:*:*:function:holdfast-notify-*", "arn:aws:lambda:*:*:function:holdfast-restore-*",
     "arn:aws:lambda:*:*:function:holdfast-schedule-*", "arn:aws:lambda:*:*:function:holdfast-start-*"
@@ -318,10 +318,13 @@ def _value(value: Any) -> str:
 def _buckets() -> Iterator[str]:
     yield "| denied | except for |"
     yield "|---|---|"
-    for sid, each in {each.sid: each for each in bucket_statements()}.items():
-        buckets = [other.owner for other in bucket_statements() if other.sid == sid]
-        only = f"in `{buckets[0]}`, " if len(buckets) == 1 else ""
-        yield f"| {only}{SIDS[sid]} | {_exceptions(each) or '-'} |"
+    rows: dict[str, dict[str, list[str]]] = {}
+    for each in bucket_statements():
+        rows.setdefault(each.sid, {}).setdefault(_exceptions(each), []).append(each.owner)
+    for sid, by_exceptions in rows.items():
+        for exceptions, buckets in by_exceptions.items():
+            only = f"in `{buckets[0]}`, " if len(buckets) == 1 else ""
+            yield f"| {only}{SIDS[sid]} | {exceptions or '-'} |"
 
 
 def _exceptions(each: Statement) -> str:

@@ -2,11 +2,13 @@
 
 import json
 import re
+from datetime import timedelta
 from pathlib import Path
 from typing import Any, cast
 
 import pytest
 
+from builders.continuous_log import logged_cluster
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from doubles.slack.people import SIGNING_SECRET
@@ -16,6 +18,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.handler import settings
 from holdfast.models.base import Model
+from holdfast.models.cluster import LockSpec
 from holdfast.models.drill import DrillRequest
 from holdfast.models.fleet import FleetRequest
 from holdfast.models.restore import ChangeRequest
@@ -165,6 +168,20 @@ def test_capture_sample_starts_a_log_only_with_continuous_backup(services: Memor
     state, used = watched("capture", sample("capture-schedule"), services)
     assert state == services.captures.get(CLUSTER)
     assert used - REACHING == USES["capture"] - {"signing"}
+
+
+def test_rollup_sample_signs_locks_and_later_deletes_segments() -> None:
+    cluster = logged_cluster()
+    services, event = cluster.services, sample("rollup-schedule") | {"cluster": "prod-1"}
+    spec = services.clusters.get("prod-1").model_copy(update={"lock": LockSpec(mode="governance", days=1)})
+    services.clusters.put(spec, replace=True)
+    cluster.backup()
+    cluster.capture()
+    first, used = watched("rollup", event, services)
+    services.clock.advance(timedelta(hours=1))
+    second, used_later = watched("rollup", event, services)
+    assert (len(first.written), second.deleted) == (1, 2)
+    assert (used | used_later) - REACHING == USES["rollup"]
 
 
 def test_console_run_needs_only_the_cluster_id(services: MemoryServices) -> None:

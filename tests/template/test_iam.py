@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from typing import Any
 
 import pytest
@@ -222,6 +223,17 @@ GRANTED["CaptureRole"] = {
     "s3:ListBucket",
     "s3:PutObject",
     "states:StartExecution",
+}
+GRANTED["RollupRole"] = {
+    "dynamodb:GetItem",
+    "s3:DeleteObjectVersion",
+    "s3:GetObject",
+    "s3:GetObjectLegalHold",
+    "s3:GetObjectRetention",
+    "s3:ListBucket",
+    "s3:ListBucketVersions",
+    "s3:PutObject",
+    "s3:PutObjectRetention",
 }
 GRANTED["DrillRole"] = {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"}
 GRANTED["ScheduleDrillsRole"] = {
@@ -449,7 +461,25 @@ def test_only_the_two_cleanup_functions_share_a_role() -> None:
 
 def test_only_retention_cleanup_and_break_glass_can_delete() -> None:
     deleting = {each.owner for each in ALL for action in each.actions if action.startswith("s3:Delete")}
-    assert deleting == {*DELETING, "BreakGlassRole"}
+    assert deleting == {*DELETING, "BreakGlassRole", "RollupRole"}
+    assert resources_of("RollupRole", "s3:DeleteObjectVersion") == ["${SnapshotsBucket.Arn}/*/log/*.segment"]
+
+
+def owners_of(action: str, key: str) -> set[str]:
+    arn = f"${{SnapshotsBucket.Arn}}/{key}"
+    return {each.owner for each in ALL if any(fnmatchcase(arn, found) for found in resources_of(each.owner, action))}
+
+
+def test_each_kind_of_log_file_has_one_writer() -> None:
+    writers = {name: owners_of("s3:PutObject", f"prod/log/t/f.{name}") for name in ("segment", "rollup", "rollup.sig")}
+    assert writers == {"segment": {"CaptureRole"}, "rollup": {"RollupRole"}, "rollup.sig": {"RollupRole"}}
+
+
+@pytest.mark.parametrize("name", ["segment", "rollup", "rollup.sig"])
+def test_people_read_the_log_only_if_they_read_snapshots(name: str) -> None:
+    people = {*PEOPLE, "DrillPolicy"}
+    readers = owners_of("s3:GetObject", "prod/backup/snapshot.db.zst")
+    assert owners_of("s3:GetObject", f"prod/log/t/f.{name}") & people <= readers
 
 
 def test_roles_that_delete_cannot_write_backups() -> None:
@@ -684,7 +714,7 @@ def test_only_sealing_drill_and_evidence_roles_can_sign_and_only_digests() -> No
     (signs,) = [each for each in ALL if "kms:Sign" in each.actions]
     assert signs.owner == "SignPolicy"
     assert signs.condition == {"StringEquals": {"kms:SigningAlgorithm": "ECDSA_SHA_256", "kms:MessageType": "DIGEST"}}
-    assert attached("SignPolicy") == {"BackupSealRole", "DrillRole", "EvidenceRole", "RestoreStartedRole"}
+    assert attached("SignPolicy") == {"BackupSealRole", "DrillRole", "EvidenceRole", "RestoreStartedRole", "RollupRole"}
 
 
 def test_verifiers_can_only_read_the_public_key() -> None:
@@ -703,6 +733,7 @@ def test_verifiers_can_only_read_the_public_key() -> None:
         "DrillRole",
         "EvidenceRole",
         "RestoreStartedRole",
+        "RollupRole",
     }
 
 
@@ -731,7 +762,11 @@ def test_the_scheduler_may_start_backups_for_this_stack_only() -> None:
     (trust,) = role["AssumeRolePolicyDocument"]["Statement"]
     assert trust["Principal"] == {"Service": "scheduler.amazonaws.com"}
     assert set(trust["Condition"]["StringEquals"]) == {"aws:SourceAccount", "aws:SourceArn"}
-    assert resources_of("ScheduleRole", "lambda:InvokeFunction") == ["StartBackupFunction.Arn", "CaptureFunction.Arn"]
+    assert resources_of("ScheduleRole", "lambda:InvokeFunction") == [
+        "StartBackupFunction.Arn",
+        "CaptureFunction.Arn",
+        "RollupFunction.Arn",
+    ]
 
 
 @pytest.mark.parametrize("name", ["backup", "restore", "phase"])
@@ -979,7 +1014,8 @@ EXEMPT: dict[str, set[str]] = {
 @pytest.mark.parametrize("statement", list(bucket_statements()), ids=lambda each: f"{each.owner}-{each.sid}")
 def test_bucket_policy_denies_everyone_except_the_listed_principals(statement: Statement) -> None:
     assert statement.effect == "Deny"
-    assert _exempt(statement) == EXEMPT[statement.sid]
+    rolls_up = statement.owner == "SnapshotsBucket" and statement.sid in ("OnlyRetentionDeletes", "OnlyLockSetsLocks")
+    assert _exempt(statement) == EXEMPT[statement.sid] | ({"RollupRole"} if rolls_up else set())
 
 
 def _exempt(statement: Statement) -> set[str]:

@@ -11,12 +11,15 @@ from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.continuous.log import list_log, open_log
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.evidence.recording import reconcile
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
 from holdfast.errors import RefusedError
 from holdfast.models.cluster import LockSpec
+from holdfast.models.evidence import InstallationFacts
 from holdfast.models.retention import RetentionSpec
+from holdfast.models.schedule import CONTINUOUS_PURPOSES
 
 
 def configure(cluster: LoggedCluster, **changes: object) -> LoggedCluster:
@@ -82,6 +85,15 @@ def test_the_log_expires_after_continuous_backup_is_turned_off() -> None:
     cluster.services.clock.advance(timedelta(days=8))
     cluster.backup()
     assert list(cluster.services.bucket.list(f"{CLUSTER}/log/")) == []
+
+
+def test_a_recovered_cluster_captures_nothing_until_it_is_resumed() -> None:
+    services = logged_cluster().services
+    reconcile(services, InstallationFacts())
+    services.clusters.remove(CLUSTER)
+    assert recover(services, plan_recovery(services)) == ()
+    capture, rollup = (services.schedules.get(CLUSTER, purpose) for purpose in CONTINUOUS_PURPOSES)
+    assert (capture and capture.enabled, rollup and rollup.expression) == (False, "rate(1 hour)")
 
 
 def test_recover_brings_the_log_of_the_copied_backups_and_signs_only_what_was_signed() -> None:

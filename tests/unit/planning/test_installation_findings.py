@@ -143,7 +143,8 @@ def test_builds_are_compared_if_the_stack_reports_one(deployed: str, codes: list
 def test_required_outputs_match_the_template() -> None:
     always = {name for name, each in stack()["Outputs"].items() if "Condition" not in each}
     for_people = {name for name in always if name.endswith("PolicyArn")}
-    assert always - for_people - {"Release", "DrillMachineArn"} == REQUIRED_OUTPUTS
+    optional = {"Release", "DrillMachineArn", "CaptureFunctionArn", "RollupFunctionArn"}
+    assert always - for_people - optional == REQUIRED_OUTPUTS
 
 
 def test_unusable_key_is_reported_with_the_command_to_recover_it() -> None:

@@ -37,6 +37,7 @@ class Settings(Model):
     schedule_role_arn: str = ""
     start_function_arn: str = ""
     capture_function_arn: str = ""
+    rollup_function_arn: str = ""
     signing_key_arn: str = ""
     copy_bucket: str = ""
     copy_region: str = ""

@@ -1,10 +1,11 @@
 """The event and result of the roll-up function."""
 
-from holdfast.models.base import ClusterId, Model
+from holdfast.models.base import ClusterId, Model, Utc
 
 
 class RollupEvent(Model):
     cluster: ClusterId
+    scheduled_time: Utc | None = None
 
 
 class RolledUp(Model):

@@ -5,9 +5,9 @@ from typing import Literal
 from holdfast.models.base import ClusterId, Model
 
 # What a schedule starts: a backup, a version check that may lead to one, or a job of continuous backup.
-Purpose = Literal["backup", "version-watch", "capture"]
+Purpose = Literal["backup", "version-watch", "capture", "rollup"]
 # Only clusters with continuous backup have these. Each invokes the function of the same name.
-CONTINUOUS_PURPOSES: tuple[Purpose, ...] = ("capture",)
+CONTINUOUS_PURPOSES: tuple[Purpose, ...] = ("capture", "rollup")
 
 
 class ScheduleRequest(Model):

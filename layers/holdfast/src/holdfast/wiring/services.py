@@ -258,7 +258,10 @@ class AwsServices:
             group=self._settings.require("schedule_group"),
             target_arn=self._settings.require("start_function_arn"),
             role_arn=self._settings.require("schedule_role_arn"),
-            continuous_arns={"capture": self._settings.capture_function_arn},
+            continuous_arns={
+                "capture": self._settings.capture_function_arn,
+                "rollup": self._settings.rollup_function_arn,
+            },
         )
 
     def _executions(self, setting: str) -> Executions:

@@ -7,7 +7,7 @@ run safe to kill, repeat or overlap with another.
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import groupby
 
 from holdfast.engine.continuous.log import AuthenticLog
@@ -142,9 +142,7 @@ class _Run:
             return
         signatures = [signature_key(rollup.key)] if self._services.signing.key else []
         for key in (*signatures, rollup.key):  # in the order in which retention removes them
-            current = locks.lock_state(key)
-            if current.until is None or current.until < state.until:
-                locks.lock(key, current.mode or state.mode, state.until)
+            none_on("lock_would_be_shorter", partial(locks.lock, key, state.mode, state.until))
 
 
 def _joined(headers: Sequence[LogHeader], after: int, chain_before: str) -> LogHeader:

@@ -59,7 +59,11 @@ def recover(
 
 def _paused(spec: ClusterSpec) -> ClusterSpec:
     """Pause everything that starts backups: a backup of a broken cluster could make retention remove good ones."""
-    schedules = {"schedule": spec.schedule, "version_watch": spec.effective_version_watch}
+    schedules = {
+        "schedule": spec.schedule,
+        "version_watch": spec.effective_version_watch,
+        "continuous": spec.continuous,
+    }
     return spec.model_copy(
         update={name: each.model_copy(update={"paused": True}) for name, each in schedules.items() if each}
     )

@@ -62,7 +62,16 @@ def continuous_requests(spec: ClusterSpec) -> tuple[ScheduleRequest, ...]:
         flexible_minutes=0,
         enabled=not spec.continuous.paused,
     )
-    return (capture,)
+    # It continues during a pause, in order to sign the last segments. The window spreads the load of a fleet.
+    rollup = ScheduleRequest(
+        cluster_id=spec.id,
+        purpose="rollup",
+        expression=rate_expression("1 hour"),
+        timezone="UTC",
+        flexible_minutes=10,
+        enabled=True,
+    )
+    return capture, rollup
 
 
 def cron_expression(text: str) -> str:

@@ -1,0 +1,15 @@
+"""Replace the segments of a cluster's continuous log with signed roll-ups. The cluster's hourly schedule calls this."""
+
+from holdfast.engine.continuous.rollup import roll_up
+from holdfast.engine.services import Services
+from holdfast.handler import logger, state
+from holdfast.models.rollup import RolledUp, RollupEvent
+
+
+@state("Rollup", RollupEvent)
+def handler(event: RollupEvent, services: Services) -> RolledUp:
+    logger.append_keys(cluster=event.cluster)
+    result = roll_up(services, event.cluster)
+    if result.unsigned:
+        logger.warning("segments stay unsigned: the table does not vouch for them", extra={"count": result.unsigned})
+    return result
