@@ -3004,6 +3004,12 @@ Resources:
         Diff:
           Type: Api
           Properties: {RestApiId: !Ref Api, Path: "/clusters/{cluster}/backups/{backup}/changes/{other}", Method: GET}
+        History:
+          Type: Api
+          Properties: {RestApiId: !Ref Api, Path: "/clusters/{cluster}/object-history", Method: GET}
+        GetAtPoint:
+          Type: Api
+          Properties: {RestApiId: !Ref Api, Path: "/clusters/{cluster}/object", Method: GET}
         Reveal:
           Type: Api
           Properties: {RestApiId: !Ref Api, Path: "/clusters/{cluster}/backups/{backup}/reveals", Method: POST}
@@ -3037,6 +3043,7 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/manifest.sig
                   - !Sub ${SnapshotsBucket.Arn}/*/objects.index
@@ -4263,6 +4270,7 @@ Resources:
           - Effect: Allow
             Action: s3:GetObject
             Resource:
+              - !Sub ${SnapshotsBucket.Arn}/*/log/*
               - !Sub ${SnapshotsBucket.Arn}/*/objects.index
               - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects
               - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst

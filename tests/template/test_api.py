@@ -9,6 +9,7 @@ import pytest
 
 from builders import changes
 from builders.http_api import ANNA, HttpApi
+from builders.logged_objects import logged_objects
 from builders.object_backups import backups_of
 from builders.services import services_with
 from holdfast.api.openapi import document
@@ -68,7 +69,8 @@ def requests(backup: str) -> Iterator[tuple[str, str, Any, str]]:
         yield "GET", path, None, ANNA
     yield "GET", "/clusters/{cluster}/backups", None, ANNA
     yield "GET", "/clusters/{cluster}/backups/{backup}", None, ANNA
-    yield "GET", "/clusters/{cluster}/objects", None, ANNA
+    for path in ("objects", "object", "object-history", "timeline"):
+        yield "GET", "/clusters/{cluster}/" + path, None, ANNA
     for path in ("objects", "object", "manifests", "changes/{other}"):
         yield "GET", "/clusters/{cluster}/backups/{backup}/" + path, None, ANNA
     yield "POST", "/clusters/{cluster}/backups/{backup}/reveals", {"namespace": "harbour", "name": "door-code"}, ANNA
@@ -121,6 +123,14 @@ def test_each_function_uses_exactly_the_listed_services() -> None:
         seen.add((method, path))
     watch = Watched(services)
     assert HttpApi(cast("Services", watch)).get("/clusters/lab-a/objects", name="web").status == 404
+    used["api_objects"] |= watch.used
+    logged = logged_objects()
+    logged.delete("deployments/shop/web")
+    logged.cluster.capture()
+    logged.cluster.services.access.put(AccessSpec.model_validate({"people": people}))
+    watch = Watched(logged.cluster.services)
+    history = HttpApi(cast("Services", watch)).get("/clusters/prod-1/object-history", kind="deploy", name="web")
+    assert history.status == 200
     used["api_objects"] |= watch.used
     assert seen == documented()
     assert {name: found - REACHING - {"credentials"} for name, found in used.items()} == {

@@ -15,6 +15,7 @@ from builders.csr_nodes import csr_services
 from builders.drill_scene import AMD64, sha256
 from builders.drills import drill_record
 from builders.fake_node_restores import restorable_cluster
+from builders.logged_objects import logged_objects
 from builders.machine import BackupMachine
 from builders.object_backups import backups_of
 from builders.object_restores import scene_with, stored_object
@@ -134,6 +135,8 @@ KEYS = {
         "missing_namespaces",
         "damaged_backups",
     },
+    "object history": {"kind", "namespace", "name", "versions", "truncated", "notes"},
+    "timeline": {"cluster_id", "ranges", "gaps", "enabled", "captured_until", "lag_s", "findings"},
     "object get": {"apiVersion", "kind", "metadata"},
     "object extract": {"directory", "objects", "warnings"},
     "object restore": {"started"},
@@ -303,6 +306,8 @@ ARGUMENTS = {
     "object restore": ["prod-1", "latest", "-n", "ferry"],
     "object undo": ["RUN", "--cluster", "prod-1"],
     "object find": ["prod-1", "ns/harbour"],
+    "object history": ["prod-1", "deploy/web"],
+    "timeline": ["prod-1"],
     "object get": ["prod-1", "latest", "sa/default", "-n", "harbour"],
     "object list": ["prod-1", "latest"],
     "snapshot diff": [str(ROOT / "tests" / "data" / f"kubeadm-134-{name}.db.zst") for name in "ab"],
@@ -323,7 +328,7 @@ def test_json_output_has_the_recorded_keys(command: str, tmp_path: Path, monkeyp
     if command.startswith("csr"):
         services = csr_services()
     if command.startswith("object"):
-        services, _ = backups_of("a")
+        services = logged_objects().cluster.services if command == "object history" else backups_of("a")[0]
     if command == "object undo":
         scene = scene_with(stored_object("v1", "ConfigMap", "settings"))
         services, names = scene.services, {"RUN": scene.restore(namespace="shop").run_id}

@@ -27,7 +27,7 @@ READ_ONLY = {
     *("backup list", "backup recent", "backup show", "backup download", "backup signing-key", "retention plan"),
     *("run list", "run show", "run watch", "restore plan", "restore status", "rancher snapshots", "rancher watch"),
     *("drill list", "drill show", "drill tools list", "evidence verify", "evidence sample"),
-    *("object find", "object list", "object get", "object diff", "object extract"),
+    *("object find", "object list", "object get", "object diff", "object extract", "object history", "timeline"),
     *("snapshot list", "snapshot get", "snapshot diff", "snapshot inspect"),
     *("context add", "context use", "context list", "context remove", "local up", "local down", "local status"),
 }

@@ -9,7 +9,19 @@ from aws_lambda_powertools.event_handler.exceptions import NotFoundError
 from aws_lambda_powertools.event_handler.openapi.exceptions import RequestValidationError
 from aws_lambda_powertools.utilities.typing import LambdaContext
 
-from holdfast.api import access, backups, clusters, drills, live_routes, objects, points, report, restores, runs
+from holdfast.api import (
+    access,
+    backups,
+    clusters,
+    continuous,
+    drills,
+    live_routes,
+    objects,
+    points,
+    report,
+    restores,
+    runs,
+)
 from holdfast.api.body import with_decoded_body
 from holdfast.api.path import require_canonical_path
 from holdfast.api.problems import as_json, invalid_input_error, problem_response, to_lambda_response
@@ -27,7 +39,7 @@ from holdfast.handler import logger, metrics, services
 from holdfast.planning.access import format_caller
 
 app = APIGatewayRestResolver(enable_validation=True, serializer=as_json)
-for module in (access, clusters, report, backups, points, drills, runs, restores, live_routes, objects):
+for module in (access, clusters, report, backups, points, drills, runs, restores, live_routes, objects, continuous):
     app.include_router(module.router)
 
 

@@ -183,7 +183,7 @@ def list_objects(
     from holdfast.engine.objects import listing
 
     current_request().require("view")
-    with _open(cluster, backup) as snapshot:
+    with open_indexed(cluster, backup) as snapshot:
         wanted = _filter(snapshot.kind_name, namespace, exclude_namespace, kind, exclude_kind, selector)
         entries, next_cursor = _page(snapshot.entries(wanted), cursor, limit)
         result = listing.list_objects(snapshot, wanted, stored_objects=snapshot.read(entries))
@@ -209,7 +209,7 @@ def compare_objects(
     from holdfast.engine.objects.snapshot import kind_resolver
 
     current_request().require("view")
-    with _open(cluster, backup) as old, _open(cluster, other) as new:
+    with open_indexed(cluster, backup) as old, open_indexed(cluster, other) as new:
         wanted = _filter(kind_resolver(old, new), namespace, exclude_namespace, kind, exclude_kind, selector)
         diff = SnapshotDiff(old, new, wanted, everything=everything)
         keys, next_cursor = _page(diff.changed_keys(), cursor, limit)
@@ -222,7 +222,7 @@ def get_object(cluster: Cluster, backup: Backup, kind: Kind, name: Name, namespa
     from holdfast.objects.masking import masked
 
     current_request().require("restore", "approve")
-    with _open(cluster, backup) as snapshot:
+    with open_indexed(cluster, backup) as snapshot:
         stored = snapshot.get(kind, name, split_list([namespace]))
     content, unknown_fields = stored.decoded()
     return ObjectResponse(
@@ -260,7 +260,7 @@ def extract_objects(
         no_dependencies=no_dependencies,
         from_cluster=cluster if target != cluster else None,
     )
-    with _open(cluster, backup) as snapshot:
+    with open_indexed(cluster, backup) as snapshot:
         selected = select(snapshot, request, max_bytes=_MAX_EXTRACT_BYTES)
     exported = list(export(selected.candidates, request, include_secrets=False))
     return Manifests(
@@ -277,7 +277,7 @@ def reveal_secret(cluster: Cluster, backup: Backup, body: Annotated[RevealReques
     from holdfast.engine.objects.reveal import permit_reveal, record_reveal
 
     permit_reveal(current_request().services, current_request().caller)
-    with _open(cluster, backup) as snapshot:
+    with open_indexed(cluster, backup) as snapshot:
         stored = snapshot.get(body.kind, body.name, body.namespace or None)
     content, unknown_fields = stored.decoded()
     record_reveal(
@@ -308,7 +308,7 @@ def _filter(
     )
 
 
-def _open(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":
+def open_indexed(cluster: str, backup: str) -> "AbstractContextManager[Snapshot]":
     """Open an indexed backup. A backup without an index is refused, because downloading it would take too long."""
     from holdfast.engine.objects.find import index_missing
     from holdfast.engine.objects.stored_backup import open_backup

@@ -42,6 +42,7 @@ GROUPS: dict[str, tuple[Entry, ...]] = {
     ),
     "Restore": (
         Entry("restore", "restores.restore:app", "Plan, start, approve and resume restores."),
+        Entry("timeline", "overview.timeline:timeline", "Show which points in time can be recovered."),
         Entry("drill", "drills.drill:app", "Test and time restores, without touching the cluster."),
         Entry("object", "objects.app:app", "Find, compare and restore objects in backups."),
         Entry("member", "restores.member:app", "Show and replace etcd members."),

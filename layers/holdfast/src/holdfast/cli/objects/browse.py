@@ -1,5 +1,6 @@
 """`holdfast object list`, `get` and `diff`."""
 
+import shlex
 from functools import partial
 from typing import Annotated
 
@@ -9,7 +10,7 @@ from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.objects.options import (
     AllNamespacesOption,
-    BackupArgument,
+    AllowUnsignedOption,
     ClusterArgument,
     CountOption,
     DecryptOption,
@@ -20,15 +21,15 @@ from holdfast.cli.objects.options import (
     KindsOption,
     ManagedFieldsOption,
     NamespacesOption,
-    ObjectsArgument,
     SelectorOption,
     object_selection,
     open_backup_snapshot,
+    open_past_objects,
 )
 from holdfast.cli.objects.views import print_comparison, print_listing, print_objects
-from holdfast.cli.output.render import console, echo
+from holdfast.cli.output.render import console, echo, spinner
 from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, target_of
-from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption, point_lines
 from holdfast.objects.kinds import split_objects
 
 
@@ -76,8 +77,11 @@ def list_objects(
 def get_object(
     context: typer.Context,
     cluster: ClusterArgument,
-    backup: BackupArgument,
-    name: ObjectsArgument,
+    backup: BackupOrPoint = None,
+    name: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="KIND/NAME", help="Objects as in kubectl: deploy/web cm/a, or deploy web api."),
+    ] = None,
     namespace: NamespacesOption = None,
     all_namespaces: AllNamespacesOption = False,
     reveal: Annotated[
@@ -86,23 +90,48 @@ def get_object(
     show_managed_fields: ManagedFieldsOption = False,
     decrypt: DecryptOption = False,
     encryption_config: EncryptionConfigOption = None,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
+    allow: AllowUnsignedOption = None,
 ) -> None:
-    """Print objects from a backup as YAML or JSON."""
+    """Print objects from a backup, or from a point in time, as YAML or JSON."""
     from holdfast.engine.objects.reveal import record_reveal
 
-    objects = split_objects(name)
+    namespace = None if all_namespaces else namespace
+    target = target_of(context, at, revision, before_deletion, namespace)
+    source, names = split_arguments(context, target, backup, *(name or ()))
+    if not names and target and target.before_deletion:
+        names, namespace = [target.before_deletion], [target.namespace] if target.namespace else namespace
+    if not names:
+        context.fail("Missing argument 'KIND/NAME'.")
+    objects = split_objects(names)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup = resolve_backup(session, cluster, backup)
     decrypt = decrypt or reveal
-    with open_backup_snapshot(
-        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
-    ) as snapshot:
-        found = [snapshot.get(*each, None if all_namespaces else namespace) for each in objects]
+    if isinstance(source, str):
+        backup, version = resolve_backup(session, cluster, source), ""
+        with open_backup_snapshot(
+            session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config
+        ) as snapshot:
+            found = [snapshot.get(*each, namespace) for each in objects]
+    else:
+        from holdfast.engine.continuous.merged import await_capture
+        from holdfast.engine.continuous.points import find_point
+
+        command = shlex.join(("holdfast", "object", "get", cluster, *names, *(f"-n{each}" for each in namespace or ())))
+        with open_past_objects(session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config) as past:
+            with spinner("finding the point in the log"):
+                await_capture(session.services, cluster, source, session.sleep)
+                point = find_point(past, source, command)
+            for line in point_lines(point.model_copy(update={"next_changes": ()})):
+                echo(console(stderr=True), line)
+            found = [past.get(point, *each, namespace) for each in objects]
+        backup, version = point.base, f" at revision {point.revision}"
     decoded = [stored.decoded() for stored in found]
     if reveal:
         for stored in found:
-            record = record_reveal(session.services, cluster, backup, stored.key)
+            record = record_reveal(session.services, cluster, backup, stored.key + version)
             echo(console(stderr=True), f"note: this access is recorded in {record}")
     print_objects(
         decoded, reveal=reveal, managed_fields=show_managed_fields, resources=[each.resource for each in found]

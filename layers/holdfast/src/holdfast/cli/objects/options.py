@@ -1,7 +1,8 @@
 """Define the arguments and options of the commands that read objects, and open the selected backup."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from enum import StrEnum
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -12,11 +13,17 @@ from holdfast.cli.output.render import console, echo, human_bytes
 
 if TYPE_CHECKING:
     from holdfast.cli.context import Session
+    from holdfast.engine.continuous.past_objects import PastObjects
     from holdfast.engine.objects.snapshot import Filter, Snapshot
     from holdfast.models.backup import Manifest
     from holdfast.models.continuous import RecoveryPoint
     from holdfast.objects.encryption import Keyring
     from holdfast.objects.kinds import KindName
+
+
+class _LogOverride(StrEnum):
+    log_unsigned = "log_unsigned"
+
 
 ClusterArgument = Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")]
 BackupArgument = Annotated[
@@ -56,6 +63,10 @@ DecryptOption = Annotated[
 EncryptionConfigOption = Annotated[
     Path | None,
     typer.Option("--encryption-config", metavar="FILE", help="Decrypt objects with this EncryptionConfiguration."),
+]
+AllowUnsignedOption = Annotated[
+    list[_LogOverride] | None,
+    typer.Option("--allow", metavar="CODE", help="With log_unsigned: read parts of the log that nothing vouches for."),
 ]
 
 
@@ -143,3 +154,14 @@ def open_backup_snapshot(
                 f"warning: backup {backup} is marked as damaged. Check it: holdfast backup verify {cluster} {backup}",
             )
         yield snapshot
+
+
+def open_past_objects(
+    session: "Session", cluster: str, allow: Sequence[str] | None, *, decrypt: bool, encryption_config: Path | None
+) -> "PastObjects":
+    """Open a cluster's continuous log. Its bases are opened, and audited, like any other backup."""
+    from holdfast.engine.continuous.cluster_log import ClusterLog
+    from holdfast.engine.continuous.past_objects import PastObjects
+
+    open_base = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
+    return PastObjects(ClusterLog(session.services, cluster, allow or ()), open_base)

@@ -174,11 +174,14 @@ def _gaps(comparison: "Comparison") -> Iterator[str]:
 
 
 def _change_row(change: "Change") -> tuple[str, ...]:
-    paths = ["(encrypted)"] if change.fields is None else [_shorten(each) for each in change.fields]
-    details = join_first(paths, _MAX_SHOWN_FIELDS)
+    details = "(encrypted)" if change.fields is None else describe_fields(change.fields)
     if change.by:
         details += f" by {', '.join(dict.fromkeys(each.name for each in change.by))}"
     return change.change, change.namespace or "-", change.kind, change.name, details.strip() or "-"
+
+
+def describe_fields(paths: Sequence[str]) -> str:
+    return join_first([_shorten(each) for each in paths], _MAX_SHOWN_FIELDS)
 
 
 def _shorten(path: str) -> str:

@@ -51,6 +51,7 @@ EXAMPLES = {
     "object extract": "holdfast object extract prod-1 latest -n shop -o manifests",
     "object find": "holdfast object find prod-1 secret/db-login -n shop",
     "object get": "holdfast object get prod-1 latest deploy/web -n shop",
+    "object history": "holdfast object history prod-1 deploy/web -n shop",
     "object list": "holdfast object list prod-1 latest -n shop",
     "object restore": "holdfast object restore prod-1 latest -n shop --wait",
     "object undo": "holdfast object undo latest --cluster prod-1 --wait",
@@ -83,6 +84,7 @@ EXAMPLES = {
     "snapshot inspect": "holdfast snapshot inspect snapshot.db",
     "snapshot list": "holdfast snapshot list snapshot.db --kind deployment -n shop",
     "status": "holdfast status",
+    "timeline": "holdfast timeline prod-1",
 }
 
 # The help of a group shows the example of its main command.

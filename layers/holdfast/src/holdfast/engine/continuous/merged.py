@@ -56,10 +56,15 @@ def await_point(
     allow: Collection[str] = (),
 ) -> RecoveryPoint:
     """Resolve a target, after the next capture if it needs that. Raises the same errors as `resolve_point`."""
+    await_capture(services, cluster_id, target, sleep)
+    return resolve_point(services, cluster_id, target, allow=allow)
+
+
+def await_capture(services: Services, cluster_id: str, target: RecoveryTarget, sleep: Callable[[float], None]) -> None:
+    """Wait for the next capture, if the target needs it."""
     requested_at = services.clock()
     while is_capture_due(services, cluster_id, target, requested_at):
         sleep(CAPTURE_POLL_S)
-    return resolve_point(services, cluster_id, target, allow=allow)
 
 
 def backup_of_point(reader: ObjectReader, point: RecoveryPoint, allowed: Sequence[str] = ()) -> PointBackup:

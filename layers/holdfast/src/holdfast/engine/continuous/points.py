@@ -11,7 +11,7 @@ from holdfast.engine.continuous.deletions import find_deletion
 from holdfast.engine.continuous.next_changes import next_changes
 from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, RefusedError
+from holdfast.errors import PermanentError
 from holdfast.models.continuous import LogRange, NextChange, RecoveryPoint, RecoveryTarget
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.targets import split_object
@@ -61,7 +61,7 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
     changes: list[NextChange] = []
     try:
         changes.extend(islice(next_changes(objects, choice.range, choice.revision), _MAX_NEXT_CHANGES))
-    except (DamagedError, RefusedError) as error:  # the point does not depend on what follows it
+    except PermanentError as error:  # the point does not depend on what follows it
         notes.append(f"The changes after this point could not all be read: {error.message}")
     return RecoveryPoint(
         cluster_id=log.cluster_id,
