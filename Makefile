@@ -4,6 +4,7 @@ SHELL := /bin/sh
 PYTHON ?= python3.13
 UV := .tools/uv/bin/uv
 SAM := .tools/sam/bin/sam
+AWS_CLI := .tools/awscli/bin/aws
 BIN := .venv/bin
 # Use $(PYTHON) if it runs, otherwise any Python 3.13. uv downloads one if needed.
 WANTED = $(shell $(PYTHON) -c '' 2>/dev/null && echo $(PYTHON) || echo 3.13)
@@ -63,6 +64,11 @@ $(SAM): $(UV) requirements/sam.txt
 	$(PIP_INSTALL) -p .tools/sam/bin/python -r requirements/sam.txt
 	@touch $@
 
+$(AWS_CLI): $(UV) requirements/awscli.txt
+	@$(UV) venv --quiet --allow-existing --python $(WANTED) .tools/awscli || $(NO_PYTHON)
+	$(PIP_INSTALL) -p .tools/awscli/bin/python -r requirements/awscli.txt
+	@touch $@
+
 system:
 	@missing=; for each in $(SYSTEM); do \
 		PATH="$$PATH:/usr/sbin" command -v "$${each%%:*}" >/dev/null || missing="$$missing $${each#*:}"; \
@@ -73,7 +79,7 @@ system:
 	else echo "error: missing packages:$$missing; install them (Debian: sudo apt-get install$$missing)" >&2; exit 1; fi
 
 requirements: $(UV) ## recompile requirements/*.in (needs the registry)
-	cd requirements && for set in runtime development lambda sam uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
+	cd requirements && for set in runtime development lambda sam awscli uv etcd; do $(COMPILE) $$set.in -o $$set.txt || exit 1; done
 	cd requirements && $(COMPILE) --exclude-newer 2026-03-05 embedded.in -o embedded.txt
 
 proto: setup ## regenerate the etcd messages (a test compares them with rpc.proto)
@@ -127,7 +133,7 @@ slow-checks:
 	@$(MAKE) --no-print-directory --output-sync newest-etcd PROCESSES=0
 
 before-tests: SYSTEM += $(CEPH) $(BROWSER) $(NETWORK)
-before-tests: system compile-tests programs lint-quick $(AXE) $(SAM)
+before-tests: system compile-tests programs lint-quick $(AXE) $(SAM) $(AWS_CLI)
 
 # Compile the modules once, or all test processes would do so at the same time. The test run reports any errors.
 compile-tests: setup

@@ -1202,6 +1202,36 @@ Resources:
             Action: [ssm:CancelCommand, ssm:GetCommandInvocation]
             Resource: "*"
 
+  # EKS clusters know Holdfast by these two roles, through access entries. They have no permissions in AWS, because a
+  # token only proves who signed it. A trust policy that names a role of the same account needs no further grant.
+  EksBackupRole:
+    Type: AWS::IAM::Role
+    Properties:
+      Description: Reads the objects of EKS clusters for backups
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Effect: Allow
+            Principal: {AWS: [!GetAtt BackupStartedRole.Arn, !GetAtt BackupSnapshotRole.Arn]}
+            Action: sts:AssumeRole
+
+  EksRestoreRole:
+    Type: AWS::IAM::Role
+    Properties:
+      Description: Plans object restores into EKS clusters, and writes the approved objects
+      PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref AWS::NoValue]
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Effect: Allow
+            Principal:
+              AWS:
+                - !GetAtt RestoreStartedRole.Arn
+                - !GetAtt RestorePhaseRole.Arn
+                - !If [HasApi, !GetAtt ApiReachRole.Arn, !Ref AWS::NoValue]
+            Action: sts:AssumeRole
+
   # For functions that access objects, if clusters may use other stores (docs/reference/storage.md).
   StoreCredentialsPolicy:
     Type: AWS::IAM::ManagedPolicy
@@ -1443,6 +1473,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_EKS_ROLE_ARN: !GetAtt EksBackupRole.Arn
           HOLDFAST_SIGNING_KEY_ARN:
             !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
           HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
@@ -1514,6 +1545,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_EKS_ROLE_ARN: !GetAtt EksBackupRole.Arn
           HOLDFAST_SIGNING_KEY_ARN:
             !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
           HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
@@ -2147,6 +2179,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_EKS_ROLE_ARN: !GetAtt EksRestoreRole.Arn
           HOLDFAST_STATE_MACHINE_ARN: !Ref StateMachine
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_SIGNING_KEY_ARN:
@@ -2188,6 +2221,7 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/planned/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/report.json
@@ -2202,6 +2236,7 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.sig
+                  - !Sub ${SnapshotsBucket.Arn}/*/runs/*/planned/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/runbook.md
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
               # A point of the continuous log is merged by a run of the backup state machine.
@@ -2297,6 +2332,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_EKS_ROLE_ARN: !GetAtt EksRestoreRole.Arn
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_FOUR_EYES: !Ref FourEyes
 
@@ -2896,6 +2932,7 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
+          HOLDFAST_EKS_ROLE_ARN: !GetAtt EksRestoreRole.Arn
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_SIGNING_KEY_ARN: !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
           HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
@@ -4964,6 +5001,12 @@ Outputs:
   BreakGlassRoleArn:
     Description: Role to assume to remove locks and holds, delete manually, or change the buckets
     Value: !GetAtt BreakGlassRole.Arn
+  EksBackupRoleArn:
+    Description: Role that needs an access entry with AmazonEKSAdminViewPolicy in each EKS cluster
+    Value: !GetAtt EksBackupRole.Arn
+  EksRestoreRoleArn:
+    Description: Role that needs an access entry with AmazonEKSClusterAdminPolicy in each EKS cluster
+    Value: !GetAtt EksRestoreRole.Arn
   AuditorPolicyArn:
     Value: !Ref AuditorPolicy
   OperatorPolicyArn:

@@ -21,6 +21,7 @@ from holdfast.identity.memory import MemoryIdentity
 from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
+from holdfast.models.eks import EksCluster
 from holdfast.models.evidence import EvidenceEvent, InstallationFacts
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retain import RetainEvent
@@ -177,6 +178,10 @@ class MemoryServices:
     def chat(self) -> Chat:
         assert self.chat_client, "the test has no chat"
         return self.chat_client
+
+    @property
+    def eks_api(self) -> Callable[[EksCluster], DirectApi]:
+        return lambda cluster: self.other_api_servers[cluster.endpoint]
 
     @property
     def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:

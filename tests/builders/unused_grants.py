@@ -47,6 +47,12 @@ UNUSED: tuple[UnusedGrant, ...] = (
     UnusedGrant(
         "DrillRole", "s3:ListBucket", "SecretsBucket.Arn", "without it S3 reports a lost bundle as access denied"
     ),
+    UnusedGrant(
+        "RestoreStartedRole",
+        "s3:(Get|Put)Object",
+        r".*/planned/\*\.json",
+        "for an object restore that takes over a minute to plan (tests/unit/engine/test_object_restore_parts.py)",
+    ),
     UnusedGrant("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),

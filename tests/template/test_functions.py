@@ -136,6 +136,7 @@ def test_every_setting_that_the_cli_needs_is_a_stack_output() -> None:
         "chat_secret",
         "chat_worker",
         "copy_account",
+        "eks_role_arn",
         "snapshots_key_arn",
         "notify_secret",
         "retain_function",

@@ -27,6 +27,12 @@ from template.stack import (
 # Managed policies whose statements are attributed to every role that has them.
 SHARED = ("DrillPolicy", "SnapshotsKeyReadPolicy", "SnapshotsKeyUsePolicy", "TellPolicy")
 
+# The roles by which EKS clusters know Holdfast, and the functions that assume them.
+EKS_ROLES = {
+    "EksBackupRole": {"BackupStarted", "BackupSnapshot"},
+    "EksRestoreRole": {"RestoreStarted", "RestorePhase", "ApiReach"},
+}
+
 
 def roles_with(policy: str) -> set[str]:
     """Return the roles that have a managed policy unconditionally."""
@@ -430,7 +436,13 @@ def test_role_allows_exactly_the_listed_actions(owner: str) -> None:
 
 
 def test_every_role_and_policy_is_covered_by_these_tests() -> None:
-    assert set(resources("AWS::IAM::Role")) == {*GRANTED, *MACHINES, "FleetStateMachineRole", "BreakGlassRole"}
+    assert set(resources("AWS::IAM::Role")) == {
+        *GRANTED,
+        *MACHINES,
+        *EKS_ROLES,
+        "FleetStateMachineRole",
+        "BreakGlassRole",
+    }
     shared = {
         "AmazonQGuardrail",
         "TelemetryPolicy",
@@ -905,7 +917,8 @@ def test_restore_writes_only_run_files_markers_and_its_emergency_backup() -> Non
     runs = "${SnapshotsBucket.Arn}/*/runs/*/"
     sealing = {"${SnapshotsBucket.Arn}/*/manifest.json", SIGNATURE, names("s")}
     assert putting.pop("RestoreStartedRole") - {*sealing, *SNAPSHOTS} == {
-        runs + name for name in ("plan.json", "plan.sig", "runbook.md", "emergency.json", "upload.txt")
+        runs + name
+        for name in ("plan.json", "plan.sig", "runbook.md", "emergency.json", "upload.txt", "planned/*.json")
     }
     assert {resource for found in putting.values() for resource in found} == {
         *(
@@ -984,8 +997,21 @@ def test_mfa_exemption_must_name_a_single_role(arn: str, accepted: bool) -> None
     assert bool(re.fullmatch(pattern, arn)) is accepted
 
 
+def test_only_backups_assume_the_eks_role_for_backups_and_only_restores_the_other() -> None:
+    for name, users in EKS_ROLES.items():
+        role = resources("AWS::IAM::Role")[name]
+        assert not role.keys() & {"Policies", "ManagedPolicyArns"}
+        (trust,) = role["AssumeRolePolicyDocument"]["Statement"]
+        assert len(trust["Principal"]["AWS"]) == len(users)
+        assert set(re.findall(r"(\w+)Role\b", str(trust["Principal"]))) == users
+        configured = (
+            each for each, function in resources("AWS::Serverless::Function").items() if name in str(function)
+        )
+        assert {each.removesuffix("Function") for each in configured} == users
+
+
 def test_every_role_trusts_one_service() -> None:
-    roles = dict(resources("AWS::IAM::Role"))
+    roles = {name: role for name, role in resources("AWS::IAM::Role").items() if name not in EKS_ROLES}
     del roles["BreakGlassRole"]
     for name, role in roles.items():
         (trust,) = role["AssumeRolePolicyDocument"]["Statement"]

@@ -24,7 +24,7 @@ from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.generated import GeneratedObjects
 from holdfast.transports.cluster_api import ApiResponse, Body, Method
 
-FUNCTION_TIMEOUT, REQUEST_TIME = timedelta(seconds=300), timedelta(milliseconds=30)
+FUNCTION_TIMEOUT = timedelta(seconds=300)
 RBAC = "rbac.authorization.k8s.io/v1"
 
 
@@ -52,16 +52,16 @@ def application(namespace: str, settings: int) -> Iterator[Object]:
 class TimedApi(MemoryApiServer):
     """Takes time for each request, and fails if a function works for longer than its timeout."""
 
-    def __init__(self, scene: ObjectScene) -> None:
+    def __init__(self, scene: ObjectScene, request_time: timedelta) -> None:
         super().__init__(scene.api.objects.values())
         self.kinds, self.clock = scene.api.kinds, scene.services.clock
-        self.busy = timedelta()
+        self.request_time, self.busy = request_time, timedelta()
         self._names: dict[tuple[str, str], list[str]] = {}
         self._indexed = 0
 
     def request(self, method: Method, path: str, body: Body | None = None) -> ApiResponse:
-        self.clock.advance(REQUEST_TIME)
-        self.busy += REQUEST_TIME
+        self.clock.advance(self.request_time)
+        self.busy += self.request_time
         assert self.busy < FUNCTION_TIMEOUT
         return super().request(method, path, body)
 
@@ -84,7 +84,7 @@ def test_a_large_restore_survives_kills_and_writes_each_object_once(total: int) 
     objects = [each for number in range(total // 100) for each in application(f"team-{number}", 94)]
     priority = stored_object("scheduling.k8s.io/v1", "PriorityClass", "high", namespace="", value=5)
     scene = scene_with(*objects, priority)
-    scene.services.api_server = scene.api = api = TimedApi(scene)
+    scene.services.api_server = scene.api = api = TimedApi(scene, timedelta(seconds=100) / total)
     api.objects = {key: each for key, each in api.objects.items() if not key[2].startswith("team-")}
     faults: dict[int, BaseException] = {total // 5: Killed(), total // 2: Stopped(), total * 4 // 5: Killed()}
 

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from holdfast.identity.base import Identity
     from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
     from holdfast.models.credentials import EtcdTls, KubernetesAccess
+    from holdfast.models.eks import EksCluster
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
     from holdfast.models.storage import StorageSpec
     from holdfast.notify.base import Notifier, WebhookSender
@@ -191,6 +192,10 @@ class Services(Protocol):
     @property
     def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         """Open a direct connection to an API server. The caller closes it."""
+
+    @property
+    def eks_api(self) -> Callable[[EksCluster], DirectApi]:
+        """Like `cluster_api`, as the function's role for backups or restores. The CLI connects as its user."""
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:

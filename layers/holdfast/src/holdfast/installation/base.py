@@ -2,6 +2,7 @@
 
 from typing import Protocol
 
+from holdfast.models.eks import AccessEntry, DescribedCluster, EksCluster
 from holdfast.models.installation import InstallationFacts
 
 
@@ -15,3 +16,19 @@ class InstallationProbe(Protocol):
         `identity_unavailable` (transient). If the credentials are rejected because of clock skew, the facts contain
         only the clock offset.
         """
+
+
+class EksAccount(Protocol):
+    """The EKS clusters of one account and region. Methods raise the `aws_…` errors."""
+
+    region: str
+
+    def names(self) -> list[str]: ...
+
+    def describe(self, name: str) -> DescribedCluster:
+        """Also raises PermanentError `eks_cluster_unknown` and RefusedError `eks_cluster_unusable`."""
+
+    def has(self, cluster: EksCluster, entry: AccessEntry) -> bool: ...
+
+    def create(self, cluster: EksCluster, entry: AccessEntry) -> None:
+        """Create the entry, or complete it."""

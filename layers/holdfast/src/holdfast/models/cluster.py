@@ -11,6 +11,7 @@ from holdfast.models.addresses import etcd_endpoint, server_name, ssh_host
 from holdfast.models.base import ClusterId, Model
 from holdfast.models.continuous_spec import Continuous
 from holdfast.models.drill_schedule import DrillSpec
+from holdfast.models.eks import EksCluster
 from holdfast.models.host_key import as_fingerprint
 from holdfast.models.numbers import WholeNumber
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
@@ -138,6 +139,11 @@ class _Transport(Model):
     def own_api_secret(self) -> str | None:
         """The secret with which objects are restored: `api_secret`, unless that is another cluster's or read-only."""
         return None if self.hosted_namespace else self.api_secret
+
+    @property
+    def eks_cluster(self) -> EksCluster | None:
+        """The EKS cluster that it reaches with IAM credentials instead of a secret."""
+        return None
 
 
 class EtcdTransport(_Transport):
@@ -324,19 +330,31 @@ class ApiTransport(_Transport):
     """Access to nothing but the objects that the Kubernetes API serves, for driver `kubernetes`.
 
     Both secrets hold a kubeconfig or {"server", "ca", "token"}. Backups use `credentials`, which needs only the verb
-    `list`. Object restores use `restore_credentials`.
+    `list`. Object restores use `restore_credentials`, by default holdfast/ID/kubernetes. With `eks`, the stack's two
+    roles take the place of both secrets.
     """
 
     kind: Literal["api"]
-    credentials: SecretName
+    credentials: SecretName | None = None
     restore_credentials: SecretName | None = None
+    eks: EksCluster | None = None
+
+    @model_validator(mode="after")
+    def _check_credentials(self) -> Self:
+        if (self.eks is None) == (self.credentials is None) or (self.eks and self.restore_credentials):
+            raise ValueError("transport api needs either credentials, or eks without any secret")
+        return self
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        return (self.credentials,)
+        return (self.eks.arn if self.eks else str(self.credentials),)
 
     @property
-    def api_secret(self) -> str:
+    def eks_cluster(self) -> EksCluster | None:
+        return self.eks
+
+    @property
+    def api_secret(self) -> str | None:
         return self.credentials
 
     @property

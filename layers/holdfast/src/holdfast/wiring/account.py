@@ -9,7 +9,8 @@ if TYPE_CHECKING:
 
     from holdfast.aws import AwsSession
     from holdfast.credentials.writer import SecretWriter
-    from holdfast.installation.base import InstallationProbe
+    from holdfast.installation.base import EksAccount, InstallationProbe
+    from holdfast.models.eks import EksRoles
     from holdfast.storage.base import ObjectReader
 
 
@@ -30,6 +31,28 @@ class Account:
         from holdfast.installation.aws import AwsInstallation
 
         return AwsInstallation(self._client)
+
+    @property
+    def region(self) -> str:
+        return self._session.region_name or ""
+
+    @property
+    def eks(self) -> EksAccount:
+        from holdfast.installation.eks import AwsEks
+
+        return AwsEks(self._client("eks"))
+
+    def eks_roles(self, stack: str) -> EksRoles:
+        """Return the stack's roles for EKS clusters. Raises PermanentError `stack_not_ready`."""
+        from holdfast.aws import outputs_of
+        from holdfast.errors import PermanentError
+        from holdfast.models.eks import EksRoles
+
+        outputs = outputs_of(self._describe(stack))
+        if "EksBackupRoleArn" not in outputs:
+            text = f"the stack {stack} has no roles for EKS clusters"
+            raise PermanentError("stack_not_ready", text, hint="Update it to this release: holdfast deploy")
+        return EksRoles(outputs["EksBackupRoleArn"], outputs["EksRestoreRoleArn"])
 
     def bucket_reader(self, name: str) -> ObjectReader:
         """Return a reader for any bucket. It asks for no S3 checksums, which some stores reject."""

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from holdfast.identity.base import Identity
     from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
     from holdfast.models.credentials import EtcdTls, KubernetesAccess
+    from holdfast.models.eks import EksCluster
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
     from holdfast.models.storage import StorageSpec
     from holdfast.notify.base import Notifier, WebhookSender
@@ -92,6 +93,30 @@ class AwsServices:
         from holdfast.transports.kubernetes.client import KubernetesApi
 
         return KubernetesApi
+
+    @property
+    def eks_api(self) -> Callable[[EksCluster], DirectApi]:
+        return self._eks_api
+
+    def _eks_api(self, cluster: EksCluster) -> DirectApi:
+        from holdfast.identity.eks import EksTokens
+        from holdfast.models.credentials import KubernetesAccess
+        from holdfast.transports.kubernetes.client import KubernetesApi
+
+        tokens = EksTokens(self._eks_session, cluster.name, cluster.region, self.clock)
+        access = {"server": cluster.endpoint, "ca": cluster.ca, "token": tokens.current()}
+        return KubernetesApi(KubernetesAccess.model_validate(access), tokens.current)
+
+    @cached_property
+    def _eks_session(self) -> AwsSession:
+        from holdfast.models.storage import RoleSpec
+        from holdfast.storage.s3_sessions import assumed_session
+
+        if not self._settings.eks_role_arn:
+            return self._session
+        return assumed_session(
+            self._session, RoleSpec(arn=self._settings.eks_role_arn), endpoint_url=self._endpoint_url
+        )
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.clusters.discover import DEFAULT_SCHEDULE, spec_fields_from_options
+from holdfast.cli.clusters.eks import ProfileOption, RegionOption, init_eks
 from holdfast.cli.clusters.root_shell import Destination, SshConfigOption, destination, run_over_ssh
+from holdfast.cli.clusters.service_account import AdminKubeconfig, KubeContextOption, init_with_account
 from holdfast.cli.context import session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.output.render import print_result, spinner
@@ -69,11 +71,22 @@ def init(
     write: Annotated[Path, typer.Option("--write", metavar="DIR", help="Directory to write ID.yaml to.")] = Path(),
     replace: Annotated[bool, typer.Option("--replace", help="Replace an existing file and secret.")] = False,
     dry_run: DryRunOption = False,
+    kubeconfig: Annotated[
+        Path | None,
+        typer.Option("--kubeconfig", metavar="FILE", help="Admin kubeconfig of a cluster without etcd access."),
+    ] = None,
+    kube_context: KubeContextOption = "",
+    eks: Annotated[str, typer.Option("--eks", metavar="NAME", help="Name or ARN of an Amazon EKS cluster.")] = "",
+    eks_region: RegionOption = "",
+    eks_profile: ProfileOption = "",
 ) -> None:
     """Inspect a new cluster's hosts and write its cluster file.
 
     Detects the distribution, pins the host keys, authorizes a new SSH key on the hosts and stores it in Secrets
     Manager. With --transport etcd it stores a client certificate instead.
+
+    For a cluster without etcd access, --kubeconfig creates a ServiceAccount that can only list and stores its token,
+    and --eks creates access entries for the stack's roles.
     """
     from holdfast.cli.connection import account_of
     from holdfast.cli.files.spec_folder import write_spec
@@ -81,10 +94,20 @@ def init(
 
     session = session_of(context)
     names = tuple(dict.fromkeys((*(ssh or ()), *(more or ()))))
-    if not names:
+    if not (names or kubeconfig or eks):
         raise typer.BadParameter(
-            f"specify the control-plane nodes, for example: {EXAMPLES['cluster init']}", ctx=context
+            f"specify the control-plane nodes, for example: {EXAMPLES['cluster init']}; "
+            "without access to them, pass --kubeconfig FILE or --eks NAME",
+            ctx=context,
         )
+    if sum(map(bool, (names, kubeconfig, eks))) > 1:
+        raise typer.BadParameter("pass only one of --ssh, --kubeconfig and --eks", ctx=context)
+    if (kube_context and not kubeconfig) or ((eks_region or eks_profile) and not eks):
+        raise typer.BadParameter(
+            "--kube-context needs --kubeconfig; --eks-region and --eks-profile need --eks", ctx=context
+        )
+    if (driver and (driver == "kubernetes") == bool(names)) or (not names and transport != TransportChoice.ssh):
+        raise typer.BadParameter("--kubeconfig and --eks mean driver kubernetes, and only they do", ctx=context)
     known_transport(session.services.clusters, cluster)  # refuses an invalid id
     settings = spec_fields_from_options(schedule, "", adopt=False)
     path = write / f"{cluster}.yaml"
@@ -92,8 +115,18 @@ def init(
         raise PermanentError(
             "file_failed", f"{path} already exists", hint="to replace the file and the secret, pass --replace"
         )
-    writer, secret = account_of(session.options).secrets(session.options.stack), f"holdfast/{cluster}/{transport}"
+    if eks:
+        init_eks(session, path, eks, eks_region, eks_profile, settings, replace=replace, dry_run=dry_run)
+        return
+    writer = account_of(session.options).secrets(session.options.stack)
+    secret = f"holdfast/{cluster}/{'backup' if kubeconfig else transport}"
     refuse_existing(writer, secret, replace=replace)
+    if kubeconfig:
+        api = {"kind": "api", "credentials": secret}
+        spec = _spec(path, {"id": cluster, "driver": "kubernetes", "transport": api, **settings})
+        admin = AdminKubeconfig(kubeconfig, kube_context)
+        init_with_account(session, admin, spec, path, writer, replace=replace, dry_run=dry_run)
+        return
 
     # Do all read-only checks first, so that an unusable host leaves nothing behind.
     with spinner(f"inspecting {plural(len(names), 'host')}"):

@@ -2,11 +2,13 @@
 
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from holdfast.cli.clusters.root_shell import SshConfigOption, run_over_ssh
+from holdfast.cli.clusters.service_account import AdminKubeconfig, KubeContextOption
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
@@ -123,17 +125,27 @@ def kubeconfig(
     ] = "",
     replace: ReplaceOption = False,
     dry_run: DryRunOption = False,
+    admin: Annotated[
+        Path | None,
+        typer.Option(
+            "--admin", metavar="FILE", help="Use this kubeconfig to create a token for object restores, for 24 hours."
+        ),
+    ] = None,
+    kube_context: KubeContextOption = "",
 ) -> None:
     """Store a cluster's admin kubeconfig.
 
-    Without --ssh, the kubeconfig is read from standard input. Run this command again after a restore that includes
-    certificates.
+    Without --ssh or --admin, the kubeconfig is read from standard input. Run this command again after a restore that
+    includes certificates.
     """
+    from holdfast.credentials.kubeconfig import build_kubeconfig
     from holdfast.engine.registry.admin_kubeconfig import kubeconfig_script, secret_name, store_kubeconfig
     from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, refuse_existing
 
     session = session_of(context)
-    if not host and session.is_interactive():
+    if (admin and host) or (kube_context and not admin):
+        raise typer.BadParameter("--admin cannot be combined with --ssh, and --kube-context needs --admin", ctx=context)
+    if not (host or admin) and session.is_interactive():
         raise typer.BadParameter("pass --ssh HOST, or pipe a kubeconfig in", ctx=context)
     if file and not (host and file.startswith("/")):
         raise typer.BadParameter("--file must be an absolute path, and needs --ssh", ctx=context)
@@ -142,6 +154,9 @@ def kubeconfig(
     refuse_existing(writer, name, replace=replace)
     if host:
         data = run_over_ssh(kubeconfig_script(cluster, file), host, config=ssh_config)
+    elif admin:
+        access = AdminKubeconfig(admin, kube_context).restore_access(session, dry_run=dry_run)
+        data = build_kubeconfig(cluster, access).get_secret_value().encode()
     else:
         data = sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
     stored = store_kubeconfig(writer, cluster, name, data, server=server, replace=replace)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from holdfast.cli.clusters.discover_managed import discover_managed, planned_message
+from holdfast.cli.clusters.eks import ProfileOption, RegionOption, discover_eks
 from holdfast.cli.clusters.rancher_sign_in import CaOption, CredentialsOption, sign_in
 from holdfast.cli.clusters.schedule_view import schedule_summary
 from holdfast.cli.context import Session, session_of
@@ -65,8 +66,13 @@ def discover(
     ] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
     dry_run: DryRunOption = False,
+    eks: Annotated[
+        bool, typer.Option("--eks", help="Register the Amazon EKS clusters of an account and region.")
+    ] = False,
+    eks_region: RegionOption = "",
+    eks_profile: ProfileOption = "",
 ) -> None:
-    """Register all clusters of a Rancher server or of a GKE on-prem admin cluster.
+    """Register all clusters of a Rancher server, a GKE on-prem admin cluster or Amazon EKS.
 
     Lists the clusters and asks for confirmation. Clusters that are already registered are left unchanged.
     """
@@ -75,8 +81,15 @@ def discover(
     from holdfast.engine.registry.discover import discover_rancher, register
 
     session = session_of(context)
-    if bool(rancher) == bool(gke_admin):
-        raise typer.BadParameter("pass --rancher URL, or --gke-admin ID")
+    if sum(map(bool, (rancher, gke_admin, eks))) != 1:
+        raise typer.BadParameter("pass --rancher URL, or --gke-admin ID, or --eks")
+    if (eks_region or eks_profile) and not eks:
+        raise typer.BadParameter("--eks-region and --eks-profile need --eks")
+    if eks:
+        _warn_ignored(credentials=credentials, ca=ca, adopt=adopt, image=image, renew_token=renew_token)
+        settings = spec_fields_from_options(schedule, "", adopt=False)
+        discover_eks(session, eks_region, eks_profile, settings, write, yes=yes, dry_run=dry_run)
+        return
     settings = spec_fields_from_options(schedule, image, adopt=adopt)
     if gke_admin:
         _warn_ignored(credentials=credentials, ca=ca, adopt=adopt, image=image, renew_token=renew_token)

@@ -9,4 +9,6 @@ def open_backup_api(services: Services, spec: ClusterSpec) -> DirectApi:
     """Connect with the credentials for backups, which may only list. The caller closes the connection."""
     if not isinstance(spec.transport, ApiTransport):
         raise TypeError(f"transport {spec.transport.kind} does not list objects")
-    return services.cluster_api(services.credentials.kubernetes(spec.transport.credentials))
+    if spec.transport.eks:
+        return services.eks_api(spec.transport.eks)
+    return services.cluster_api(services.credentials.kubernetes(str(spec.transport.credentials)))

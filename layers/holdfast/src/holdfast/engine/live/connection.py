@@ -27,14 +27,14 @@ def _routes(services: Services, spec: ClusterSpec, stack: ExitStack) -> Iterator
         transport = stack.enter_context(closing(services.nodes(cast("NodeTransport", spec.transport))))
         for node in transport.nodes:
             yield LiveCluster(NodeApi(cast("ProgramRunner", transport), node, kubeconfig), f"{kubeconfig} on {node}")
-    if spec.objects_only and spec.transport.own_api_secret is None:
-        raise RefusedError(
-            "cluster_api_unknown",
-            f"{spec.id} has no credentials for restores, and those for backups may only list",
-            hint=f"Store a kubeconfig that may write: holdfast credentials kubeconfig {spec.id}. Then add "
-            f"`restore_credentials: {_secret_name(spec)}` to the transport in the cluster file, and apply it.",
-        )
+    if eks := spec.transport.eks_cluster:
+        yield LiveCluster(stack.enter_context(closing(services.eks_api(eks))), eks.arn, eks.endpoint)
+        return
     secret = _secret_name(spec)
+    if spec.objects_only and secret == spec.transport.api_secret:
+        text = f"the secret {secret} is for the backups of {spec.id}, and restores need their own"
+        hint = "Name another secret as restore_credentials in the cluster file, and apply it."
+        raise RefusedError("cluster_api_unknown", text, hint=hint)
     try:
         access = services.credentials.kubernetes(secret)
     except PermanentError as error:
@@ -56,11 +56,18 @@ def _first_working(spec: ClusterSpec, routes: Iterator[LiveCluster]) -> LiveClus
             errors.append(PermanentError("kubernetes_refused", text, hint=f"Store another kubeconfig: {store_command}"))
         except HoldfastError as error:
             errors.append(error)
+    renew = f"holdfast credentials kubeconfig {spec.id} --admin KUBECONFIG --replace"
     if errors:
         hint = f"Check the cluster: holdfast cluster check {spec.id}"
+        if spec.objects_only and errors[0].code == "kubernetes_unauthorized":
+            eks = spec.transport.eks_cluster
+            hint = "Check the access entries: holdfast cluster discover --eks" if eks else f"Renew the token: {renew}"
         raise combine_errors(
             "kubernetes_unreachable", [(each.code, each.message) for each in errors], errors, hint=hint
         )
+    if spec.objects_only:
+        text = f"no credentials for restores are stored for {spec.id}, and those for backups can only list"
+        raise RefusedError("cluster_api_unknown", text, hint=f"Store a token for one day: {renew}")
     raise RefusedError(
         "cluster_api_unknown",
         f"no kubeconfig is stored for {spec.id} (secret {_secret_name(spec)})",

@@ -21,6 +21,7 @@ from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.run_state import load_and_check_hash, load_plan, put_with_hash, run_of
 from holdfast.engine.services import Services
+from holdfast.errors import RefusedError
 from holdfast.models.base import StoredModel
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.object_restore import ObjectPart, ObjectPlan, ObjectRequest, PlannedObject
@@ -84,13 +85,19 @@ def plan_objects(
     *,
     run_id: str,
     preview: bool = False,
+    allow_parts: bool = True,
 ) -> RestorePlan:
     """Return the plan, with any refusals among its findings. This changes nothing and decrypts nothing.
 
     `backup` is None for an undo. Only the backup's index and the selected objects are read; the run's first step checks
-    them against the signed manifest. Raises any error from `open_backup`, `select` and `connect`.
+    them against the signed manifest. Raises any error from `open_backup`, `select` and `connect`. Without
+    `allow_parts`, for a caller with little time, a selection that needs parts raises RefusedError `too_many_objects`.
     """
     with _planner(services, spec, request, objects, backup, run_id, preview=preview) as planner:
+        if isinstance(planner.source.selected, PartedSelection) and not allow_parts:
+            text = f"a plan for {len(planner.source.selected)} objects takes too long for a preview over HTTP"
+            hint = "Start the run, which waits for approval of its plan, or use holdfast object restore --dry-run."
+            raise RefusedError("too_many_objects", text, hint=hint)
         for members in planner.remaining():
             planner.plan_part(members, planner.now + _MAX_PLANNING_TIME)
         return planner.plan(run_id, preview=preview)

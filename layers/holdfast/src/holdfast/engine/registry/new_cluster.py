@@ -20,6 +20,7 @@ from holdfast.transports.steps import assignments
 
 # Marks the end of any output from login scripts.
 _BEGIN_MARKER = "holdfast-begin\n"
+_NO_ETCD = "If etcd is out of reach, back up the objects instead: holdfast cluster init ID --kubeconfig FILE"
 _LOOPBACK_URL = re.compile(r"https://(127\.0\.0\.1|localhost|\[::1\]):")
 
 # Runs a script on one host through the operator's SSH, and returns its output.
@@ -76,7 +77,7 @@ def driver_for(hosts: Iterable[Host]) -> str:
     raise InvalidInputError(
         "distribution_unknown",
         f"these hosts do not all run the same recognized control plane ({summary})",
-        hint="Specify control-plane nodes of a single cluster, or pass --driver with the distribution.",
+        hint=f"Specify control-plane nodes of a single cluster, or pass --driver with the distribution. {_NO_ETCD}",
     )
 
 
@@ -88,7 +89,9 @@ def survey_host(ssh_target: str, driver: str, run: ScriptRunner) -> NodeSurvey:
     survey = distribution.read_survey(ssh_target, CommandResult(0, text), asked_at=asked_at, read_at=datetime.now(UTC))
     if survey.etcd is None and not _uses_external_etcd(survey):
         reason = survey.etcd_problem or f"no {driver} etcd is running on this host"
-        raise PermanentError("no_etcd_here", f"{ssh_target}: {reason}", hint="Specify only control-plane nodes.")
+        raise PermanentError(
+            "no_etcd_here", f"{ssh_target}: {reason}", hint=f"Specify only control-plane nodes. {_NO_ETCD}"
+        )
     return survey
 
 
@@ -103,7 +106,7 @@ def require_member(surveys: Sequence[NodeSurvey]) -> None:
         raise PermanentError(
             "no_etcd_here",
             f"etcd runs on other hosts than {', '.join(survey.node for survey in surveys)}",
-            hint="Specify the etcd hosts as well as the control-plane nodes.",
+            hint=f"Specify the etcd hosts as well as the control-plane nodes. {_NO_ETCD}",
         )
 
 

@@ -164,6 +164,7 @@ def preview(
     run_id: str,
     *,
     wait: Callable[[StartedPoll], None],
+    allow_parts: bool = True,
 ) -> RestorePlan:
     """Plan a dry run, polling until every node has responded or timed out.
 
@@ -184,7 +185,9 @@ def preview(
         backup = _choose_backup(services, spec, request)
     task = request.task
     if isinstance(task, RestoreObjects):
-        plan = plan_objects(services, spec, request, task.objects, backup, run_id=run_id, preview=True)
+        plan = plan_objects(
+            services, spec, request, task.objects, backup, run_id=run_id, preview=True, allow_parts=allow_parts
+        )
         return _with_point(plan, backup, request)
     observed = _observe(services, spec, request, run_id, None, backup)
     while isinstance(observed, StartedPoll):

@@ -6,7 +6,7 @@ Requests are not retried: a second POST could create a duplicate, and Step Funct
 
 import json
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Self
@@ -15,6 +15,7 @@ from urllib.parse import urlencode, urlsplit
 import urllib3
 import websocket as websockets
 from kubernetes.client import ApiClient, ApiException, Configuration
+from pydantic import SecretStr
 
 from holdfast.errors import PermanentError
 from holdfast.models.credentials import KubernetesAccess
@@ -39,15 +40,21 @@ class KubernetesApi:
     `kubernetes_untrusted`, `kubernetes_pod_refused` (permanent) or `kubernetes_unreachable` (transient).
     """
 
-    def __init__(self, access: KubernetesAccess) -> None:
+    def __init__(self, access: KubernetesAccess, current_token: Callable[[], SecretStr] | None = None) -> None:
+        """`current_token` replaces a token that expires. It is called for each request."""
         self._server = access.server
         self._server_name = access.server_name
         self._tls = tls_context(access)
-        self._headers = {"Accept": "application/json", "User-Agent": "holdfast"}
-        if access.token is not None:
-            self._headers["Authorization"] = f"Bearer {access.token.get_secret_value()}"
+        self._token, self._current_token = access.token, current_token
         self._client = ApiClient(Configuration(host=access.server))
         self._client.rest_client.pool_manager = self._pool = pool(access, self._tls)
+
+    @property
+    def _headers(self) -> dict[str, str]:
+        headers = {"Accept": "application/json", "User-Agent": "holdfast"}
+        if (token := self._current_token() if self._current_token else self._token) is not None:
+            headers["Authorization"] = f"Bearer {token.get_secret_value()}"
+        return headers
 
     @property
     def server(self) -> str:
