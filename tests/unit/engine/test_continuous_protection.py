@@ -90,7 +90,7 @@ def test_a_segment_beyond_the_head_needs_the_override_and_is_not_signed() -> Non
     settle(cluster)
     assert [file.last for file in files(cluster, "rollup")] == [head]
     assert read(cluster, head) == written(cluster, head)
-    with pytest.raises(RefusedError, match=f"after {head} are not signed"):
+    with pytest.raises(RefusedError, match=f"after {head} cannot be authenticated"):
         read(cluster, head + 1)
 
 
@@ -137,7 +137,7 @@ def test_a_lost_segment_leaves_the_earlier_ones_unsigned(fault: str) -> None:
         with pytest.raises(DamagedError, match=lost.key):
             roll_up(cluster.services, CLUSTER)
         assert files(cluster, "rollup") == []
-    with pytest.raises(RefusedError, match="not signed"):
+    with pytest.raises(RefusedError, match="cannot be authenticated"):
         read(cluster, lost.after)
     assert read(cluster, lost.after, allow=["log_unsigned"]) == written(cluster, lost.after)
     with pytest.raises(DamagedError):
@@ -160,15 +160,16 @@ def test_a_bad_rollup_is_refused_with_no_override(fault: str) -> None:
         read(cluster, FIRST + 1, allow=["log_unsigned"])
 
 
-def test_rollups_from_before_the_signing_key_are_vouched_for_by_the_chain() -> None:
+def test_rollups_from_before_the_signing_key_need_the_override() -> None:
     cluster = logged_cluster()
     signing, cluster.services.signing = cluster.services.signing, Signing()
     settle(busy(cluster))
     assert not [key for key in cluster.services.bucket.objects if key.endswith(".sig")]
     cluster.services.signing = signing
     settle(busy(cluster))
-    cluster.services.captures.remove(CLUSTER)
-    assert read(cluster, FIRST + 1) == written(cluster, FIRST + 1)
+    with pytest.raises(RefusedError, match="has no signature"):
+        read(cluster, FIRST + 1)
+    assert read(cluster, FIRST + 1, allow=["log_unsigned"]) == written(cluster, FIRST + 1)
 
 
 def test_an_installation_that_does_not_sign_needs_no_override() -> None:

@@ -115,7 +115,7 @@ def test_recover_brings_the_log_of_the_copied_backups_and_signs_only_what_was_si
     log = open_log(new, CLUSTER, found.timeline)
     expected = [event for event in cluster.history if found.first_revision < event.revision <= signed]
     assert list(log.events(found.first_revision, signed)) == expected
-    with pytest.raises(RefusedError, match="not signed"):
+    with pytest.raises(RefusedError, match="cannot be authenticated"):
         list(log.events(signed, cluster.revision))
     assert not plan_recovery(new, source, newest=2).has_work
 

@@ -1,7 +1,7 @@
 """Store and read the files of a cluster's continuous log.
 
-A file's own checksums reveal damage, but not forgery. A roll-up is authentic if its signature is valid. Any other file
-is authentic if the chain leads from it, through every later event, to a signed roll-up or to the head in the table.
+A file's own checksums reveal damage, but not forgery. A roll-up is authentic if its signature is valid. A segment is
+authentic if the chain leads from it, through every later event, to a signed roll-up or to the head in the table.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -27,6 +27,7 @@ from holdfast.storage.base import ObjectReader, ObjectWriter
 # One request fetches a whole segment of a typical cluster, or the header of a roll-up.
 _FIRST_READ_BYTES = 1 << 16
 _LAST_REVISION = (1 << 63) - 1
+_NO_HEAD = "they are not signed yet, and the table has no record of their capture"
 
 
 def list_log(reader: ObjectReader, cluster_id: str, timeline: str = "") -> list[LogFile]:
@@ -186,7 +187,6 @@ class AuthenticLog(Log):
     """A log that returns only the revisions that a signature or the timeline's head vouches for.
 
     Raises RefusedError `log_unsigned` for any others, unless they are allowed or the installation does not sign.
-    `allowed_unsigned` then tells whether the override was needed.
     """
 
     def __init__(
@@ -205,7 +205,6 @@ class AuthenticLog(Log):
         self._allow_unsigned = allow_unsigned
         self._signed: dict[str, bool] = {}
         self._vouched: dict[str, tuple[int, int]] = {}
-        self.allowed_unsigned = False
 
     @cached_property
     def _head(self) -> TimelineHead | None:
@@ -223,7 +222,7 @@ class AuthenticLog(Log):
         if self._head and self._head.revision == revision:
             return self._head.chain
         if not self.covers(revision, revision + 1) and not self.covers(revision - 1, revision):
-            raise _unsigned(self._cluster_id, revision, "the table has no record of their capture")
+            raise _unsigned(self._cluster_id, revision, _NO_HEAD)
         return super().link(revision)
 
     def is_signed(self, file: LogFile) -> bool:
@@ -235,6 +234,9 @@ class AuthenticLog(Log):
         for file, low, high in chosen:
             if not self._is_vouched(file, low, high):
                 self._vouch(file, low, high)
+            # The chain does not cover times and leases, so removing a signature must not go unnoticed.
+            if file.kind == "rollup" and not self.is_signed(file):
+                self._refuse_unsigned(low, f"{file.key} has no signature")
         return chosen
 
     def _frames_with(self, opened: OpenLogFile, wanted: Callable[[bytes], bool] | None) -> set[int] | None:
@@ -271,7 +273,7 @@ class AuthenticLog(Log):
                     raise log_damaged(f"revisions {after + 1} to {high} differ from those that were captured")
                 break
         else:
-            lost = f"revision {path[-1][2] + 1} is missing" if head else "the table has no record of their capture"
+            lost = f"they are not signed yet, and revision {path[-1][2] + 1} is missing" if head else _NO_HEAD
             self._refuse_unsigned(max(after, self._head.revision) if self._head and not head else after, lost)
         self._vouched |= walked
 
@@ -281,11 +283,8 @@ class AuthenticLog(Log):
         return ends[0][0], ends[-1][1]
 
     def _refuse_unsigned(self, after: int, reason: str) -> None:
-        if not self._signing.is_required:
-            return
-        if not self._allow_unsigned:
+        if self._signing.is_required and not self._allow_unsigned:
             raise _unsigned(self._cluster_id, after, reason)
-        self.allowed_unsigned = True
 
 
 def open_log(services: Services, cluster_id: str, timeline: str, allow: Collection[str] = ()) -> AuthenticLog:
@@ -303,7 +302,7 @@ def open_log(services: Services, cluster_id: str, timeline: str, allow: Collecti
 def _unsigned(cluster_id: str, after: int, reason: str) -> RefusedError:
     return RefusedError(
         "log_unsigned",
-        f"the revisions of {cluster_id} after {after} are not signed, and {reason}",
+        f"the revisions of {cluster_id} after {after} cannot be authenticated: {reason}",
         hint="Use an earlier point. If you know the cause, such as a lost table, pass --allow log_unsigned.",
     )
 

@@ -3,7 +3,6 @@
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
-from holdfast.engine.catalogue.retention_facts import current_entries
 from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.timeline import log_bases
 from holdfast.engine.services import Services
@@ -35,10 +34,8 @@ def plan_log_retention(
     if cutoff is None:
         return LogRetention({}, ())
     files = list_log(reader, spec.id)
-    listed = {base.backup_id: base for base in log_bases(reader, spec.id, files)}
-    # Log files are removed on the assumption that a newer base exists, so the catalogue's word is not enough.
-    checked = current_entries(reader, [entry for entry in verified if entry.backup_id in listed])
-    bases = [listed[entry.backup_id] for entry in checked if entry.state == "verified"]
+    counted = {entry.backup_id for entry in verified}
+    bases = [base for base in log_bases(reader, spec.id, files) if base.backup_id in counted]
     failed_drills = {entry.backup_id for entry in verified if entry.failed_drill}
     return retain_log(files, build_timeline(spec.id, files, bases).ranges, cutoff, failed_drills)
 

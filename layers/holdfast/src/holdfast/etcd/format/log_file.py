@@ -50,13 +50,13 @@ def encode_log_file(header: LogHeader, events: Iterable[Event], *, rollup: bool 
     """
     compress = zstandard.ZstdCompressor(level=_ROLLUP_LEVEL if rollup else _SEGMENT_LEVEL).compress
     frames: list[LogFrame] = []
-    body: list[bytes] = []
+    body = bytearray()  # not a list: each result of `compress` occupies as much memory as its input
     keys: dict[bytes, list[int]] = {}
     link, last, raw = bytes.fromhex(header.chain_before), header.after, bytearray()
 
     def close_frame() -> None:
-        body.append(compress(raw))
-        frames.append(LogFrame(last=last, size=len(body[-1]), raw_size=len(raw), chain=link.hex()))
+        body.extend(packed := compress(raw))
+        frames.append(LogFrame(last=last, size=len(packed), raw_size=len(raw), chain=link.hex()))
         raw.clear()
 
     for revision, group in groupby(events, key=lambda event: event.revision):
@@ -75,11 +75,11 @@ def encode_log_file(header: LogHeader, events: Iterable[Event], *, rollup: bool 
     index = None
     if rollup:
         entries = b"".join(_index_entry(key, numbers) for key, numbers in sorted(keys.items()))
-        body.append(compress(entries))
-        index = LogIndex(size=len(body[-1]), raw_size=len(entries), sha256=hashlib.sha256(body[-1]).hexdigest())
+        body.extend(packed := compress(entries))
+        index = LogIndex(size=len(packed), raw_size=len(entries), sha256=hashlib.sha256(packed).hexdigest())
     header = header.model_copy(update={"frames": tuple(frames), "index": index})
     text = header.model_dump_json().encode()
-    return header, b"".join((_MAGIC, len(text).to_bytes(4, "big"), text, *body))
+    return header, b"".join((_MAGIC, len(text).to_bytes(4, "big"), text, body))
 
 
 def header_end(start: bytes) -> int:

@@ -39,7 +39,7 @@ def retain_log(
     needed_from: dict[str, int] = {}
     for each in (each for each in ranges if each.end >= cutoff):
         sound = [base for base in each.bases if base.backup_id not in doubtful]
-        first = [each.bases[0], *(base for base in sound if base.taken_at <= cutoff)][-1]
+        first = [each.bases[0], *(base for base in sound if (base.finished_at or base.taken_at) <= cutoff)][-1]
         later = {_period(base): base for base in reversed(sound) if base.taken_at > first.taken_at}
         later.pop(_period(first), None)
         bases |= {base.backup_id: "continuous: a base for the points after it" for base in later.values()}
