@@ -1540,6 +1540,7 @@ Resources:
       # Sized for CPU, not memory: hashing, compression and upload run in parallel.
       MemorySize: !Ref LargestMemory
       # To merge a point of the continuous log, /tmp holds its base and the result.
+      # A backup through the Kubernetes API sorts its objects there.
       EphemeralStorage: {Size: 10240}
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -1549,6 +1550,7 @@ Resources:
           HOLDFAST_SIGNING_KEY_ARN:
             !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
           HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
+          HOLDFAST_SECRETS_KEY_ARN: !GetAtt SecretsKey.Arn
 
   BackupSnapshotRole:
     Type: AWS::IAM::Role
@@ -1598,6 +1600,12 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
                   - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
+              # A new key for the Secrets in a backup through the Kubernetes API.
+              - Effect: Allow
+                Action: kms:GenerateDataKey
+                Resource: !GetAtt SecretsKey.Arn
+                Condition:
+                  StringEquals: {"kms:EncryptionContext:holdfast:purpose": snapshot-key}
 
   BackupSecretsFunction:
     Type: AWS::Serverless::Function
@@ -1613,6 +1621,7 @@ Resources:
       Environment:
         Variables:
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
+          HOLDFAST_SECRETS_KEY_ARN: !GetAtt SecretsKey.Arn
 
   BackupSecretsRole:
     Type: AWS::IAM::Role
@@ -1661,6 +1670,12 @@ Resources:
                   StringEquals:
                     kms:ViaService: !Sub "s3.${AWS::Region}.amazonaws.com"
                     kms:EncryptionContext:aws:s3:arn: !GetAtt SecretsBucket.Arn
+              # To store the key of a backup through the Kubernetes API. This role cannot read the snapshot.
+              - Effect: Allow
+                Action: kms:Decrypt
+                Resource: !GetAtt SecretsKey.Arn
+                Condition:
+                  StringEquals: {"kms:EncryptionContext:holdfast:purpose": snapshot-key}
 
   BackupSealFunction:
     Type: AWS::Serverless::Function

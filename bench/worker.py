@@ -19,7 +19,7 @@ from typing import Protocol
 from bench.problem import BenchError
 from bench.stores import Target
 from holdfast.chat.base import Chat
-from holdfast.credentials.memory import MemoryCredentials
+from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
 from holdfast.engine.backups import backup
 from holdfast.engine.backups.verification import verify_backup
 from holdfast.etcd.base import EtcdCluster
@@ -52,7 +52,7 @@ from holdfast.storage.s3_grants import S3Grants
 from holdfast.storage.s3_locks import S3Locks
 from holdfast.testbed.local import LocalTestbed
 from holdfast.transports.base import Transport
-from holdfast.transports.cluster_api import ClusterApi
+from holdfast.transports.cluster_api import DirectApi
 
 CLUSTER, SECRET = "bench", "holdfast/bench/etcd"
 
@@ -114,6 +114,7 @@ class BenchServices:
         self.clusters, self.leases, self.runs = MemoryClusters(), MemoryLeases(), MemoryRuns()
         self.freshness_notes, self.access = MemoryFreshnessNotes(), MemoryAccess()
         self.captures = MemoryCaptures()
+        self.data_keys = MemoryDataKeys()
         self.chat_notes, self.chat_channel = MemoryChatNotes(), ""
         self.credentials = MemoryCredentials({SECRET: json.dumps(job.tls)})
         self.schedules, self.executions = MemorySchedules(), MemoryExecutions()
@@ -153,7 +154,7 @@ class BenchServices:
         return lambda _: None
 
     @property
-    def cluster_api(self) -> Callable[[KubernetesAccess], ClusterApi]:
+    def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         raise BenchError("no benchmark calls the Kubernetes API")
 
     @property

@@ -11,7 +11,7 @@ from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts
 from builders.specs import cluster_spec
 from holdfast.chat.base import Chat
-from holdfast.credentials.memory import MemoryCredentials
+from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
 from holdfast.engine.catalogue.retention import apply_on_request
 from holdfast.engine.evidence.issue import handle_event
 from holdfast.etcd.base import EtcdCluster
@@ -101,6 +101,7 @@ class MemoryServices:
     chat_notes: MemoryChatNotes = field(default_factory=MemoryChatNotes)
     chat_channel: str = ""
     captures: MemoryCaptures = field(default_factory=MemoryCaptures)
+    data_keys: MemoryDataKeys = field(default_factory=MemoryDataKeys)
     chat_client: Chat | None = None
     member: FakeEtcdCluster = field(
         default_factory=lambda: FakeEtcdCluster(facts_result=etcd_facts(), snapshot_file=small_snapshot())

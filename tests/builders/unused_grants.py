@@ -53,6 +53,12 @@ UNUSED: tuple[UnusedGrant, ...] = (
         r".*/planned/\*\.json",
         "for an object restore that takes over a minute to plan (tests/unit/engine/test_object_restore_parts.py)",
     ),
+    UnusedGrant(
+        "BackupSnapshotRole",
+        "kms:GenerateDataKey",
+        "SecretsKey.Arn",
+        "for backups through the Kubernetes API; the embedded stack's clusters have etcd access",
+    ),
     UnusedGrant("VpcPolicy", ".*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "ec2:.*", ".*", "only in a VPC (InVpc); the embedded stack has none"),
     UnusedGrant("AuditorPolicy", "cloudwatch:.*", ".*", "the gate checks no metrics and alarms"),

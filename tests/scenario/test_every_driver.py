@@ -4,6 +4,7 @@ from typing import get_args
 
 import pytest
 
+from builders.listed_cluster import back_up, listed_services, listing_server
 from builders.machine import BackupMachine
 from builders.services import START, services_with
 from builders.specs import cluster_spec
@@ -26,7 +27,14 @@ def test_driver_is_backed_up_over_transport_etcd(driver: str) -> None:
     assert backup.state == ("sealed" if driver in NEED_A_TOKEN else "verified"), outcome.error
 
 
-@pytest.mark.parametrize("driver", ["rancher", "other"])
+def test_driver_kubernetes_is_backed_up_over_transport_api() -> None:
+    services = listed_services(listing_server())
+    outcome = back_up(services)
+    (backup,) = list_backups(services.bucket, "prod-1")
+    assert backup.state == "verified", outcome.error
+
+
+@pytest.mark.parametrize("driver", ["kubernetes", "rancher", "other"])
 def test_driver_without_node_access_refuses_surveys_and_restores(driver: str) -> None:
     with pytest.raises(RefusedError, match="driver_unsupported"):
         distribution_of(driver).survey()

@@ -667,8 +667,18 @@ def test_no_role_writes_to_both_buckets() -> None:
 THROUGH_S3 = {"SnapshotsKey": "SnapshotsBucket", "SecretsKey": "SecretsBucket"}
 
 
+FOR_SNAPSHOT_KEYS = {"StringEquals": {"kms:EncryptionContext:holdfast:purpose": "snapshot-key"}}
+
+
+def test_one_role_generates_a_snapshots_key_and_another_unwraps_it() -> None:
+    assert [(each.owner, each.actions) for each in ALL if each.condition == FOR_SNAPSHOT_KEYS] == [
+        ("BackupSnapshotRole", ("kms:GenerateDataKey",)),
+        ("BackupSecretsRole", ("kms:Decrypt",)),
+    ]
+
+
 def test_keys_are_used_only_through_their_service_and_for_our_resources() -> None:
-    for statement in ALL:
+    for statement in (each for each in ALL if each.condition != FOR_SNAPSHOT_KEYS):
         if statement.owner not in COPYING and {"kms:Decrypt", "kms:GenerateDataKey"} & set(statement.actions):
             assert statement.condition == _use_of(statement), statement.owner
 

@@ -8,6 +8,19 @@ from holdfast.models.credentials import EtcdTls, KubernetesAccess, RancherKey, S
 from holdfast.models.storage import StoreKeys
 
 
+class DataKeys(Protocol):
+    """Keys that one function can pass to another without revealing them. `owner` names what a key encrypts.
+
+    Methods raise PermanentError `secret_access_denied` or `secrets_refused`, or TransientError `secrets_unavailable`.
+    """
+
+    def generate(self, owner: str) -> tuple[bytes, bytes]:
+        """Return a new 256-bit key, and its wrapped form, which is no secret."""
+
+    def unwrap(self, wrapped: bytes, owner: str) -> bytes:
+        """Return the key. Raises `secrets_refused` if it was generated for another owner."""
+
+
 class CredentialStore(Protocol):
     """Each method reads the secret `name` in one format.
 

@@ -1,5 +1,7 @@
 """An in-memory credential store. Like Secrets Manager, it holds raw text, so tests can use malformed secrets."""
 
+import os
+
 from pydantic import SecretStr
 
 from holdfast.credentials.failures import (
@@ -25,8 +27,24 @@ from holdfast.credentials.formats import (
 )
 from holdfast.credentials.writer import secret_exists
 from holdfast.doubles import FaultInjector
+from holdfast.errors import PermanentError
 from holdfast.models.credentials import EtcdTls, KubernetesAccess, RancherKey, SshKey, Webhook
 from holdfast.models.storage import StoreKeys
+
+
+class MemoryDataKeys:
+    def __init__(self) -> None:
+        self._keys: dict[tuple[bytes, str], bytes] = {}
+
+    def generate(self, owner: str) -> tuple[bytes, bytes]:
+        key, wrapped = os.urandom(32), os.urandom(32)
+        self._keys[wrapped, owner] = key
+        return key, wrapped
+
+    def unwrap(self, wrapped: bytes, owner: str) -> bytes:
+        if (wrapped, owner) not in self._keys:
+            raise PermanentError("secrets_refused", f"could not decrypt the key of {owner}")
+        return self._keys[wrapped, owner]
 
 
 class MemoryCredentials(FaultInjector):

@@ -36,6 +36,7 @@ from holdfast.planning.naming import (
     run_key,
 )
 from holdfast.planning.text.failure import error_of, phase_of
+from holdfast.planning.text.listing import describe_gaps
 
 REPORT = "report.json"
 
@@ -65,6 +66,7 @@ def finish(services: Services, run: BackupRun, warnings: tuple[str, ...] = ()) -
             read_again=is_reverification,
             figures=None if is_reverification else _figures(manifest, report),
             warnings=(*manifest.warnings, *warnings, *notes),
+            unlisted=describe_gaps(manifest.listing.gaps) if manifest.listing else "",
         ),
     )
 

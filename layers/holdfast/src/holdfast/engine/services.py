@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from holdfast.chat.base import Chat
-    from holdfast.credentials.base import CredentialStore
+    from holdfast.credentials.base import CredentialStore, DataKeys
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
@@ -71,6 +71,9 @@ class Services(Protocol):
 
     @property
     def credentials(self) -> CredentialStore: ...
+
+    @property
+    def data_keys(self) -> DataKeys: ...
 
     @property
     def schedules(self) -> Schedules: ...

@@ -7,6 +7,7 @@ from pydantic import Field
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Sha256Hex, StoredModel, Utc
 from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.database import DatabaseHead, DatabaseSummary
+from holdfast.models.listing import ApiListing
 from holdfast.models.node import Certificate
 from holdfast.models.signature import SignatureState
 
@@ -95,6 +96,9 @@ class Manifest(StoredModel):
     # The backup was forced while the cluster may have been changing. Its database and files may be inconsistent, so it
     # is never verified.
     possibly_dirty: bool = False
+    # Set if the objects were listed through the Kubernetes API. `source.endpoint` is then the API server, and
+    # `source.etcd_version` the release whose format the snapshot has.
+    listing: ApiListing | None = Field(default=None, exclude_if=lambda value: value is None)
     # Set if the backup was merged from the continuous log. Its `bundles` then belong to another backup.
     merge: MergeOrigin | None = Field(default=None, exclude_if=lambda value: value is None)
 

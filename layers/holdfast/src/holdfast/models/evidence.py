@@ -72,6 +72,7 @@ class BackupEvidence(StoredModel):
     # Set only if the backup's own run does not show when it was verified.
     verified_at: Utc | None = Field(default=None, exclude_if=_is_empty)
     failed_drill: str = Field(default="", exclude_if=_is_empty)  # its last conclusive drill, if that drill failed
+    unlisted: str = Field(default="", exclude_if=_is_empty)  # as in its run's outcome
     # It is unaccounted, but predates the audit trail: retention did not record its removals then.
     before_records: bool = Field(default=False, exclude_if=_is_empty)
 

@@ -1,5 +1,7 @@
 """Results from the object indexes of a cluster's backups. They contain names and versions, but never contents."""
 
+from pydantic import Field
+
 from holdfast.models.base import BackupId, Model, StoredModel
 
 
@@ -35,7 +37,8 @@ class ObjectSearch(Model):
     """A search result. `searched` is the number of backups searched.
 
     The backups in `unindexed` and `future_dated` were skipped. `other_keys` counts the etcd keys that end with a
-    matching name but are not Kubernetes keys.
+    matching name but are not Kubernetes keys. Some backups could not list the resources in `unlisted`, and were not
+    searched for those.
     """
 
     objects: tuple[FoundObject, ...]
@@ -44,6 +47,7 @@ class ObjectSearch(Model):
     unindexed: tuple[BackupId, ...]
     future_dated: tuple[BackupId, ...] = ()
     other_keys: int = 0
+    unlisted: tuple[str, ...] = ()
 
 
 class Deletion(StoredModel):
@@ -65,3 +69,5 @@ class HistorySummary(StoredModel):
     backups: tuple[BackupId, ...]
     deletions: tuple[Deletion, ...] = ()
     unindexed: tuple[BackupId, ...] = ()
+    # A backup could not list some resource, so a search must read the markers (objects/listed.py).
+    has_gaps: bool = Field(default=False, exclude_if=lambda value: not value)

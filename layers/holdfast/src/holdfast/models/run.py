@@ -22,6 +22,7 @@ from holdfast.models.base import (
 from holdfast.models.cluster import LockSpec
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.etcd import EndpointFailure
+from holdfast.models.listing import ApiListing
 from holdfast.models.node import NodeEtcd, NodeStep, NodeSurvey, SnapshotName, StepKey
 from holdfast.models.restore_options import Allowance
 from holdfast.models.text import SafeText
@@ -167,6 +168,9 @@ class BackupState(Model):
     # Why a merge is skipped: its point was merged before, or cannot be recovered.
     merged: MergedPoint | None = Field(default=None, exclude_if=lambda value: value is None)
     refusal: ErrorInfo | None = Field(default=None, exclude_if=lambda value: value is None)
+    # For a backup through the Kubernetes API: what was listed, and the snapshot's key, encrypted by KMS and in base64.
+    listing: ApiListing | None = Field(default=None, exclude_if=lambda value: value is None)
+    wrapped_key: str = Field(default="", exclude_if=lambda value: not value)
 
 
 class StartedEvent(Model):
@@ -285,6 +289,8 @@ class Outcome(StoredModel):
     warnings: tuple[str, ...] = ()
     read_again: bool = False  # the run verified an existing backup instead of taking one
     followed_by: str = ""  # the backup run started after a restore, or ""
+    # The kinds that a backup through the Kubernetes API could not list, and why.
+    unlisted: str = Field(default="", exclude_if=lambda value: not value)
 
     @property
     def is_merge(self) -> bool:

@@ -21,6 +21,7 @@ class ClusterStatus(Freshness):
     """A cluster's status. `findings` includes `change_unfinished` if a restore stopped partway through."""
 
     driver: Driver | None = None  # None for a cluster whose file this release cannot read
+    objects_only: bool = False  # its backups have only the objects that the Kubernetes API serves
     # The next scheduled time; None if unscheduled or paused. Also None for a rate schedule, because Holdfast does not
     # know when AWS started counting; `every_s` then holds the interval.
     next_at: Utc | None = None

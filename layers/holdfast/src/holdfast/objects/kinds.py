@@ -37,6 +37,7 @@ _KUBERNETES = {
         CSIDriver CSINode CSIStorageCapacity StorageClass,sc VolumeAttachment VolumeAttributesClass,vac""",
     "storagemigration.k8s.io": "StorageVersionMigration",
 }
+KUBERNETES_GROUPS = frozenset(_KUBERNETES)
 _OPENSHIFT = {
     "apps.openshift.io": "DeploymentConfig,dc:all",
     "build.openshift.io": "Build:all BuildConfig,bc:all",

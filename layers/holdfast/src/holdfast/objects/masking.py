@@ -15,7 +15,7 @@ from typing import Any
 from holdfast.errors import DamagedError
 from holdfast.objects.decoder import read_json
 from holdfast.objects.kinds import built_in_kind
-from holdfast.objects.secret_text import has_private_key, has_secret_manifest
+from holdfast.objects.secret_text import has_private_key, has_secret_manifest, mentions_secrets
 
 MASK = "***"
 
@@ -58,6 +58,17 @@ _GZIP_IN_BASE64 = "H4sI"
 def holds_secrets(obj: dict[str, Any]) -> bool:
     """Return whether the object may be shown in full only to a caller who may reveal Secrets."""
     return masked(obj) is not obj
+
+
+def should_encrypt(obj: dict[str, Any], text: str) -> bool:
+    """Like `holds_secrets`, but use the object's JSON `text` to spare most objects the full check.
+
+    A CustomResourceDefinition never counts: its schema may have examples, and kinds must be known without a key.
+    """
+    if _is_secret(obj):
+        return True
+    is_candidate = obj["kind"] != "CustomResourceDefinition" and (_secret_fields(obj) or mentions_secrets(text))
+    return bool(is_candidate) and holds_secrets(obj)
 
 
 def masked(obj: dict[str, Any], resource: str = "") -> dict[str, Any]:

@@ -28,6 +28,21 @@ def has_private_key(text: str, encodings: int = 2) -> bool:
     return any(has_private_key(base64.b64decode(each).decode("latin-1"), encodings - 1) for each in aligned)
 
 
+def _in_base64(text: str) -> list[str]:
+    """Return what base64 makes of the text at each of the three alignments, whatever surrounds it."""
+    encoded = (base64.b64encode(bytes(shift) + text.encode()).decode().rstrip("=") for shift in range(3))
+    return [each[start:-1] for start, each in zip((0, 2, 3), encoded, strict=True)]
+
+
+_KEY_LABELS = ["PRIVATE KEY", *_in_base64("PRIVATE KEY")]
+_KEY_LABELS += [twice for once in _KEY_LABELS[1:] for twice in _in_base64(once)]
+
+
+def mentions_secrets(text: str) -> bool:
+    """Return whether JSON text has the label of a private key, or the kind Secret. This test is fast but rough."""
+    return any(label in text for label in _KEY_LABELS) or ("Secret" in text and bool(re.search(_SECRET_KIND, text)))
+
+
 def _has_secret_values(obj: dict[Any, Any]) -> bool:
     """Return whether a mapping is a Secret or SecretList with content, as opposed to a reference to one."""
     match obj:

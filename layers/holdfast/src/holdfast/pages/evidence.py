@@ -330,7 +330,10 @@ def _appendix(facts: Facts) -> Iterator[Markup]:
 
 def _backup_rows(cluster: ClusterEvidence) -> Iterator[Row]:
     for backup in cluster.backups:
-        level = _problem(f"{backup.level}, failed its drill") if backup.failed_drill else backup.level
+        problems = ["failed its drill"] * bool(backup.failed_drill) + [f"lacks {backup.unlisted}"] * bool(
+            backup.unlisted
+        )
+        level = _problem(", ".join((backup.level, *problems))) if problems else backup.level
         yield (
             *(backup.backup_id, human_bytes(backup.size), level, _presence(backup)),
             *(backup.lock_mode, backup.locked_until, {True: "yes", False: "no", None: None}[backup.copied]),

@@ -37,6 +37,7 @@ from holdfast.planning.text.status_text import (
     StatusCells,
     database_only_summary,
     headline,
+    objects_only_summary,
     obstacle,
     restorable_summary,
     status_cells,
@@ -132,6 +133,8 @@ def _header(report: FleetReport) -> Iterator[Markup]:
         yield element("p", element("strong", summary_line, class_="bad" if unhealthy else "good"))
         if database_only_line := database_only_summary(report):
             yield element("p", user_text(database_only_line), ".")
+        if objects_only_line := objects_only_summary(each.status for each in report.clusters):
+            yield element("p", user_text(objects_only_line), ".")
 
 
 def _overview(report: FleetReport) -> Iterator[Markup]:
@@ -275,7 +278,9 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
     if status.backup_id and status.at:
         newest, backup_time = element("code", status.backup_id), element("time", moment(status.at))
         good = status.last_good
-        command = element("code", f"holdfast restore plan {status.cluster_id} {good.backup_id if good else 'latest'}")
+        backup = f"{status.cluster_id} {good.backup_id if good else 'latest'}"
+        preview = f"object restore {backup} -A --dry-run" if status.objects_only else f"restore plan {backup}"
+        command = element("code", f"holdfast {preview}")
         label = (
             " To preview a restore of the last backup that is not suspicious: " if good else " To preview a restore: "
         )

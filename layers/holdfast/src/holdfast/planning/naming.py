@@ -30,6 +30,8 @@ FILES = (MANIFEST, SIGNATURE, VERIFIED, DAMAGED, RUNBOOK, *INDEX_FILES, SNAPSHOT
 _NODE_FILES = ("bundle.tar", "certificates.pem")
 # Used instead of a node name in the key of a secrets bundle that contains only a server token.
 TOKEN_BUNDLE = "server-token"  # noqa: S105 - the name of a folder
+# The same for a bundle that contains only the key of a backup through the Kubernetes API.
+KEY_BUNDLE = "snapshot-key"
 
 
 def backup_id(moment: datetime, kind: Kind, seed: str) -> str:

@@ -105,7 +105,7 @@ def _unusable_reason(managed: Object, cluster_id: str, distribution: str) -> str
     if value_at(managed, "metadata", "deletionTimestamp"):
         return "it is being removed from Rancher"
     if distribution in _HOSTED:
-        return f"{_HOSTED[distribution]} manages its etcd, which cannot be backed up"
+        return f"{_HOSTED[distribution]} manages its etcd: register it with driver kubernetes to back up its objects"
     conditions = {text_at(each, "type"): each for each in list_at(managed, "status", "conditions")}
     for name, problem in (("Connected", "Rancher cannot reach it"), ("Ready", "it is not ready")):
         if text_at(conditions.get(name), "status") == "False":

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from holdfast.aws import AwsSession
     from holdfast.chat.base import Chat
-    from holdfast.credentials.base import CredentialStore
+    from holdfast.credentials.base import CredentialStore, DataKeys
     from holdfast.etcd.base import EtcdCluster
     from holdfast.executions.base import Executions, Function
     from holdfast.identity.base import Identity
@@ -273,6 +273,12 @@ class AwsServices:
         from holdfast.credentials.secretsmanager import SecretsManagerCredentials
 
         return SecretsManagerCredentials(self._client("secretsmanager"))
+
+    @cached_property
+    def data_keys(self) -> DataKeys:
+        from holdfast.credentials.kms import KmsDataKeys
+
+        return KmsDataKeys(self._client("kms"), self._settings.require("secrets_key_arn"))
 
     @cached_property
     def schedules(self) -> Schedules:

@@ -14,6 +14,7 @@ from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
 from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
 from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.planning.text.listing import describe_gaps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -292,12 +293,16 @@ def _download_facts(path: Path, signed: "SignedManifest") -> "Iterator[tuple[str
     from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
 
     manifest = signed.manifest
-    yield "file", f"{path} ({human_bytes(manifest.snapshot.raw_size)}, mode 0600: contains every Secret)"
+    contents = "objects only, with encrypted Secrets" if manifest.listing else "contains every Secret"
+    yield "file", f"{path} ({human_bytes(manifest.snapshot.raw_size)}, mode 0600: {contents})"
     yield "sha256", manifest.snapshot.sha256
     yield "signature", SIGNATURE_LABELS[signed.signature]
     yield "inspect", f"holdfast snapshot inspect {path}"
     for bundle in manifest.bundles:
-        yield "not included", f"{bundle.key} in the secrets bucket: files of {bundle.node}, including private keys"
+        files = "the key for the Secrets" if manifest.listing else f"files of {bundle.node}, including private keys"
+        yield "not included", f"{bundle.key} in the secrets bucket: {files}"
+    if manifest.listing and manifest.listing.gaps:
+        yield "not listed", describe_gaps(manifest.listing.gaps)
 
 
 @app.command("signing-key", epilog=GLOBAL_OPTIONS_HELP)

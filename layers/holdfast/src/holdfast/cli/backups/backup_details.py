@@ -8,6 +8,7 @@ from holdfast.cli.output.render import human_bytes, human_seconds, human_speed, 
 from holdfast.engine.catalogue.details import BackupDetails
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotSource
 from holdfast.models.copies import CopyKind
+from holdfast.models.listing import ApiListing
 from holdfast.models.signature import SignatureState
 from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
 from holdfast.storage.base import LockState
@@ -96,6 +97,14 @@ def _state(backup: BackupDetails) -> str:
     return "sealed, not verified"
 
 
+def _listing_lines(listing: ApiListing, server: str) -> Iterator[tuple[str, str]]:
+    exact, later = (sum(map(len, kinds.values())) for kinds in (listing.consistent, listing.inconsistent))
+    yield "contents", f"objects only: {listing.objects:,} from {server}, without Events and volume data"
+    yield "kinds", f"{exact} at resourceVersion {listing.resource_version}" + (f", {later} later" if later else "")
+    for reason, resources in listing.gaps.items():
+        yield "not listed", f"{', '.join(resources)} ({reason})"
+
+
 def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     manifest = backup.manifest
     snapshot, source = manifest.snapshot, manifest.source
@@ -121,17 +130,18 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     else:
         yield "taken", f"{moment(snapshot.started_at)} {speed}"
     yield "size", f"{human_bytes(snapshot.raw_size)}, compressed {human_bytes(snapshot.size)}"
-    if source.endpoint:
+    if listing := manifest.listing:
+        yield from _listing_lines(listing, source.endpoint)
+    elif source.endpoint:
         yield "member", f"{source.member_name} at {source.endpoint}, etcd {source.etcd_version}"
     yield "transport", _transport(source)
     if source.platform_version:
         yield "platform", f"{source.driver} {source.platform_version}"
     yield "reason", source.reason
-    compacted = manifest.database.compact_revision
-    yield (
-        "revision",
-        f"{manifest.database.revision}, " + (f"compacted at {compacted}" if compacted >= 0 else "never compacted"),
-    )
+    if not listing:
+        compacted = manifest.database.compact_revision
+        history = f"compacted at {compacted}" if compacted >= 0 else "never compacted"
+        yield "revision", f"{manifest.database.revision}, {history}"
     if backup.verification:
         database = backup.verification.database
         yield "keys", f"{database.live_keys} live, {database.records} records, {len(database.resources)} resources"

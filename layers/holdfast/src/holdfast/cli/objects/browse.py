@@ -180,11 +180,11 @@ def diff(
     backup, point = readable_backup(session, cluster, source)
     open_backup = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
-        from holdfast.engine.live.connection import connect
+        from holdfast.engine.live.connection import connect_to_list
         from holdfast.engine.objects.live_diff import compare_live, served_kinds
 
         spec = session.services.clusters.get(cluster)
-        with connect(session.services, spec) as live, open_backup(backup, point=point) as old:
+        with connect_to_list(session.services, spec) as live, open_backup(backup, point=point) as old:
             wanted = selection(kind_resolver(old, served=partial(served_kinds, live)))
             comparison = compare_live(old, live, wanted, everything=everything)
     else:

@@ -98,6 +98,8 @@ def _gaps(cluster: str, search: "ObjectSearch") -> Iterator[str]:
         yield f"warning: searched only {search.searched} of {total} backups. Run: holdfast backup index {cluster}"
     if search.future_dated:
         yield f"warning: not searched, because dated in the future: {summarize(search.future_dated)}"
+    if search.unlisted:
+        yield f"warning: some backups could not list {summarize(search.unlisted)}, and were not searched for those"
     if search.other_keys:
         count = plural(search.other_keys, "etcd key")
         yield f"warning: the name also matches {count} of unknown form. See: holdfast object list {cluster} latest"

@@ -42,9 +42,10 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     if not fleet.clusters:
         yield NO_CLUSTERS_MESSAGE
         return
-    from holdfast.planning.text.status_text import COLUMNS, headline
+    from holdfast.planning.text.status_text import COLUMNS, headline, objects_only_summary
 
     yield headline(fleet.clusters)
+    yield from filter(None, [objects_only_summary(fleet.clusters)])
     yield ""
     drop = ("EXPECTED", "DRIVER", "NEXT BACKUP")
     wide = ("BACKUP", "MISSED", "RESTORED BACKUP")

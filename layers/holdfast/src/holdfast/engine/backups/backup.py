@@ -178,6 +178,10 @@ def take_snapshot(services: Services, state: BackupState) -> BackupState:
     refuse_sealed(services, run)
     plan = load_plan(services, state)
     spec = spec_of_run(services, run)
+    if spec.objects_only:
+        from holdfast.engine.api_backup.phases import snapshot_objects
+
+        return snapshot_objects(services, spec, state)
     if plan.adopted and not plan.adopted.node:
         return state.model_copy(update={"snapshot": fetch_own_snapshot(services, spec, plan, run)})
     transport_spec = _planned_transport(spec, plan)
@@ -208,6 +212,10 @@ def take_secrets(services: Services, state: BackupState) -> BackupState:
     enter_phase(services, run, "Secrets")
     plan = load_plan(services, state)
     spec = spec_of_run(services, run)
+    if spec.objects_only:
+        from holdfast.engine.api_backup.phases import bundle_data_key
+
+        return bundle_data_key(services, state)
     transport_spec = _planned_transport(spec, plan)
     if transport_spec is None:
         return bundle_token(services, spec, state)
@@ -276,6 +284,7 @@ def put_manifest(
         plan_sha256=plan_sha256,
         possibly_dirty=state.possibly_dirty,
         merge=plan.merge.origin if plan.merge else None,
+        listing=state.listing,
     )
     body = manifest.model_dump_json(indent=2).encode()
     key = backup_key(run.cluster_id, run.backup_id, MANIFEST)

@@ -16,6 +16,7 @@ from holdfast.models.restore import ChangeRequest, RestoreMode, RestorePlan
 from holdfast.models.run import BackupRun
 from holdfast.planning.naming import RUNBOOK, backup_key
 from holdfast.planning.restores.observed_cluster import ChosenBackup, cluster_from_backup
+from holdfast.planning.runbooks.objects_runbook import objects_runbook
 from holdfast.planning.runbooks.runbook import Buckets, runbook
 
 
@@ -41,6 +42,8 @@ def runbook_of_backup(
     Returns None if the backup has no information about the nodes, or if the distribution does not support mode `etcd`.
     Raises RefusedError `driver_unsupported`.
     """
+    if backup.manifest.listing:
+        return objects_runbook(backup.manifest, buckets)
     if backup.plan is None or not any(survey.etcd for survey in backup.plan.surveys):
         return None
     distribution = distribution_of(spec.driver)

@@ -41,6 +41,8 @@ def compare_members(services: Services, state: CompareState) -> CompareState:
     if is_merged(run.backup_id):  # the members have compacted that revision, or reused it after a restore
         return state.model_copy(update={"pending": None})
     spec, plan = spec_of_run(services, run), load_plan(services, state)
+    if spec.objects_only:  # no member can be reached
+        return state.model_copy(update={"pending": None})
     snapshot_hash = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv
     driver = distribution_of(spec.driver).for_cluster(spec)
     # An adopted snapshot may predate a restore, after which the same revision refers to different data.

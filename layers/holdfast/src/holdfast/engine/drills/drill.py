@@ -43,6 +43,7 @@ from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.naming import MANIFEST, backup_key, initial_cluster_token, parse_backup_id
 from holdfast.planning.restores.restore_plan import revision_bump
 from holdfast.planning.text.figures import human_bytes
+from holdfast.planning.text.listing import describe_gaps
 from holdfast.testbed.base import RestoredEtcd, Testbed
 
 # Space for etcd's write-ahead log and kube-apiserver, in addition to two copies of the database.
@@ -143,6 +144,8 @@ class _Drill:
             database = self._verify(signed, snapshot)
             if manifest.bundles:
                 self._check_bundles(manifest)
+            if manifest.listing and manifest.listing.gaps:
+                progress.require([skipped("kinds", f"the backup lacks {describe_gaps(manifest.listing.gaps)}")])
         with progress.step("restore"):
             bump = (
                 revision_bump(database.head.revision, self._services.clock())

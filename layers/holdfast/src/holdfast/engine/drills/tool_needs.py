@@ -18,6 +18,8 @@ _THREADS = 16
 
 def kubernetes_version_of(services: Services, manifest: Manifest) -> str:
     """Return the highest Kubernetes version that the nodes reported at backup time, or "" if no node reported one."""
+    if manifest.listing:
+        return upstream_version(manifest.listing.kubernetes_version)
     plan = load_backup_plan(services, manifest)
     versions = (
         upstream_version(survey.apiserver.version if survey.apiserver else "")

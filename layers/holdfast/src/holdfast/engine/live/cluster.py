@@ -43,7 +43,8 @@ class LiveCluster:
     `kubernetes_forbidden` and `kubernetes_refused`.
     """
 
-    def __init__(self, api: ClusterApi, route: str, server: str = "") -> None:
+    def __init__(self, api: ClusterApi, route: str, server: str = "", *, list_only: bool = False) -> None:
+        self._list_only = list_only  # the user lacks the verb `get`
         self.route, self.server = route, server  # `server` is "" if the route leads through a node
         self.unavailable: set[str] = set()  # aggregated APIs that failed discovery
         self._api = api
@@ -64,6 +65,8 @@ class LiveCluster:
         return next((each for each in self._discover(api_version) if each.kind == kind), None)
 
     def get(self, resource: Resource, namespace: str, name: str) -> Object | None:
+        if self._list_only:
+            return next(self.list(resource, namespace, {"fieldSelector": f"metadata.name={name}"}), None)
         return self._read(resource.path(namespace, name))
 
     def uid(self) -> str:

@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing, contextmanager
 from typing import cast
 
 from holdfast.distributions import distribution_of
+from holdfast.engine.live.backup_access import open_backup_api
 from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, combine_errors
@@ -20,6 +21,17 @@ def connect(services: Services, spec: ClusterSpec) -> Iterator[LiveCluster]:
     """
     with ExitStack() as stack:
         yield _first_working(spec, _routes(services, spec, stack))
+
+
+@contextmanager
+def connect_to_list(services: Services, spec: ClusterSpec) -> Iterator[LiveCluster]:
+    """Like `connect`, but use the credentials for backups where those can list the objects."""
+    if spec.objects_only:
+        with closing(open_backup_api(services, spec)) as api:
+            yield LiveCluster(api, f"{api.server} with the credentials for backups", list_only=True)
+    else:
+        with connect(services, spec) as cluster:
+            yield cluster
 
 
 def _routes(services: Services, spec: ClusterSpec, stack: ExitStack) -> Iterator[LiveCluster]:

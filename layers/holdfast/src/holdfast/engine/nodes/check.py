@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from holdfast.distributions import distribution_of
+from holdfast.engine.api_backup.preflight import gap_findings
 from holdfast.engine.backups.own_snapshots import list_bucket_snapshots
 from holdfast.engine.catalogue.signing import signing_findings
 from holdfast.engine.nodes.observe import ClusterObservation, etcd_of, node_transport, observe_cluster
@@ -46,6 +47,8 @@ def check_cluster(
         wait(observed)
         observed = observe_cluster(services, spec, check_id, observed)
     result = check_result(spec.id, observed, (*signing_findings(services.signing), *store_results))
+    if spec.objects_only:
+        return result.model_copy(update={"findings": (*result.findings, *gap_findings(services, spec))})
     if result.choice is None or node_transport(spec.transport) is not None:
         return result
     snapshot_findings = _snapshot_findings(services, spec, result.choice.endpoint)

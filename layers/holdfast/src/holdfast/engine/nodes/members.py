@@ -12,12 +12,15 @@ from holdfast.models.restore import StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.restores.members import member_report, nodes_without_files
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.text.listing import objects_only_error
 
 
 def inspect_members(
     services: Services, spec: ClusterSpec, look_id: str, *, wait: Callable[[Pending], None]
 ) -> MemberReport:
     """Query the members without a lease, calling `wait` between polls. Raises an error if none is reachable."""
+    if spec.objects_only:
+        raise objects_only_error(f"Holdfast knows no members of {spec.id}, because it reaches only", spec.id)
     if spec.transport.can_restore:
         observed = _observe_through_nodes(services, spec, look_id, wait)
         newest = {node: newest_backup_for_node(services, spec.id, node) for node in nodes_without_files(spec, observed)}

@@ -26,7 +26,7 @@ class ClusterObservation:
 
     `nodes` maps member ids to nodes, and `unusable` maps nodes to the reason why they cannot take a snapshot. Both are
     empty for direct connections. If a vendor's tool takes the backup, `tool_host` is the machine that runs the tool,
-    and no member is queried.
+    and no member is queried. Nor is one if the objects are listed through `api_server`.
     """
 
     etcd: EtcdFacts
@@ -35,9 +35,12 @@ class ClusterObservation:
     nodes: dict[str, str]
     unusable: dict[str, str]
     tool_host: str = ""
+    api_server: MemberChoice | None = None
 
     def choose(self) -> MemberChoice:
         """Choose the member to take the snapshot from. Raises the same errors as `choose_member`."""
+        if self.api_server:
+            return self.api_server
         if self.tool_host:
             reason = f"the vendor's tool on {self.tool_host} takes the snapshot"
             return MemberChoice(endpoint="", member_id="", name="", version="", reason=reason, node=self.tool_host)
@@ -50,6 +53,11 @@ def observe_cluster(
     services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None
 ) -> Pending | ClusterObservation:
     """Poll the cluster once. Raises an error only if the cluster is entirely unreachable."""
+    if spec.objects_only:
+        from holdfast.engine.api_backup.preflight import observe_api
+
+        server, notes = observe_api(services, spec)
+        return ClusterObservation(EtcdFacts(cluster_id="", statuses=()), notes, (), {}, {}, api_server=server)
     transport_spec = node_transport(spec.transport)
     if transport_spec is None:
         etcd = etcd_of(services, spec)

@@ -395,7 +395,8 @@ class _SelectionBuilder:
         namespace = self._request.namespace if in_namespace else ""
         where, option = (f" in namespace {namespace}", f" -n {shlex.quote(namespace)}") if namespace else ("", "")
         hint = f"Choose a backup from before the deletion, or list the objects: {self._snapshot.list_command}{option}"
-        return PermanentError("object_unknown", f"the backup has no {description}{where}", hint=hint)
+        text = f"the backup has no {description}{where}{self._snapshot.gaps_note(self._exclusions)}"
+        return PermanentError("object_unknown", text, hint=hint)
 
 
 def _is_part_of(role: Candidate, stored: StoredObject) -> bool:

@@ -11,7 +11,7 @@ from typing import Any
 
 from holdfast.engine.objects.changed_records import changed_entries
 from holdfast.engine.objects.index import Entry, sort_key
-from holdfast.engine.objects.listing import Undecrypted, UnreadableObject, describe
+from holdfast.engine.objects.listing import Undecrypted, UnreadableObject, describe, unlisted_resources
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError
 from holdfast.objects.difference import Manager, changed_fields, managers
@@ -109,6 +109,8 @@ class SnapshotDiff:
             pairs = changed_entries(old.source, new.source, self._count_identical)
         changed = (ChangedKey(entry.key, before, after) for before, after in pairs if (entry := before or after))
         selected = (each for each in changed if self._selects(new if each.new else old, each.key))
+        if old.gaps or new.gaps:
+            selected = (each for each in selected if not self._is_in_gap(each))
         return selected if old.index or new.index else iter(sorted(selected, key=lambda each: sort_key(each.key)))
 
     def compare(self, keys: list[ChangedKey], *, is_last: bool = True, max_probes: int | None = None) -> Comparison:
@@ -121,6 +123,7 @@ class SnapshotDiff:
         for before, after in _read_pairs(old, new, keys):
             self._compare_pair(before, after, result)
         if is_last:
+            result.unreadable += unlisted_resources(self._wanted, old, new)
             result.identical = self._identical
             result.compared += self._identical
             result.matched = result.matched or self._matches_anything(max_probes)
@@ -130,6 +133,11 @@ class SnapshotDiff:
         result.damaged_backups = sorted({*old.damaged_backups, *new.damaged_backups})
         result.sort()
         return result
+
+    def _is_in_gap(self, changed: ChangedKey) -> bool:
+        """Return whether the object is missing from a snapshot that could not list its resource."""
+        lacking = self._old if changed.old is None else self._new if changed.new is None else None
+        return bool(lacking and (key := lacking.parse_key(changed.key)) and lacking.is_unlisted(key.resource))
 
     def _compare_pair(self, before: StoredObject | None, after: StoredObject | None, result: Comparison) -> None:
         versions = [(snapshot, stored) for snapshot, stored in ((self._old, before), (self._new, after)) if stored]
@@ -262,6 +270,8 @@ def change_between(before: dict[str, Any] | None, after: dict[str, Any], *, ever
     identity = (after["kind"], after["apiVersion"], meta.get("namespace") or "", meta.get("name", ""))
     if before is None or before["metadata"].get("uid") != meta.get("uid"):
         return Change("recreated" if before else "added", *identity, by=managers({}, after))
+    if before["apiVersion"] != after["apiVersion"] and before["metadata"]["resourceVersion"] == meta["resourceVersion"]:
+        return Change("touched", *identity)  # one write, listed in a version other than the one that it is stored in
     paths = tuple(changed_fields(before, after))
     non_status_paths = tuple(path for path in paths if path.partition(".")[0] != "status")
     change = "changed" if non_status_paths else "status" if paths else "touched"

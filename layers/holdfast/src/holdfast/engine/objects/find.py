@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 
 from holdfast.engine.catalogue.catalog import list_backups
-from holdfast.engine.objects.history import History, newest_history, not_future_dated
+from holdfast.engine.objects.history import Gaps, History, newest_history, not_future_dated
 from holdfast.engine.objects.index import digest_of, escape
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.engine.services import Services
@@ -21,6 +21,7 @@ from holdfast.models.backup import BackupEntry, Manifest
 from holdfast.models.objects import Deletion, FoundObject, ObjectSearch, ObjectVersion
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, KeyNormalizer, is_volatile, parse_etcd_key
 from holdfast.objects.kinds import KindName, KnownKind, is_built_in, kind_of, resolve_kind
+from holdfast.objects.listed import GAP_PREFIX
 from holdfast.objects.masking import masked_name
 from holdfast.objects.timeline import Point, spans
 from holdfast.storage.base import ObjectReader
@@ -70,6 +71,9 @@ class ObjectFinder:
         system = f"{SYSTEM_NAMESPACE}\t".encode()
         self._normalize = KeyNormalizer(lambda: (key for key, _ in history.timelines(system, system)))
         self._searched = sorted(map(str.encode, self._in_order & history.backups))
+        self._gaps = Gaps(self._searched)
+        for key, points in history.timelines(GAP_PREFIX, b"") if history.summary.has_gaps else ():
+            self._gaps.add(key, points)
 
     def kind_name(self, text: str) -> KindName:
         """Resolve a kind against the newest backup's definitions and the resources of all backups."""
@@ -121,6 +125,7 @@ class ObjectFinder:
             unindexed=tuple(sorted(self._in_order - self._history.backups)),
             future_dated=tuple(sorted(self._verified - self._in_order)),
             other_keys=other_keys,
+            unlisted=tuple(sorted(filter(wanted.may_match_gap, self._gaps.by_resource))),
         )
         return search, after
 
@@ -143,7 +148,9 @@ class ObjectFinder:
             return parsed is None or masked_name(kind_of(parsed.resource), name) == name
 
         for key, points in self._history.timelines(prefix, max(literals, key=len), after, is_wanted):
-            if versions := _versions(self._history, key, points, self._searched):
+            parsed = parse_etcd_key(self._normalize(key))
+            backups = self._gaps.conclusive_backups(parsed.resource if parsed else "", points)
+            if versions := _versions(self._history, key, points, backups):
                 yield key, versions
 
     def _with_phases(self, found: list[FoundObject]) -> Iterator[FoundObject]:

@@ -29,7 +29,8 @@ from holdfast.errors import PermanentError
 from holdfast.models.objects import Deletion, HistorySummary
 from holdfast.objects.etcd_key import KeyNormalizer, is_volatile, parse_etcd_key
 from holdfast.objects.kinds import kind_of
-from holdfast.objects.timeline import Point, TimelineJoiner, TimelineMerger
+from holdfast.objects.listed import GAP_PREFIX, covering_gaps, gap_of
+from holdfast.objects.timeline import Point, TimelineJoiner, TimelineMerger, spans
 from holdfast.planning.naming import OBJECT_HISTORY, backup_key
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader, ObjectWriter
@@ -103,6 +104,28 @@ class History:
         return (_etcd_key(line.rpartition(b"\t")[0]) for file in self.files for line in file.lines())
 
 
+class Gaps:
+    """Which of the sorted `backups` could not list which resources, according to the timelines of their markers."""
+
+    def __init__(self, backups: Sequence[bytes]) -> None:
+        self._backups = backups
+        self.by_resource: dict[str, set[bytes]] = {}
+
+    def add(self, key: bytes, points: Sequence[Point]) -> None:
+        if backups := self.backups_with(points):
+            self.by_resource[str(gap_of(key))] = backups
+
+    def backups_with(self, points: Sequence[Point]) -> set[bytes]:
+        """Return the backups that have a key, given its timeline."""
+        return {backup for start, end, _ in spans(points, self._backups) for backup in self._backups[start:end]}
+
+    def conclusive_backups(self, resource: str, points: Sequence[Point]) -> Sequence[bytes]:
+        """Return the backups that show whether an object existed: those that have it, or listed its resource."""
+        unlisted = set[bytes]().union(*(self.by_resource.get(each, ()) for each in covering_gaps(resource)))
+        unknown = unlisted and unlisted - self.backups_with(points)
+        return [each for each in self._backups if each not in unknown] if unknown else self._backups
+
+
 def newest_history(
     reader: ObjectReader, cluster_id: str, backups: Iterable[str], *, skip_damaged: bool = False
 ) -> History | None:
@@ -161,25 +184,30 @@ def write_history(
     normalize = key_normalizer(*indexes.values())
     sources += (_index_rows(index, number, normalize) for number, index in enumerate(indexes.values(), len(files)))
     added = dict(enumerate((backup.encode() for backup in indexes), len(files)))
-    deletions = _Deletions(normalize)
+    gaps = Gaps([each.encode() for each in searchable])
+    deletions = _Deletions(normalize, gaps)
 
     def lines() -> Iterator[bytes]:
         newest = searchable[-1].encode()
         for head, rows in groupby(heapq.merge(*sources), itemgetter(0)):
             texts = {number: text for _, number, text in rows}
             versions = {added[number]: texts.pop(number) for number in texts.keys() & added.keys()}
-            if (
+            if head.startswith(GAP_PREFIX):
+                gaps.add(_etcd_key(head), to_search.merge(head, texts, versions))
+            elif (
                 newest not in versions
                 and deletions.reports(head)
                 and (points := to_search.merge(head, texts, versions))
             ):
-                deletions.add(head, points[-1])
+                deletions.add(head, points)
             if points := to_store.merge(head, texts, versions):
                 yield b"%s\t%s\n" % (head, b" ".join(map(b"=".join, points)))
 
     def summary() -> object:
         unindexed = tuple(sorted(set(existing).difference(searchable)))
-        summary = HistorySummary(backups=tuple(covered), deletions=deletions.latest(searchable), unindexed=unindexed)
+        summary = HistorySummary(
+            backups=tuple(covered), deletions=deletions.latest(), unindexed=unindexed, has_gaps=bool(gaps.by_resource)
+        )
         return summary.model_dump(mode="json")
 
     write_sorted(writer, backup_key(cluster_id, covered[-1], OBJECT_HISTORY), guard(lines()), summary)
@@ -268,38 +296,42 @@ def _etcd_key(head: bytes) -> bytes:
 
 
 class _Deletions:
-    """Counts deleted objects, grouped by namespace and by the first backup that lacks them."""
+    """Counts deleted objects, grouped by the first backup that lacks them, their namespace and their last backup."""
 
-    def __init__(self, normalize: KeyNormalizer) -> None:
-        self._normalize = normalize
-        self._counts: Counter[tuple[str, str]] = Counter()
-        self._examples: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    def __init__(self, normalize: KeyNormalizer, gaps: Gaps) -> None:
+        self._normalize, self._gaps = normalize, gaps
+        self._counts: Counter[tuple[str, str, str]] = Counter()
+        self._examples: defaultdict[tuple[str, str, str], list[str]] = defaultdict(list)
 
     def reports(self, head: bytes) -> bool:
         folder = self._normalize(head.partition(b"\t")[2])
         return _resource(folder) not in _SHORT_LIVED_RESOURCES and not is_volatile(folder)
 
-    def add(self, head: bytes, last: Point) -> None:
-        backup, version = last
+    def add(self, head: bytes, points: Sequence[Point]) -> None:
+        backup, version = points[-1]
         parsed_key = None if version else parse_etcd_key(self._normalize(_etcd_key(head)))
         if parsed_key is None:
             return
+        backups = self._gaps.conclusive_backups(parsed_key.resource, points)
+        if (index := bisect_left(backups, backup)) == len(backups):
+            return
         is_namespace = parsed_key.resource == "namespaces"
-        group = (backup.decode(), parsed_key.name if is_namespace else parsed_key.namespace)
+        namespace = parsed_key.name if is_namespace else parsed_key.namespace
+        group = (backups[index].decode(), namespace, backups[index - 1].decode())
         self._counts[group] += 1
         examples = self._examples[group]
         examples.insert(0 if is_namespace else len(examples), f"{kind_of(parsed_key.resource)}/{parsed_key.name}")
         del examples[_MAX_EXAMPLES:]
 
-    def latest(self, backups: list[str]) -> tuple[Deletion, ...]:
+    def latest(self) -> tuple[Deletion, ...]:
         groups = heapq.nlargest(_MAX_DELETIONS, self._counts, key=lambda group: (group[0], self._counts[group]))
         return tuple(
             Deletion(
                 namespace=namespace,
-                last_backup=backups[bisect_left(backups, backup) - 1],
+                last_backup=last,
                 missing_from=backup,
-                objects=self._counts[backup, namespace],
-                examples=tuple(self._examples[backup, namespace]),
+                objects=self._counts[backup, namespace, last],
+                examples=tuple(self._examples[backup, namespace, last]),
             )
-            for backup, namespace in groups
+            for backup, namespace, last in groups
         )

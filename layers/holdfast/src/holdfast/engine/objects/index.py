@@ -18,6 +18,7 @@ from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
 from holdfast.models.backup import Manifest
 from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, KeyNormalizer
+from holdfast.objects.listed import stable_part
 from holdfast.planning.naming import OBJECT_INDEX, backup_key
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
@@ -56,7 +57,7 @@ def sort_key(key: bytes) -> bytes:
 
 
 def digest_of(value: bytes) -> str:
-    return hashlib.sha256(value).hexdigest()[:12]
+    return hashlib.sha256(stable_part(value)).hexdigest()[:12]
 
 
 def scan(source: PageSource) -> Iterator[Entry]:

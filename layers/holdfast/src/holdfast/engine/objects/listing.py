@@ -48,6 +48,12 @@ class Listing:
     damaged_backups: list[str] = field(default_factory=list)
 
 
+def unlisted_resources(wanted: Filter, *snapshots: Snapshot) -> list[UnreadableObject]:
+    """Return the selected resources that one of the snapshots could not list."""
+    gaps = {gap: reason for each in snapshots for gap, reason in each.gaps.items() if wanted.may_match_gap(gap)}
+    return [UnreadableObject(gap, f"the backup could not list it ({gaps[gap]})") for gap in sorted(gaps)]
+
+
 def list_objects(
     snapshot: Snapshot,
     wanted: Filter,
@@ -56,7 +62,7 @@ def list_objects(
     stored_objects: Iterable[StoredObject] | None = None,
 ) -> Listing:
     """List objects by namespace, kind and name. With `count_only`, memory does not grow with their number."""
-    listing = Listing(damaged_backups=list(snapshot.damaged_backups))
+    listing = Listing(unreadable=unlisted_resources(wanted, snapshot), damaged_backups=list(snapshot.damaged_backups))
     seen: set[str] = set()
     for stored in snapshot.objects(wanted) if stored_objects is None else stored_objects:
         try:

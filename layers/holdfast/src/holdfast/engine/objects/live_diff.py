@@ -10,12 +10,13 @@ from typing import IO, Any, NamedTuple
 from holdfast.engine.live.cluster import LiveCluster, Resource
 from holdfast.engine.objects.diff import SPOOL_BYTES, Change, Comparison, change_between, is_bookkeeping, is_ignored
 from holdfast.engine.objects.index import Entry
-from holdfast.engine.objects.listing import UnreadableObject, describe
+from holdfast.engine.objects.listing import UnreadableObject, describe, unlisted_resources
 from holdfast.engine.objects.snapshot import Filter, Snapshot
 from holdfast.errors import DamagedError, PermanentError, TransientError
 from holdfast.objects.difference import managers
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KnownKind, is_built_in
+from holdfast.objects.listed import resource_name
 from holdfast.objects.stored import ListingEntry
 
 # API groups that only provide another view of objects stored under a different group.
@@ -56,6 +57,7 @@ class _LiveDiff:
 
     def run(self) -> Comparison:
         self._read_backup()
+        self._result.unreadable += unlisted_resources(self._wanted, self._snapshot)
         for resource in filter(self._is_selected, self._cluster.resources()):
             try:
                 self._compare_kind(resource)
@@ -144,12 +146,13 @@ class _LiveDiff:
         if stored_version := next(api_versions, None):
             resource = self._cluster.resource(stored_version, resource.kind) or resource
         labels = self._wanted.labels
+        is_unlisted = self._snapshot.is_unlisted(resource_name(resource.group, resource.plural))
         for live in self._list(resource):
             meta = live["metadata"]
             saved = objects.pop((meta.get("namespace", ""), meta["name"]), None)
             if not meta.get("resourceVersion"):  # computed on request, like metrics
                 continue
-            if saved is None and self._is_damaged(resource, meta.get("namespace", ""), meta["name"]):
+            if saved is None and (is_unlisted or self._is_damaged(resource, meta.get("namespace", ""), meta["name"])):
                 continue
             self._result.compared += 1
             if (

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from functools import cached_property, partial
+from itertools import takewhile
 from shlex import quote
 from typing import TYPE_CHECKING
 
@@ -14,6 +15,7 @@ from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import PageSource
 from holdfast.objects.etcd_key import KeyNormalizer, ParsedKey, parse_etcd_key, resource_folder
 from holdfast.objects.kinds import KindName, KnownKind, is_built_in, resolve_kind, split_list
+from holdfast.objects.listed import covering_gaps, gap_of
 from holdfast.objects.selector import Selector
 from holdfast.objects.stored import ListingEntry, StoredObject, encryption_of
 from holdfast.planning.text.name_lists import summarize
@@ -95,6 +97,15 @@ class Filter:
             and not any(each.matches_key(resource) for each in self.exclude_kinds)
         )
 
+    def may_match_gap(self, gap: str) -> bool:
+        """Return whether a resource that a backup could not list, or `*.GROUP`, could hold a selected object."""
+        if not gap.startswith("*."):
+            return self.may_match_resource(gap)
+        kinds = [self.kind] if self.kind else self.kinds
+        return not kinds or any(
+            kind.resources is None or any(gap in covering_gaps(each) for each in kind.resources) for kind in kinds
+        )
+
     def may_match(self, key: ParsedKey | None) -> bool:
         """Return whether the key could match. With resolved kinds, only the labels remain to be checked."""
         if key is None:
@@ -118,6 +129,8 @@ class Filter:
         """
         if parsed := parse_etcd_key(key):
             return self.may_match(parsed)
+        if gap_of(key):
+            return False
         *_, namespace, name = f"/{key.decode(errors='backslashreplace')}".split("/")
         return not (self.kind or self.kinds) and self.name in (None, name) and self.matches_namespace(namespace)
 
@@ -142,7 +155,8 @@ class Snapshot:
     """A database with Kubernetes objects. Without `index`, every query scans all of `source`.
 
     `load_keys` loads the encryption keys. It is called once, when the first encrypted value is read. `list_command`
-    appears in hints. `damaged_backups` names the backup if it is marked as damaged.
+    appears in hints. `damaged_backups` names the backup if it is marked as damaged. `known_gaps` are the `gaps`
+    according to a manifest.
     """
 
     source: PageSource
@@ -150,6 +164,24 @@ class Snapshot:
     load_keys: "Callable[[], Keyring] | None" = None
     list_command: str = "holdfast snapshot list FILE"
     damaged_backups: tuple[str, ...] = ()
+    known_gaps: Mapping[str, str] | None = None
+
+    @cached_property
+    def gaps(self) -> Mapping[str, str]:
+        """Map the resources that a backup through the Kubernetes API could not list to the reason."""
+        if self.known_gaps is not None or self.index:
+            return self.known_gaps or {}
+        markers = takewhile(lambda each: gap_of(each.key), live_keys(self.source))
+        return {str(gap_of(each.key)): each.value.decode(errors="replace") for each in markers}
+
+    def is_unlisted(self, resource: str) -> bool:
+        """Return whether an object of this resource may have existed although the snapshot lacks it."""
+        return any(gap in self.gaps for gap in covering_gaps(resource))
+
+    def gaps_note(self, wanted: Filter) -> str:
+        """Return the end of a message about a missing object: the gaps that it may be in, if there are any."""
+        gaps = summarize(filter(wanted.may_match_gap, self.gaps))
+        return f", but is incomplete: it could not list {gaps}" if gaps else ""
 
     def filter(
         self,
@@ -255,7 +287,8 @@ class Snapshot:
         if first is None:
             where = f" in namespace {','.join(given)}" if any(given) else ""
             hint = f"List its objects: {self.list_command} --kind {quote(kind)}"
-            raise PermanentError("object_unknown", f"the snapshot has no {kind} {name}{where}", hint=hint)
+            text = f"the snapshot has no {kind} {name}{where}{self.gaps_note(wanted)}"
+            raise PermanentError("object_unknown", text, hint=hint)
         if len(places) > 1:
             hint = "Specify the namespace with -n, or the API group as in deployments.apps."
             text = f"{len(places)} objects match {kind} {name}: {summarize(places)}"

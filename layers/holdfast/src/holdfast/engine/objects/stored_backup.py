@@ -49,11 +49,12 @@ def open_backup(
     load_keyring = (lambda: load_keys(manifest)) if load_keys else None
     command = f"holdfast object list {cluster_id} {backup}"
     damaged = (backup,) if has_damage_report(services.reader, cluster_id, backup) else ()
+    gaps = manifest.listing.reasons if manifest.listing else {}
     reporting = partial(reporting_damage, services, cluster_id, backup, "download")
     if not full_download:
         if index := none_on("object_index_invalid", lambda: open_index(services.reader, manifest)):
             frames = _ReportingFrames(services.reader, manifest.snapshot, reporting if report_frames else nullcontext)
-            yield Snapshot(frames, index, load_keyring, command, damaged)
+            yield Snapshot(frames, index, load_keyring, command, damaged, gaps)
             return
         on_unindexed(manifest)
     with ExitStack() as stack:
@@ -61,7 +62,7 @@ def open_backup(
             source = stack.enter_context(
                 download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir()))
             )
-        yield Snapshot(source, None, load_keyring, command, damaged)
+        yield Snapshot(source, None, load_keyring, command, damaged, gaps)
 
 
 @contextmanager

@@ -20,7 +20,7 @@ from holdfast.models.status import ClusterStatus, FleetStatus, RunAtWork
 from holdfast.planning.schedules.firings import Cron, parse_expression
 from holdfast.planning.schedules.freshness import unknown_freshness
 from holdfast.planning.schedules.schedule import schedule_request
-from holdfast.planning.text.last_runs import CHANGE_FAILED, last_failures
+from holdfast.planning.text.last_runs import CHANGE_FAILED, last_failures, last_gaps
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 # Four days of runs, at one backup per hour.
@@ -54,6 +54,7 @@ def cluster_status(services: Services, spec: ClusterSpec) -> ClusterStatus:
         | {
             "findings": (*findings, *freshness.findings),
             "driver": spec.driver,
+            "objects_only": spec.objects_only,
             "next_at": next_at,
             "every_s": int(interval.total_seconds()) if interval else None,
             "runs": runs,
@@ -81,7 +82,7 @@ def _runs(services: Services, cluster_id: str) -> tuple[tuple[RunAtWork, ...], t
         change = find_unfinished(services, records)
     except HoldfastError as error:
         return (), (warn("runs_unknown", f"{error.code}: {error.message}", error.hint),)
-    failures = last_failures(records)
+    failures = (*last_failures(records), *last_gaps(records))
     if change is None:
         return backups, failures
     if change.is_running:

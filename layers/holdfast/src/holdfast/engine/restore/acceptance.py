@@ -12,26 +12,42 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.restores.observed_cluster import ChosenBackup
 from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
+from holdfast.planning.text.listing import objects_only_error
 
 
 def require_spec_allows(spec: ClusterSpec, request: ChangeRequest) -> None:
-    """Raise RefusedError `restore_needs_nodes` or `mode_unsupported` if the cluster file rules out the request."""
+    """Raise RefusedError `restore_needs_nodes`, `mode_unsupported` or `objects_only` if the spec rules it out."""
     if isinstance(request.task, RestoreObjects):
         return  # an object restore uses the Kubernetes API, so it works with any distribution and transport
+    if spec.objects_only:
+        raise objects_only_error(f"the backups of {spec.id} have only", spec.id, request.backup)
     planner_of(spec.driver).precheck(spec, request)
     transport_of(spec)
+
+
+def require_etcd_backup(backup: ChosenBackup) -> ChosenBackup:
+    """Raise RefusedError `objects_only` for a backup from when the cluster had driver kubernetes."""
+    manifest = backup.manifest
+    if manifest.listing:
+        raise objects_only_error(f"backup {manifest.backup_id} has only", manifest.cluster_id, manifest.backup_id)
+    return backup
 
 
 def restore_refusal(services: Services, spec: ClusterSpec, backup: str) -> ErrorInfo | None:
     """Return why `holdfast restore plan` would refuse this backup regardless of the nodes, or None.
 
-    Raises TransientError if the store is unavailable.
+    Where only objects are backed up, `object restore` is what counts. Raises TransientError if the store is
+    unavailable.
     """
     request = ChangeRequest(cluster=spec.id, backup=backup)
     try:
-        require_spec_allows(spec, request)
-        chosen = load_chosen_backup(services, spec.id, backup)
+        if spec.objects_only:
+            chosen = load_chosen_backup(services, spec.id, backup)
+        else:
+            require_spec_allows(spec, request)
+            chosen = require_etcd_backup(load_chosen_backup(services, spec.id, backup))
         raise_if_refused((*check_backup_state(chosen), *check_signature(chosen)))
     except TransientError:
         raise

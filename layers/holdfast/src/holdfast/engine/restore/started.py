@@ -8,7 +8,7 @@ from holdfast.distributions import distribution_of, planner_of
 from holdfast.engine.leases import lease_cluster, take_lease
 from holdfast.engine.object_restore.plan import plan_objects, poll_object_plan
 from holdfast.engine.restore import emergency
-from holdfast.engine.restore.acceptance import require_spec_allows
+from holdfast.engine.restore.acceptance import require_etcd_backup, require_spec_allows
 from holdfast.engine.restore.emergency import EmergencyPlans
 from holdfast.engine.restore.lost_record import rebuilt_record
 from holdfast.engine.restore.observe import load_chosen_backup, newest_backup_for_node, observe_for_restore
@@ -203,7 +203,8 @@ def _choose_backup(services: Services, spec: ClusterSpec, request: ChangeRequest
     """Return the backup to restore. For a replacement, return the newest backup that has the node's files."""
     match request.task:
         case RestoreBackup(backup=backup):
-            return with_log_facts(services, spec, load_chosen_backup(services, request.cluster, backup))
+            chosen = require_etcd_backup(load_chosen_backup(services, request.cluster, backup))
+            return with_log_facts(services, spec, chosen)
         case RestoreObjects(backup=backup, objects=objects) if not objects.undo:
             source = objects.from_cluster or request.cluster
             return with_log_facts(services, spec, load_chosen_backup(services, source, backup))

@@ -208,6 +208,7 @@ def _kms(call: Call) -> list[Check]:
     p = call.parameters
     condition_keys = {"SigningAlgorithm": "kms:SigningAlgorithm", "MessageType": "kms:MessageType"}
     context = {key: str(p[name]) for name, key in condition_keys.items() if p.get(name)}
+    context |= {f"kms:EncryptionContext:{name}": value for name, value in (p.get("EncryptionContext") or {}).items()}
     return [Check(f"kms:{call.operation}", call.resolve_arn("kms", p["KeyId"]) if p.get("KeyId") else "*", context)]
 
 

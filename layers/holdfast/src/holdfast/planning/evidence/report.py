@@ -134,6 +134,7 @@ def _backups(store: StoreRecords, removals: Sequence[Removal], history: History)
     proven = _proven_levels(store.drills)
     failed = failed_drills(sorted(store.drills, key=lambda each: each.drill_id, reverse=True))
     sizes = {run.backup_id: run.figures.size for run in store.runs if run.figures}
+    unlisted = {run.backup_id: run.unlisted for run in store.runs if run.unlisted}
     started = {run.backup_id: run.started_at for run in store.runs if run.figures}
     for backup_id, backup in sorted(known.items()):
         level = proven.get(backup_id, backup.level) if backup.is_verified else backup.level
@@ -141,6 +142,7 @@ def _backups(store: StoreRecords, removals: Sequence[Removal], history: History)
         yield backup.model_copy(
             update={
                 "level": "damaged" if is_resized else level,
+                "unlisted": unlisted.get(backup_id, ""),
                 "failed_drill": failed.get(backup_id, ""),
                 "before_records": backup.presence == "unaccounted" and not history.predates(started[backup_id]),
             }

@@ -28,6 +28,7 @@ def summary(facts: Facts) -> Iterator[str]:
     findings = {
         "Clusters without a verified backup": sum(not each.backed_up for each in clusters),
         "Damaged backups": sum(backup.level == "damaged" for backup in backups),
+        "Backups that could not list every kind": sum(bool(backup.unlisted) for backup in backups),
         "Backups that failed their last drill": sum(bool(backup.failed_drill) for backup in backups),
         "Clusters without a passed drill": sum(each.restore_times is None for each in clusters),
         "Drills that skipped decryption": sum(drill.decryption_skipped for each in clusters for drill in each.drills),

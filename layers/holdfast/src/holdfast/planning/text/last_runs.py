@@ -6,6 +6,7 @@ from holdfast.models.plan import Finding, refuse
 from holdfast.models.run import Outcome, RunRecord
 from holdfast.models.text import sanitize
 from holdfast.planning.text.figures import moment
+from holdfast.planning.text.listing import GAPS_HINT
 from holdfast.planning.text.step_labels import JOB_NAMES
 
 BACKUP_FAILED, CHANGE_FAILED = "backup_failed", "change_failed"
@@ -22,6 +23,15 @@ def last_failures(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
         code = BACKUP_FAILED if outcome.job == "backup" else CHANGE_FAILED
         findings.setdefault(code, _finding(code, outcome))
     return tuple(findings.values())
+
+
+def last_gaps(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
+    """Return a `backup_incomplete` finding if the latest backup could not list every kind."""
+    backups = (each.outcome for each in records if each.job == "backup" and each.outcome and each.outcome.figures)
+    last = max(backups, key=lambda each: each.finished_at, default=None)
+    if last is None or not last.unlisted:
+        return ()
+    return (refuse("backup_incomplete", f"the last backup could not list {last.unlisted}", GAPS_HINT),)
 
 
 def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:

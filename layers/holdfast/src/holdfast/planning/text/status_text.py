@@ -1,6 +1,6 @@
 """Text shared by `holdfast status` and the fleet page."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from holdfast.models.freshness import Freshness
@@ -30,7 +30,7 @@ COLUMNS = tuple(name.replace("_", " ").upper() for name in StatusCells._fields)
 def status_cells(cluster: ClusterStatus) -> StatusCells:
     return StatusCells(
         cluster=cluster.cluster_id,
-        driver=cluster.driver or "-",
+        driver=f"{cluster.driver} (objects only)" if cluster.objects_only else cluster.driver or "-",
         last_verified=f"{age(cluster.age_s)} ago" if cluster.age_s is not None else "-",
         expected=expected_age(cluster),
         state=cluster.state,
@@ -97,6 +97,14 @@ def database_only_summary(report: FleetReport) -> str:
         return ""
     count = plural(len(names), "cluster")
     return f"Database only: {count} ({summarize(names)}). A restore needs transport ssh or ssm"
+
+
+def objects_only_summary(clusters: Iterable[ClusterStatus]) -> str:
+    """Name the clusters that are backed up through the Kubernetes API; "" if none."""
+    names = [each.cluster_id for each in clusters if each.objects_only]
+    if not names:
+        return ""
+    return f"Objects only: {plural(len(names), 'cluster')} ({summarize(names)}). Volume data is not included"
 
 
 class Obstacle(NamedTuple):

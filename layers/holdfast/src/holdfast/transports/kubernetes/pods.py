@@ -80,7 +80,8 @@ def etcd_pods(api: KubernetesApi, selectors: Sequence[tuple[str, str]] = ETCD_PO
     raise PermanentError(
         "kubernetes_no_etcd_pods",
         f"{api.server}: no etcd pods in {' or '.join(namespace for namespace, _ in selectors)}",
-        hint="Use another transport: etcd is external, or hidden by the provider.",
+        hint="If etcd is external, use another transport. If the provider hides it, back up the objects with driver "
+        "kubernetes: see docs/distributions/managed.md.",
     )
 
 

@@ -1,0 +1,1 @@
+"""Backups of clusters without etcd access: list the objects, and store them as an etcd snapshot."""

@@ -1,0 +1,34 @@
+"""The checks before a backup through the Kubernetes API."""
+
+from contextlib import closing
+from datetime import timedelta
+
+from holdfast.engine.api_backup.client import PacedClient
+from holdfast.engine.api_backup.listing import current_version, find_gaps, server_version
+from holdfast.engine.live.backup_access import open_backup_api
+from holdfast.engine.services import Services
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.plan import Finding, MemberChoice, info, warn
+from holdfast.planning.text.listing import GAPS_HINT, describe_gaps
+
+# The etcd release whose format the snapshot has. A drill restores it with any release of the same minor version.
+_SNAPSHOT_FORMAT = "3.5.21"
+_TIME_LIMIT, _CHECK_TIME_LIMIT = timedelta(minutes=1), timedelta(minutes=5)
+
+
+def observe_api(services: Services, spec: ClusterSpec) -> tuple[MemberChoice, tuple[Finding, ...]]:
+    """Check that the API server accepts the credentials. Returns it in place of an etcd member, and the findings."""
+    with closing(open_backup_api(services, spec)) as api:
+        client = PacedClient(api, services.clock, _TIME_LIMIT)
+        current_version(client)
+        reason = f"Kubernetes {server_version(client)} lists the objects, because etcd is out of reach"
+        choice = MemberChoice(endpoint=api.server, member_id="", name="", version=_SNAPSHOT_FORMAT, reason=reason)
+    text = "only the objects are backed up: no volume data, no Events, and nothing of the control plane"
+    return choice, (info("objects_only", text, "Back up volumes with snapshots of your storage."),)
+
+
+def gap_findings(services: Services, spec: ClusterSpec) -> tuple[Finding, ...]:
+    """Report the kinds that a backup could not list now."""
+    with closing(open_backup_api(services, spec)) as api:
+        gaps = find_gaps(PacedClient(api, services.clock, _CHECK_TIME_LIMIT))
+    return (warn("backup_incomplete", f"a backup would lack {describe_gaps(gaps)}", GAPS_HINT),) if gaps else ()

@@ -1,0 +1,49 @@
+"""The runbook of a backup through the Kubernetes API."""
+
+from shlex import quote
+
+from holdfast.models.backup import Manifest
+from holdfast.planning.runbooks.markdown import escape_markdown, fenced
+from holdfast.planning.runbooks.runbook import Buckets
+from holdfast.planning.text.listing import listing_warnings
+
+_SCOPE = (
+    "This backup has only the objects that the Kubernetes API served. **Volume data is not included.** Never "
+    "restore its snapshot into a cluster's etcd."
+)
+_WITHOUT_HOLDFAST = (
+    "Restore `snapshot.db` into a temporary etcd with `etcdutl snapshot restore`. Start a kube-apiserver of the "
+    "cluster's version on it, with `--encryption-provider-config=encryption-config.json` and no controllers. Then "
+    "copy the objects with `kubectl get` and `kubectl create`."
+)
+
+
+def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
+    cluster, backup, buckets = manifest.cluster_id, manifest.backup_id, buckets or Buckets()
+    listing = manifest.listing
+    download = (
+        *buckets.store,
+        f"aws s3 cp {_url(buckets.snapshots or 'SNAPSHOTS_BUCKET', manifest.snapshot.key)} - | zstd -d >snapshot.db",
+        *(f"aws s3 cp {_url(buckets.secrets or 'SECRETS_BUCKET', each.key)} - | tar -xz" for each in manifest.bundles),
+    )
+    read = "holdfast snapshot get snapshot.db KIND/NAME -n NAMESPACE --encryption-config encryption-config.json"
+    paragraphs = (
+        f"# Restore the objects of {cluster} from {backup}",
+        _SCOPE,
+        *(f"Warning: {escape_markdown(each)}." for each in (listing_warnings(listing) if listing else ())),
+        "## With Holdfast",
+        "To restore into a new cluster, register it and add `--into ID`.",
+        fenced(f"holdfast object restore {cluster} {backup} -A", "sh"),
+        "## Without the stack",
+        "Download the snapshot and the key for its Secrets. The secrets bucket needs the break-glass role.",
+        fenced("\n".join(download), "sh"),
+        "The command line reads these files without an AWS account:",
+        fenced(f"holdfast snapshot list snapshot.db\n{read} --reveal", "sh"),
+        "## Without Holdfast",
+        _WITHOUT_HOLDFAST,
+    )
+    return "\n\n".join(paragraphs) + "\n"
+
+
+def _url(bucket: str, key: str) -> str:
+    return quote(f"s3://{bucket}/{key}")

@@ -1,0 +1,39 @@
+"""Text about backups through the Kubernetes API."""
+
+from collections.abc import Mapping, Sequence
+
+from holdfast.errors import RefusedError
+from holdfast.models.listing import ApiListing
+from holdfast.planning.text.name_lists import join_first, summarize
+
+GAPS_HINT = "Grant the missing permission, or fix the API service or webhook: see docs/distributions/managed.md."
+_MAX_REASONS = 5
+
+
+def describe_gaps(gaps: Mapping[str, Sequence[str]]) -> str:
+    """Format `ApiListing.gaps`: "secrets (permission denied), *.shop.example (the API is unavailable)"."""
+    return join_first([f"{summarize(resources)} ({reason})" for reason, resources in gaps.items()], _MAX_REASONS)
+
+
+def listing_warnings(listing: ApiListing) -> tuple[str, ...]:
+    """Return the manifest's warnings."""
+    warnings = []
+    if listing.gaps:
+        warnings.append(f"the backup is incomplete: could not list {describe_gaps(listing.gaps)}")
+    if later := [
+        f"{plural}.{api_version.rpartition('/')[0]}".rstrip(".")
+        for api_version, plurals in listing.inconsistent.items()
+        for plural in plurals
+    ]:
+        warnings.append(f"listed at a later moment than the other kinds: {summarize(later)}")
+    return tuple(warnings)
+
+
+def objects_only_error(subject: str, cluster_id: str, backup: str | None = None) -> RefusedError:
+    """Return the refusal of a request that needs etcd. `subject` is a clause that ends in "only"."""
+    return RefusedError(
+        "objects_only",
+        f"{subject} the objects that the Kubernetes API serves, not etcd or the control plane",
+        hint=f"Restore the objects: holdfast object restore {cluster_id} {backup or 'latest'} -A "
+        "(into a new cluster: add --into ID)",
+    )
