@@ -128,7 +128,7 @@ def test_backup_of_a_busy_cluster_equals_etcd_at_its_revision_and_can_be_served(
     assert {each.value[:15] for key, each in found.items() if b"/secrets/" in key} == {b"k8s:enc:aesgcm:"}
 
     live = holdfast("object", "diff", CLUSTER, "latest", "live", "-n", "default", "-o", "json", services=services).value
-    assert ([each["name"] for each in live["changes"]], live["complete"]) == (["counter", "counter"], True)
+    assert ([each["name"] for each in live["changes"]], live["unreadable"]) == (["counter", "counter"], [])
 
     runner = Runner("test", tmp_path, search_path=(etcd_binary("etcd").parent, PROGRAMS), timeout_s=600)
     record = DrillScene(services, manifest.backup_id, runner).run()
