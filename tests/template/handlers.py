@@ -70,8 +70,9 @@ USES = {
         "writer",
     },
     "backup_started": {"clusters", "leases", "runs", "reader", "writer", "credentials", "signing"},
-    "backup_snapshot": {"clusters", "leases", "runs", "reader", "writer", "credentials", "grants", "signing"},
-    "backup_secrets": {"clusters", "leases", "runs", "reader", "secrets_reader", "secrets_grants"},
+    "backup_snapshot": {"clusters", "leases", "runs", "reader", "writer", "credentials", "grants", "signing"}
+    | {"data_keys"},
+    "backup_secrets": {"clusters", "leases", "runs", "reader", "secrets_reader", "secrets_grants", "data_keys"},
     "backup_seal": {"clusters", "leases", "runs", "reader", "writer", "signing"},
     "backup_verify": {"clusters", "leases", "runs", "reader", "writer", "signing"},
     "backup_lock": {"clusters", "leases", "runs", "reader", "secrets_reader", "locks", "secrets_locks"},

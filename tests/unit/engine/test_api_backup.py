@@ -13,16 +13,22 @@ from typing import Any
 import pytest
 
 from builders.command_line import CliResult, holdfast
+from builders.drill_scene import DrillScene
 from builders.listed_cluster import ListingServer, back_up, listed_services, listing_server, reply
 from builders.messages import mentions
-from builders.services import Clock, MemoryServices
+from builders.services import START, Clock, MemoryServices
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
 from holdfast.engine.api_backup.client import PacedClient
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.engine.drills.drill import Runner
+from holdfast.engine.evidence.report import build_report
 from holdfast.engine.objects.find import recent_deletions
 from holdfast.errors import TransientError
+from holdfast.local.etcd_binaries import etcd_binary
+from holdfast.models.evidence import Period
 from holdfast.models.listing import ApiListing
+from holdfast.planning.text.evidence import summary
 from holdfast.transports.cluster_api import ApiStream
 
 PEM = f"-----BEGIN PRIVATE KEY-----\n{'A' * 64}\n-----END PRIVATE KEY-----\n"
@@ -197,6 +203,18 @@ def test_a_gap_is_visible_until_a_backup_is_complete(scene: Scene, tmp_path: Pat
     scene.back_up()
     status = scene.run("status")
     assert (status.code, "Objects only: 1 cluster" in status.stdout) == (0, True)
+
+
+def test_drills_evidence_and_extracts_name_a_gap(scene: Scene, tmp_path: Path) -> None:
+    backup = scene.back_up("carts")
+    runner = Runner("test", tmp_path, search_path=(etcd_binary("etcd").parent,), timeout_s=300)
+    record = DrillScene(scene.services, backup, runner).run()
+    (check,) = (each for each in record.checks if each.name == "kinds")
+    assert (record.result, check.status, "carts.shop.example" in check.found) == ("passed", "skipped", True)
+    period = Period(start=START - timedelta(days=1), end=scene.services.clock())
+    assert "Backups that could not list every kind: 1" in summary(build_report(scene.services, period).facts)
+    extracted = scene.run(f"object extract prod-1 latest -n shop --output-dir {tmp_path}/shop")
+    assert "could not list carts.shop.example" in extracted.stdout + extracted.stderr
 
 
 def test_a_gap_is_never_taken_for_a_deletion(scene: Scene, tmp_path: Path) -> None:
