@@ -214,7 +214,7 @@ def test_drills_evidence_and_extracts_name_a_gap(scene: Scene, tmp_path: Path) -
     period = Period(start=START - timedelta(days=1), end=scene.services.clock())
     assert "Backups that could not list every kind: 1" in summary(build_report(scene.services, period).facts)
     extracted = scene.run(f"object extract prod-1 latest -n shop --output-dir {tmp_path}/shop")
-    assert "could not list carts.shop.example" in extracted.stdout + extracted.stderr
+    assert "could not list carts.shop.example" in extracted.stdout
 
 
 def test_a_gap_is_never_taken_for_a_deletion(scene: Scene, tmp_path: Path) -> None:

@@ -279,7 +279,7 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         newest, backup_time = element("code", status.backup_id), element("time", moment(status.at))
         good = status.last_good
         backup = f"{status.cluster_id} {good.backup_id if good else 'latest'}"
-        preview = f"object restore {backup} -A --dry-run" if status.objects_only else f"restore plan {backup}"
+        preview = f"object restore {backup} -A --decrypt --dry-run" if status.objects_only else f"restore plan {backup}"
         command = element("code", f"holdfast {preview}")
         label = (
             " To preview a restore of the last backup that is not suspicious: " if good else " To preview a restore: "

@@ -118,7 +118,7 @@ def extract(
     from holdfast.engine.objects.reveal import record_reveal
     from holdfast.planning.object_restore.export import DEPENDENCIES_FOLDER, export, export_warnings
     from holdfast.planning.object_restore.summary import cli_arguments
-    from holdfast.planning.text.name_lists import summarize
+    from holdfast.planning.text.listing import gap_warnings
 
     point_target = target_of(context, at, revision, before_deletion, namespace)
     origin, names = split_arguments(context, point_target, backup, *(names or ()))
@@ -139,8 +139,7 @@ def extract(
     subfolders = [DEPENDENCIES_FOLDER] if any(each.is_dependency for each in exported) else []
     write_files(folder, files, private=reveal or request.decrypt, subfolders=subfolders)
     warnings = list(export_warnings(cluster, request, selected.candidates, exported, selected.hidden))
-    if gaps:
-        warnings.append(f"the backup could not list {summarize(gaps)}, so such objects may be missing")
+    warnings += gap_warnings(cluster, gaps)
     print_result(
         {"directory": str(folder), "objects": [each.entry for each in exported], "warnings": warnings},
         lambda: _extract_summary(folder, exported, warnings, subfolders),

@@ -15,7 +15,7 @@ from holdfast.planning.restores.restore_version_checks import (
     check_etcd_versions as check_etcd_versions,  # re-exported for compatibility
 )
 from holdfast.planning.text.figures import plural
-from holdfast.planning.text.listing import describe_gaps
+from holdfast.planning.text.listing import gap_warnings
 
 # Certificates that expire within this time would take the restored control plane down again.
 MIN_CERTIFICATE_VALIDITY = timedelta(days=1)
@@ -36,12 +36,8 @@ def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
             f"{name} has not been verified: it may be damaged, and has no object counts to compare",
             "Verify it: holdfast backup verify. To restore it anyway: --allow backup_not_verified.",
         )
-    if (listing := backup.manifest.listing) and listing.gaps:
-        yield warn(
-            "backup_incomplete",
-            f"{name} could not list {describe_gaps(listing.gaps)}, so such objects may not be restored",
-            f"Look for them in other backups: holdfast object find {backup.manifest.cluster_id} '*' --kind KIND",
-        )
+    if listing := backup.manifest.listing:
+        yield from gap_warnings(backup.manifest.cluster_id, listing.reasons)
     if backup.failed_drill:
         yield warn(
             "backup_failed_drill",

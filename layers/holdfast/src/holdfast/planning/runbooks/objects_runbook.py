@@ -33,7 +33,7 @@ def objects_runbook(manifest: Manifest, buckets: Buckets | None) -> str:
         *(f"Warning: {escape_markdown(each)}." for each in (listing_warnings(listing) if listing else ())),
         "## With Holdfast",
         "To restore into a new cluster, register it and add `--into ID`.",
-        fenced(f"holdfast object restore {cluster} {backup} -A", "sh"),
+        fenced(f"holdfast object restore {cluster} {backup} -A --decrypt", "sh"),
         "## Without the stack",
         "Download the snapshot and the key for its Secrets. The secrets bucket needs the break-glass role.",
         fenced("\n".join(download), "sh"),

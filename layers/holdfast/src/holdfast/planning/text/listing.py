@@ -1,9 +1,10 @@
 """Text about backups through the Kubernetes API."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from holdfast.errors import RefusedError
 from holdfast.models.listing import ApiListing
+from holdfast.models.plan import Finding, warn
 from holdfast.planning.text.name_lists import join_first, summarize
 
 GAPS_HINT = "Grant the missing permission, or fix the API service or webhook: see docs/distributions/managed.md."
@@ -29,11 +30,18 @@ def listing_warnings(listing: ApiListing) -> tuple[str, ...]:
     return tuple(warnings)
 
 
+def gap_warnings(cluster_id: str, resources: Collection[str]) -> tuple[Finding, ...]:
+    """Return the warning for objects that are taken from a backup with these gaps."""
+    text = f"the backup could not list {summarize(resources)}, so such objects may be missing"
+    hint = f"Search the other backups: holdfast object find {cluster_id} '*' --kind KIND"
+    return (warn("backup_incomplete", text, hint),) if resources else ()
+
+
 def objects_only_error(subject: str, cluster_id: str, backup: str | None = None) -> RefusedError:
     """Return the refusal of a request that needs etcd. `subject` is a clause that ends in "only"."""
     return RefusedError(
         "objects_only",
         f"{subject} the objects that the Kubernetes API serves, not etcd or the control plane",
-        hint=f"Restore the objects: holdfast object restore {cluster_id} {backup or 'latest'} -A "
+        hint=f"Restore the objects: holdfast object restore {cluster_id} {backup or 'latest'} -A --decrypt "
         "(into a new cluster: add --into ID)",
     )
