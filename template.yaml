@@ -1384,8 +1384,10 @@ Resources:
                 Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CAPTURES]}}
               - Effect: Allow
                 Action: s3:PutObject
-                Resource: !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
-              # To continue a timeline after the table was lost.
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.upload
+              # To read a node's upload, and to continue a timeline after the table was lost.
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn

@@ -77,7 +77,7 @@ class NodeServices(MemoryServices):
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         def transport(spec: NodeTransport) -> Transport:
             assert isinstance(spec, SshTransport)
-            return SshNodes(spec, client_key(), client_key(), deadlines=_SHORT_DEADLINES)
+            return self.transport or SshNodes(spec, client_key(), client_key(), deadlines=_SHORT_DEADLINES)
 
         return transport
 

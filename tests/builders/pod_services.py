@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from datetime import UTC, datetime
+from functools import cached_property
 
 from builders.kubernetes_api import kubernetes_api
 from builders.kubernetes_state import KubernetesApiServer
@@ -12,6 +14,7 @@ from holdfast.models.cluster import ClusterSpec, KubernetesTransport, NodeTransp
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.rancher.client import RancherClient
 from holdfast.transports.base import Transport
+from holdfast.transports.kubernetes.standing_pod import StandingPodNodes
 from holdfast.transports.kubernetes.transport import KubernetesNodes
 
 type Route = Callable[[KubernetesApiServer], AbstractContextManager[KubernetesAccess]]
@@ -31,6 +34,20 @@ def through_rancher(server: KubernetesApiServer) -> Iterator[KubernetesAccess]:
 
 class PodServices(NodeServices):
     kubernetes_access: KubernetesAccess
+    server: KubernetesApiServer
+
+    @property
+    def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
+        def transport(spec: NodeTransport) -> Transport:
+            assert isinstance(spec, KubernetesTransport)
+            return StandingPodNodes(spec, self.kubernetes_access, now=lambda: self._started_at)
+
+        return transport
+
+    @cached_property
+    def _started_at(self) -> datetime:
+        """A fixed time, so that a test sees the same pod even if a new hour begins."""
+        return datetime.now(UTC)
 
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:
@@ -44,7 +61,7 @@ class PodServices(NodeServices):
 @contextmanager
 def services_by_pod(
     url: str, nodes: Sequence[Machine], driver: str, *, through: Route = direct, via: str = "pod"
-) -> Iterator[NodeServices]:
+) -> Iterator[PodServices]:
     """Yield the services. `url` is the store's URL, and `through` selects the route to the API server."""
     with (
         kubernetes_api(KubernetesApiServer(enter={node.name: node.enter() for node in nodes})) as server,
@@ -54,7 +71,7 @@ def services_by_pod(
             server.add_etcd_pod(node.name, "https://127.0.0.1:2379")
         services = PodServices().with_s3(url)
         assert isinstance(services, PodServices)
-        services.kubernetes_access = access
+        services.kubernetes_access, services.server = access, server
         transport = {"kind": "kubernetes", "credentials": "holdfast/nodes/kubernetes", "via": via, "image": "busybox:1"}
         spec = ClusterSpec.model_validate({"id": CLUSTER, "driver": driver, "transport": transport})
         services.clusters.put(spec, replace=True)

@@ -23,6 +23,7 @@ from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransp
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
 from holdfast.models.eks import EksCluster
 from holdfast.models.evidence import EvidenceEvent, InstallationFacts
+from holdfast.models.node import EtcdLayout
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
 from holdfast.models.retain import RetainEvent
 from holdfast.models.storage import StorageSpec
@@ -202,6 +203,16 @@ class MemoryServices:
             return self.transport
 
         return transport
+
+    @property
+    def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
+        return self.nodes
+
+    @property
+    def etcd_tunnel(self) -> Callable[[Transport, str, EtcdLayout], EtcdCluster]:
+        from holdfast.transports.etcd_tunnel import tunneled_etcd  # most tests need no gRPC
+
+        return tunneled_etcd
 
     @property
     def _store(self) -> Bucket:

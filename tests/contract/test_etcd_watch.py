@@ -25,6 +25,7 @@ from holdfast.etcd.format.events import Event, delete_event, put_event
 from holdfast.etcd.format.source import BytesSource
 from holdfast.etcd.memory import FakeEtcdCluster
 from holdfast.etcd.revisions import MAX_POLL_BYTES, Revisions, WatchResponse
+from holdfast.etcd.watch_messages import gateway_responses
 from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.continuous import CaptureState
 from holdfast.planning.continuous.keys import parse_timeline_id
@@ -112,6 +113,17 @@ def test_transaction_whose_last_fragment_is_missing_is_discarded() -> None:
     revisions = Revisions(5, 6)
     revisions.read([WatchResponse([whole, cut], fragment=True, canceled=False)])
     assert (revisions.last, revisions.events) == (5, [whole])
+
+
+def test_line_of_the_gateway_that_a_timeout_cut_is_discarded() -> None:
+    def line(revision: int) -> bytes:
+        event = {"type": "DELETE", "kv": {"key": b64(b"a"), "mod_revision": str(revision)}}
+        return json.dumps({"result": {"events": [event]}}).encode() + b"\n"
+
+    for cut in range(len(line(6))):
+        revisions = Revisions(5, 6)
+        revisions.read(gateway_responses([line(5), line(6)[:cut]]))
+        assert (revisions.last, revisions.events) == (5, [delete_event(b"a", 5)])
 
 
 def test_large_backlog_arrives_in_fragments_and_is_stored_in_several_segments(etcd: LocalEtcd) -> None:

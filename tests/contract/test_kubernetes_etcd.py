@@ -4,6 +4,7 @@ import logging
 import socket
 import threading
 from collections.abc import Iterator
+from datetime import UTC, datetime
 
 import pytest
 
@@ -53,6 +54,13 @@ def cluster_of(server: KubernetesApiServer, tls: EtcdTls, *, access: KubernetesA
 
 def count_forwards(server: KubernetesApiServer) -> int:
     return len([request for request in server.requests if "/portforward?" in request])
+
+
+def test_watch_keeps_one_port_forward_for_all_its_polls(server: KubernetesApiServer, etcd: LocalEtcd) -> None:
+    with cluster_of(server, etcd.tls).watch(etcd.endpoints[0]) as watch:
+        first, second = (watch.poll(0, lambda: datetime.now(UTC)) for _ in range(2))
+    assert [event.revision for event in first.events] == [second.head.revision]
+    assert count_forwards(server) == 1
 
 
 def facts_error(server: KubernetesApiServer, etcd: LocalEtcd) -> HoldfastError:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
@@ -12,10 +13,14 @@ from builders.kubernetes_state import KubernetesApiServer
 from builders.node import Node
 from builders.waiting import wait_for
 from holdfast.errors import HoldfastError, InvalidInputError
+from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.cluster import KubernetesTransport
 from holdfast.models.command import Command
+from holdfast.models.node import EtcdLayout
 from holdfast.transports.base import Running
+from holdfast.transports.etcd_tunnel import tunneled_etcd
 from holdfast.transports.kubernetes.client import KubernetesApi
+from holdfast.transports.kubernetes.standing_pod import StandingPodNodes
 from holdfast.transports.kubernetes.transport import KubernetesNodes
 
 KEY = "20261120T154300Z-m-1a2b3c-step"
@@ -278,3 +283,28 @@ def test_cancelling_a_run_removes_only_the_pods_of_its_steps(
     nodes.cancel("n1", "run-1.")
 
     assert len([request for request in server.requests if request.startswith("DELETE")]) == 2
+
+
+def test_standing_pod_tunnels_to_etcd_and_is_replaced_each_hour(
+    server: KubernetesApiServer, node: Node, tmp_path: Path
+) -> None:
+    moment = datetime.now(UTC)
+    nodes = StandingPodNodes(SPEC, server.access, now=lambda: moment)
+    with LocalEtcd.start(tmp_path, members=1) as etcd:
+        paths = {name: f"/etc/etcd-{name}.pem" for name in ("ca", "cert", "key")}
+        for name, path in paths.items():
+            node.write(path, getattr(etcd.tls, name).get_secret_value())
+        data = {"data_dir": "/var/lib/etcd", "host_data_dir": "/var/lib/etcd"}
+        layout = EtcdLayout.model_validate(
+            {"name": "n1", "client_urls": etcd.endpoints, "container": False} | data | paths
+        )
+        tunnel = tunneled_etcd(nodes, "n1", layout)
+        for value in (b"before close", b"after close"):
+            revision = etcd.writer().put(b"key", value)
+            with tunnel.watch(etcd.endpoints[0]) as watch:
+                assert [each.value for each in watch.poll(revision, lambda: moment).events] == [value]
+            nodes.close()
+    assert len(server.pod_names()) == 1
+    moment -= timedelta(hours=1)  # the double starts pods by the real clock, so a later hour would look like a timeout
+    assert nodes.fetch_file("n1", paths["ca"])
+    assert len(server.pod_names()) == 2

@@ -8,9 +8,10 @@ import pytest
 
 from builders.moto_aws import ACCOUNT, REGION, FailingClient, moto_aws
 from holdfast.errors import HoldfastError, PermanentError, TransientError
-from holdfast.models.schedule import ScheduleRequest
+from holdfast.models.continuous import CaptureEvent
+from holdfast.models.schedule import Purpose, ScheduleRequest
 from holdfast.schedules.base import Schedules
-from holdfast.schedules.eventbridge import EventBridgeSchedules
+from holdfast.schedules.eventbridge import SCHEDULED_TIME, EventBridgeSchedules
 from holdfast.schedules.memory import MemorySchedules
 
 GROUP = "holdfast-clusters"
@@ -107,6 +108,22 @@ def test_version_watch_calls_the_start_function_with_its_condition() -> None:
     assert len(name) <= 64
     assert target["Arn"] == TARGET
     assert json.loads(target["Input"])["when"] == "version-changed"
+
+
+def test_capture_calls_its_own_function_which_an_older_stack_lacks() -> None:
+    request, function = request_of(purpose="capture", expression="rate(1 minute)"), f"{TARGET}-capture"
+    with moto_aws() as client:
+        scheduler = client("scheduler")
+        scheduler.create_schedule_group(Name=GROUP)
+        with pytest.raises(PermanentError, match="no function capture"):
+            eventbridge(scheduler).apply(request)
+        arns: dict[Purpose, str] = {"capture": function}
+        schedules = EventBridgeSchedules(scheduler, group=GROUP, target_arn=TARGET, role_arn=ROLE, continuous_arns=arns)
+        schedules.apply(request)
+        assert schedules.get("prod-1", "capture") == request
+        target = scheduler.get_schedule(GroupName=GROUP, Name="prod-1.capture")["Target"]
+    event = CaptureEvent.model_validate_json(target["Input"].replace(SCHEDULED_TIME, "2026-11-20T15:43:00Z"))
+    assert (target["Arn"], event.cluster) == (function, "prod-1")
 
 
 def test_schedule_calls_the_start_function_with_the_scheduled_time() -> None:

@@ -1,14 +1,19 @@
 """Complete backups through real nodes and a real sshd, including node faults."""
 
+import base64
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import product
+from pathlib import Path
 
 import pytest
 
+from builders.captures import assert_captures_writes
 from builders.comparison import run_comparison
 from builders.kubeadm_node import KubeadmNode
 from builders.node_services import CLUSTER, NodeServices, Scene, scene
 from builders.pod_services import services_by_pod
+from builders.run_command import over_ssm
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.models.backup import Manifest
@@ -131,6 +136,27 @@ def one(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     """A single node, for faults of the node that takes the snapshot."""
     with scene(tmp_path_factory.mktemp("node"), 1) as made:
         yield made
+
+
+def test_events_are_captured_over_ssh_without_a_stored_certificate(one: Scene) -> None:
+    assert not assert_captures_writes(one.services(), one.cluster.writer()).by_script
+
+
+def test_captures_share_one_pod_and_run_a_script_if_they_may_not_forward_a_port(one: Scene) -> None:
+    with services_by_pod(one.url, one.cluster.nodes, "kubeadm") as services:
+        services.server.permissions = {*product(("get", "list", "create", "delete"), ("nodes", "pods", "pods/exec"))}
+        assert assert_captures_writes(services, one.cluster.writer()).by_script
+        assert sum('"privileged"' in body for body in services.server.bodies) == 1
+
+
+def test_events_are_captured_over_systems_manager_and_leave_no_copy_behind(one: Scene, tmp_path: Path) -> None:
+    services, (node,) = one.services(), one.cluster.nodes
+    with over_ssm(tmp_path, node) as ssm:
+        services.transport = ssm.transport()
+        assert assert_captures_writes(services, one.cluster.writer()).by_script
+    assert {services.reader.read(key) for key in services.stored_keys() if key.endswith(".upload")} == {b""}
+    files = [path.read_bytes() for path in node.path("/var/lib/holdfast").rglob("*") if path.is_file()]
+    assert not any(base64.b64encode(b"/captured/a") in each for each in files)
 
 
 def test_store_that_is_unreachable_from_the_nodes_is_reported(one: Scene) -> None:

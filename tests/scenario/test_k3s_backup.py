@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import zstandard
 
+from builders.captures import assert_captures_writes
 from builders.comparison import run_comparison
 from builders.k3s_services import K3sScene, k3s_scene
 from builders.node_services import CLUSTER, NodeServices
@@ -91,6 +92,13 @@ def test_rke2_is_backed_up_with_a_custom_data_directory(tmp_path: Path) -> None:
     """Releases before April 2024 do not print what they saved."""
     with k3s_scene(tmp_path, 1, product="rke2", data="/srv/rke2", form="rancher", release="v1.27.9+rke2r1") as made:
         assert_backup_is_complete(made)
+
+
+@pytest.mark.exhaustive
+def test_events_are_captured_through_a_port_forward_and_by_script(k3s: K3sScene) -> None:
+    services = k3s.services()
+    assert not assert_captures_writes(services, k3s.cluster.writer()).by_script
+    assert assert_captures_writes(services, k3s.cluster.writer(), by_script=True).by_script
 
 
 def test_backup_does_not_depend_on_the_s3_bucket_of_the_servers(k3s: K3sScene) -> None:

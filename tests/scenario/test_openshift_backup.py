@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from builders.captures import assert_captures_writes
 from builders.machine import BackupMachine
 from builders.node_services import CLUSTER, NodeServices
 from builders.openshift_node import OpenShiftNode
@@ -61,6 +62,12 @@ def replaced_script(node: OpenShiftNode, text: str) -> Iterator[None]:
     node.write(SCRIPT, f"#!/bin/bash\n# knows --force\n{text}\n", mode=0o755)
     yield
     node.write(SCRIPT, original, mode=0o755)
+
+
+@pytest.mark.exhaustive
+@newest_only
+def test_events_are_captured_with_the_certificate_of_the_host(scene: OpenShiftScene) -> None:
+    assert not assert_captures_writes(scene.services(), scene.cluster.writer()).by_script
 
 
 def test_backup_holds_the_snapshot_and_archive_from_the_vendor_script(scene: OpenShiftScene) -> None:

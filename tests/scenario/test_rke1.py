@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from builders.captures import assert_captures_writes
 from builders.command_line import holdfast
 from builders.machine import BackupMachine
 from builders.node_services import CLUSTER
@@ -59,6 +60,11 @@ def test_a_backup_has_the_database_the_certificates_and_the_keys(rke: RkeScene) 
     assert all(f"{SSL}/kube-ca.pem" in {each.path for each in bundle.certificates} for bundle in manifest.bundles)
     assert [path for node in rke.cluster.nodes for path in node.path(DATA).glob("holdfast-*")] == []
     assert rke.services.unfinished_uploads() == []
+
+
+@pytest.mark.exhaustive
+def test_events_are_captured_with_the_certificate_of_the_member(rke: RkeScene) -> None:
+    assert not assert_captures_writes(rke.services, rke.cluster.writer()).by_script
 
 
 def test_check_lists_the_members_and_reports_end_of_life(rke: RkeScene) -> None:

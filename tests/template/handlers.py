@@ -30,8 +30,8 @@ REACHING = {"clock", "etcd", "nodes", "own_snapshots", "webhook_sender", "testbe
 # The services that each function uses, besides the clock, etcd and nodes. A test compares this with actual use.
 USES = {
     "start_backup": {"clusters", "executions", "fleets"},
-    "capture": {"captures", "clusters", "credentials", "executions", "reader", "runs", "signing", "writer"},
     "rollup": {"captures", "clusters", "locks", "reader", "remover", "signing", "writer"},
+    "capture": {"captures", "clusters", "credentials", "executions", "grants", "reader", "runs", "signing", "writer"},
     "schedule_drills": {"clusters", "drills", "reader"},
     "amazon_q_answer": {
         "access",

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 import pytest
 
 from holdfast.errors import InvalidInputError
+from holdfast.planning.continuous.cost import CAPTURE_MEMORY_MB
 from holdfast.planning.drills.schedule import TICK_MINUTES
 from holdfast.settings import PREFIX, Settings
 from holdfast.wiring import AwsServices
@@ -40,6 +41,10 @@ def test_a_function_is_named_after_its_folder_everywhere(name: str) -> None:
     assert function.role == ROLES.get(name, f"{camel}Role")
     assert function.properties["CodeUri"] == f"functions/{name}"
     assert function.properties["FunctionName"] == {"Fn::Sub": f"${{AWS::StackName}}-{name.replace('_', '-')}"}
+
+
+def test_cost_of_a_capture_is_estimated_with_its_memory() -> None:
+    assert functions()["capture"].properties["MemorySize"] == CAPTURE_MEMORY_MB
 
 
 def test_all_functions_write_into_one_log_group() -> None:

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,11 +15,12 @@ from builders.specs import cluster_spec
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import Log, list_log, store_segment
 from holdfast.engine.continuous.rollup import roll_up
+from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.errors import TransientError
 from holdfast.etcd.base import MAX_BACKLOG
 from holdfast.etcd.format.events import Event, put_event
-from holdfast.models.continuous import CaptureState
+from holdfast.models.continuous import CaptureEvent, CaptureState
 from holdfast.models.run import RunRecord
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
@@ -306,6 +308,15 @@ def test_backup_waits_for_the_run_that_holds_the_lease(new: LoggedCluster) -> No
     assert len(started(new)) == 1
 
 
+def test_snapshot_from_before_the_timeline_does_not_count_as_its_backup(new: LoggedCluster) -> None:
+    new.services.member.snapshot_file = new.snapshot()
+    new.put("/a")
+    capture(new)
+    assert BackupMachine(new.services).execute(CLUSTER, new.services.clock()).status == "succeeded"
+    capture(new, 2 * MINUTE)
+    assert len(started(new)) == 2
+
+
 def test_failed_backup_is_retried_less_and_less_often(new: LoggedCluster) -> None:
     minutes = []
     new.services.member.snapshot_file = b"not a snapshot"
@@ -315,3 +326,50 @@ def test_failed_backup_is_retried_less_and_less_often(new: LoggedCluster) -> Non
             minutes.append(minute)
             assert BackupMachine(new.services).execute(CLUSTER, new.services.clock()).status != "succeeded"
     assert minutes == [0, 2, 6, 14]
+
+
+def invoke(cluster: LoggedCluster, every: str, sleep: Callable[[float], None]) -> CaptureState | None:
+    cluster.services.clusters.put(cluster_spec(continuous={"every": every}), replace=True)
+    event = CaptureEvent(cluster=CLUSTER, scheduled_time=cluster.services.clock())
+    return ScheduledCaptures(sleep).run(cluster.services, event)
+
+
+@pytest.mark.parametrize("next_after_s", [1, 60, 119])
+def test_short_interval_is_kept_until_the_next_invocation_takes_over(cluster: LoggedCluster, next_after_s: int) -> None:
+    services, began = cluster.services, cluster.services.clock()
+    ages, calls = [], services.member.calls
+    calls.clear()
+
+    def sleep(seconds: float) -> None:
+        cluster.put("/a")
+        services.clock.advance(timedelta(seconds=seconds))
+        ages.append((services.clock() - services.captures.all()[CLUSTER].until).total_seconds())
+        if services.clock() - began >= timedelta(seconds=next_after_s):
+            assert len(calls) == 1, "the connection was not kept"
+            invoke(cluster, "1m", sleep)
+
+    invoke(cluster, "10s", sleep)
+    assert round(max(ages)) == 10
+    assert next_after_s <= (services.clock() - began).total_seconds() < next_after_s + 10
+    assert_logged(cluster, services.captures.all()[CLUSTER])
+    assert services.member.open_streams == 0
+
+
+def test_short_interval_survives_a_failure_and_ends_without_a_successor(cluster: LoggedCluster) -> None:
+    services, began = cluster.services, cluster.services.clock()
+    services.captures.fail("advance", OUTAGE)
+    state = invoke(cluster, "10s", lambda seconds: services.clock.advance(timedelta(seconds=seconds)))
+    assert state is not None
+    assert 2 * MINUTE <= state.until - began < 2.5 * MINUTE
+
+
+def test_secret_is_read_again_only_after_a_failure(cluster: LoggedCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    services, function = cluster.services, ScheduledCaptures()
+    read = Mock(wraps=services.credentials.etcd_tls)
+    monkeypatch.setattr(services.credentials, "etcd_tls", read)
+    counts = []
+    for facts in (etcd_facts(), etcd_facts(), etcd_facts(status(2), failures=(failure(1),))):
+        services.member.facts_result = facts
+        function.run(services, CaptureEvent(cluster=CLUSTER, scheduled_time=services.clock()))
+        counts.append(read.call_count)
+    assert counts == [1, 1, 2]

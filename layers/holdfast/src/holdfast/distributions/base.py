@@ -221,6 +221,11 @@ class Distribution(ABC):
         values = {"paths": "\n".join(survey.bundle_paths), "encryption_config": encryption or ""}
         return Command(node.program("bundle"), values, timeout_s=BUNDLE_S)
 
+    def capture(self, layout: EtcdLayout) -> Command:
+        """Return the command that uploads etcd's events. The caller adds its limits and the secret `events_url`."""
+        values = {"http_url": layout.client_urls[0], "ca": layout.ca, "cert": layout.cert, "key_file": layout.key}
+        return Command(node.program("capture"), values)
+
     def releases(self, surveys: Iterable[NodeSurvey]) -> tuple[Release, ...]:
         """Return each node's release, so that upgrades can be detected.
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
     from holdfast.models.credentials import EtcdTls, KubernetesAccess
     from holdfast.models.eks import EksCluster
+    from holdfast.models.node import EtcdLayout
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
     from holdfast.models.storage import StorageSpec
     from holdfast.notify.base import Notifier, WebhookSender
@@ -203,3 +204,11 @@ class Services(Protocol):
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         """Open a transport to the nodes. The caller closes it."""
+
+    @property
+    def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
+        """Like `nodes`, but for use every minute: it starts no pod per command, and still works after `close`."""
+
+    @property
+    def etcd_tunnel(self) -> Callable[[Transport, str, EtcdLayout], EtcdCluster]:
+        """Connect to the member on a node over gRPC, through the transport and with the node's own certificate."""

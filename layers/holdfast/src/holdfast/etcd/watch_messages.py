@@ -1,11 +1,17 @@
 """The messages of Watch and LeaseTimeToLive on the wire, so that a put is kept as the very bytes that etcd sent.
 
-Field numbers are those of etcd's api/etcdserverpb/rpc.proto and api/mvccpb/kv.proto.
+Field numbers are those of etcd's api/etcdserverpb/rpc.proto and api/mvccpb/kv.proto. etcd's JSON gateway has
+the same fields, with numbers as strings and bytes in base64.
 """
 
-from holdfast.etcd.format.events import Event, delete_event, varint
+from base64 import b64decode
+from collections.abc import Iterable, Iterator
+from typing import Literal
+
+from holdfast.etcd.format.events import Event, delete_event, put_event, varint
 from holdfast.etcd.format.record import read_key_value
 from holdfast.etcd.revisions import WatchResponse
+from holdfast.models.base import StoredModel
 from holdfast.objects.wire import fields
 
 _CANCELED, _FRAGMENT, _EVENTS = 4, 7, 11  # of WatchResponse
@@ -42,3 +48,46 @@ def lease_request(lease: int) -> bytes:
 def granted_ttl(data: bytes) -> int:
     """Return the lease's TTL in seconds, or 0 if it has expired."""
     return int(dict(fields(data)).get(_GRANTED_TTL, 0))
+
+
+class _JsonKeyValue(StoredModel):
+    key: str
+    mod_revision: int
+    create_revision: int = 0
+    version: int = 0
+    value: str = ""
+    lease: int = 0
+
+
+class _JsonEvent(StoredModel):
+    type: Literal["PUT", "DELETE"] = "PUT"
+    kv: _JsonKeyValue
+
+
+class _JsonResponse(StoredModel):
+    events: tuple[_JsonEvent, ...] = ()
+    fragment: bool = False
+    canceled: bool = False
+
+
+class _JsonLine(StoredModel):
+    result: _JsonResponse = _JsonResponse(canceled=True)  # the gateway reports an error in its place
+
+
+def gateway_responses(lines: Iterable[bytes]) -> Iterator[WatchResponse]:
+    """Parse the output of /v3/watch, up to a line that was cut off. Raises ValueError."""
+    for line in lines:
+        if not line.endswith(b"\n"):
+            return
+        result = _JsonLine.model_validate_json(line).result
+        yield WatchResponse([_json_event(each) for each in result.events], result.fragment, result.canceled)
+
+
+def _json_event(event: _JsonEvent) -> Event:
+    pair, key = event.kv, b64decode(event.kv.key, validate=True)
+    if event.type == "DELETE":
+        return delete_event(key, pair.mod_revision)
+    value = b64decode(pair.value, validate=True)
+    return put_event(
+        key, value, pair.mod_revision, created=pair.create_revision, version=pair.version, lease=pair.lease
+    )

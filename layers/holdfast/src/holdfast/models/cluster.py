@@ -1,6 +1,7 @@
 """`ClusterSpec`, the operator's description of a control plane. See docs/reference/cluster.md for the format."""
 
 import re
+from datetime import timedelta
 from functools import cache
 from typing import Annotated, Literal, Self
 from zoneinfo import available_timezones
@@ -471,6 +472,29 @@ class ClusterSpec(Model):
     compare_members: bool = True  # compare every new backup's HashKV with each member's
     drill: DrillSpec = DrillSpec()
     continuous: Continuous = None
+    # Connects continuous backup to etcd, if `transport` cannot or would cost more.
+    capture_transport: Transport | None = Field(default=None, exclude_if=lambda value: value is None)
+
+    @model_validator(mode="after")
+    def _check_capture(self) -> Self:
+        kinds = "of kind etcd, or of kind kubernetes with `via: port-forward`"
+        direct = f"capture_transport, {kinds}"
+        if self.capture_transport is not None and self.continuous is None:
+            raise ValueError("capture_transport requires `continuous`")
+        if self.capture_transport is not None and not self.capture_transport.etcd_secret:
+            raise ValueError(f"capture_transport must be {kinds}")
+        if self.continuous is None or self.capture_transport is not None:
+            return self
+        if self.gkectl is not None:
+            raise ValueError(f"continuous backup cannot watch etcd from the admin workstation: add {direct}")
+        if self.captures_by_script and self.continuous.interval < timedelta(minutes=1):
+            raise ValueError(f"over Systems Manager, continuous.every must be at least 1m: raise it, or add {direct}")
+        return self
+
+    @property
+    def captures_by_script(self) -> bool:
+        """Whether continuous backup has to run a command on a node for every poll."""
+        return self.capture_transport is None and self.transport.kind == "ssm"
 
     @model_validator(mode="after")
     def _check_objects_only(self) -> Self:

@@ -102,12 +102,28 @@ class CaptureRoute(StoredModel):
 
     member: str
     layout: EtcdLayout | None = None
+    by_script: bool = False  # instead of a port-forward
+
+
+class CaptureReport(StoredModel):
+    """The report of node/capture.sh. `size` and `sha256` describe its upload."""
+
+    cluster_id: int = Field(ge=0)
+    member_id: int = Field(ge=0)
+    version: Annotated[str, StringConstraints(max_length=60)]
+    revision: int = Field(ge=1)
+    at_compaction: bool
+    compacted: bool
+    leases: dict[int, int]
+    size: int = Field(gt=0)
+    sha256: Sha256Hex
 
 
 class DueBackup(StoredModel):
-    """The log needs a backup that starts at or after `since`. `tried_at` names the last run that was started for it."""
+    """The log needs a backup of `revision` or later, started at or after `since`. `tried_at` names the last attempt."""
 
     since: Utc
+    revision: int
     attempts: int = 0
     tried_at: Utc | None = None
 

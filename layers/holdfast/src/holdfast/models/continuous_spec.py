@@ -9,15 +9,25 @@ from pydantic import AfterValidator, BeforeValidator, model_validator
 from holdfast.models.base import Model
 
 _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
-_DURATION = re.compile(r"([0-9]{1,6}) *(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?)?|d(?:ays?)?|w(?:eeks?)?)")
-_SWITCHES = {"on": True, "yes": True, "true": True, "off": False, "no": False, "false": False}
+_DURATION = re.compile(
+    r"([0-9]{1,6}) *(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?|w(?:(?:ee)?ks?)?)"
+)
+_SWITCHES = dict.fromkeys(("on", "yes", "true", "enabled"), True) | dict.fromkeys(
+    ("off", "no", "false", "disabled"), False
+)
 
 
 def _short_form(text: str) -> str:
-    match = _DURATION.fullmatch(text.strip().lower())
-    if match is None:
+    """Return one number and unit. A duration in parts, such as Go's `1m0s`, gets the largest unit that fits."""
+    cleaned = text.strip().lower()
+    parts = [f"{int(number)}{unit[0]}" for number, unit in _DURATION.findall(cleaned)]
+    if not 1 <= len(parts) <= len(_UNITS) or _DURATION.sub("", cleaned).strip():
         raise ValueError(f"{text[:40]!r} is not a duration, such as 30s, 1 minute or 7 days")
-    return f"{int(match[1])}{match[2][0]}"
+    if len(parts) == 1:
+        return parts[0]
+    total = sum(map(_span, parts), timedelta())
+    unit = next(unit for unit in "dhms" if not total % _span(f"1{unit}"))
+    return f"{total // _span(f'1{unit}')}{unit}"
 
 
 def _span(short: str) -> timedelta:
@@ -53,10 +63,20 @@ class ContinuousSpec(Model):
 
 
 def _expand_shorthand(data: Any) -> Any:
-    """Accept `continuous: true` and `continuous: false`. The file's parser reads on and off as text."""
-    if isinstance(data, str):
-        data = _SWITCHES.get(data.lower(), data)
-    return ({} if data else None) if isinstance(data, bool) else data
+    """Accept true, false, an interval, and a section with `enabled`. The file's parser reads on and off as text."""
+    if isinstance(data, dict) and "enabled" in data:
+        is_on = _SWITCHES.get(str(data["enabled"]).lower())
+        if is_on is None:
+            raise ValueError("`enabled` must be true or false")
+        return {name: value for name, value in data.items() if name != "enabled"} if is_on else None
+    if data is None or isinstance(data, dict | ContinuousSpec):
+        return data
+    text = str(data).strip().lower()
+    if text in _SWITCHES:
+        return {} if _SWITCHES[text] else None
+    if not _DURATION.match(text):
+        raise ValueError("write true, false, or a section with `every` and `keep`")
+    return {"every": text}
 
 
 Continuous = Annotated[ContinuousSpec | None, BeforeValidator(_expand_shorthand)]

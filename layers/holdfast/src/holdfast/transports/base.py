@@ -77,8 +77,11 @@ class Transport(Protocol):
         After the last byte, a non-zero exit code raises PermanentError `node_command_failed` with the program's stderr.
         """
 
-    def port_forward(self, node: str, port: int) -> AbstractContextManager[tuple[str, int]]:
-        """Forward a local loopback port to 127.0.0.1:`port` on the node, and yield the local (host, port)."""
+    def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> AbstractContextManager[tuple[str, int]]:
+        """Forward a local loopback port to `port` on the node, and yield the local (host, port).
+
+        `host` is one of the node's own addresses. Kubernetes can forward only to the node's loopback address.
+        """
 
     def exec(self, node: str, argv: tuple[str, ...], *, timeout_s: float = 30.0) -> CommandResult:
         """Run a program in the node's etcd container, without a shell, and wait for it. Kubernetes only."""

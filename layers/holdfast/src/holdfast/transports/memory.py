@@ -116,7 +116,8 @@ class MemoryTransport(FaultInjector):
             raise command_failed(node, argv[0], 127, b"not found")
         yield iter([self.streams[argv]])
 
-    def port_forward(self, node: str, port: int) -> AbstractContextManager[tuple[str, int]]:
+    def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> AbstractContextManager[tuple[str, int]]:
+        del host  # a node has one address
         self._check_call("port_forward", node)
         return self._forwarded(node, port)
 

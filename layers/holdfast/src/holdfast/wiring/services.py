@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
     from holdfast.models.credentials import EtcdTls, KubernetesAccess
     from holdfast.models.eks import EksCluster
+    from holdfast.models.node import EtcdLayout
     from holdfast.models.own_snapshots import OwnSnapshotsSpec
     from holdfast.models.storage import StorageSpec
     from holdfast.notify.base import Notifier, WebhookSender
@@ -139,6 +140,25 @@ class AwsServices:
         from holdfast.transports.kubernetes.transport import KubernetesNodes
 
         return KubernetesNodes(transport, self.credentials.kubernetes(transport.credentials))
+
+    @property
+    def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
+        return self._capture_nodes
+
+    def _capture_nodes(self, transport: NodeTransport) -> Transport:
+        from holdfast.models.cluster import KubernetesTransport
+
+        if not isinstance(transport, KubernetesTransport):
+            return self._nodes(transport)
+        from holdfast.transports.kubernetes.standing_pod import StandingPodNodes
+
+        return StandingPodNodes(transport, self.credentials.kubernetes(transport.credentials))
+
+    @property
+    def etcd_tunnel(self) -> Callable[[Transport, str, EtcdLayout], EtcdCluster]:
+        from holdfast.transports.etcd_tunnel import tunneled_etcd
+
+        return tunneled_etcd
 
     def _ssh_deadlines(self) -> SshDeadlines:
         from holdfast.transports.ssh.connection import INTERACTIVE_DEADLINES, SshDeadlines

@@ -8,7 +8,7 @@ import typer
 
 from holdfast.cli.clusters import cluster_init
 from holdfast.cli.clusters.discover import discover
-from holdfast.cli.clusters.schedule_view import schedule_summary, schedule_text
+from holdfast.cli.clusters.schedule_view import continuous_summary, schedule_summary, schedule_text
 from holdfast.cli.confirm_option import ConfirmOption
 from holdfast.cli.context import Session, session_of
 from holdfast.cli.dry_run_option import NOTHING_CHANGED, DryRunOption
@@ -62,17 +62,20 @@ def apply(
         changes = [f"fields that would change: {', '.join(fields)}"] if fields else []
         print_result(
             {"applied": planned, "fields": fields, "dry_run": True},
-            lambda: [_applied_line(planned, f"would be {planned.change}"), *changes, NOTHING_CHANGED],
+            lambda: [*_applied_lines(spec, planned, f"would be {planned.change}"), *changes, NOTHING_CHANGED],
             as_json=session.as_json,
         )
         return
     applied = apply_cluster(session.services, spec, replace=replace, abandon=abandon)
-    print_result({"applied": applied}, lambda: [_applied_line(applied, applied.change)], as_json=session.as_json)
+    print_result({"applied": applied}, lambda: _applied_lines(spec, applied, applied.change), as_json=session.as_json)
 
 
-def _applied_line(applied: "ApplyResult", change: str) -> str:
+def _applied_lines(spec: "ClusterSpec", applied: "ApplyResult", change: str) -> list[str]:
     watch = f"; version watch: {schedule_text(applied.watch)}" if applied.watch else ""
-    return f"cluster {applied.cluster_id} {change}; schedule: {schedule_text(applied.schedule)}{watch}"
+    lines = [f"cluster {applied.cluster_id} {change}; schedule: {schedule_text(applied.schedule)}{watch}"]
+    if applied.monthly_cost is not None:
+        lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month")
+    return lines
 
 
 app.command("init")(cluster_init.init)
@@ -141,6 +144,7 @@ def show(context: typer.Context, cluster: ClusterArgument) -> None:
                     ("storage", _storage_summary(spec)),
                     ("schedule", schedule_text(schedule)),
                     ("version watch", schedule_text(watch)),
+                    *([("continuous", continuous_summary(spec))] if spec.continuous else []),
                     ("drills", describe_schedule(spec)),
                     ("retention", describe_retention(spec.retention)),
                 )

@@ -15,6 +15,13 @@ def schedule_summary(spec: "ClusterSpec") -> str:
     return f"{text} {schedule.timezone}" + (" (paused)" if schedule.paused else "")
 
 
+def continuous_summary(spec: "ClusterSpec") -> str:
+    continuous = spec.continuous
+    if continuous is None:
+        return "off"
+    return f"every {continuous.every}, kept for {continuous.keep}" + (" (paused)" if continuous.paused else "")
+
+
 def schedule_text(request: "ScheduleRequest | None") -> str:
     if request is None:
         return "none"

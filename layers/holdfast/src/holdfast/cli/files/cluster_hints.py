@@ -52,6 +52,7 @@ CLUSTER = FileKind(
     field_formats=_FORMATS,
     off_hints={
         "schedule": "for no scheduled backups, omit the section",
+        "capture_transport": "to capture through `transport`, omit the section",
         "lock": "for no lock, omit the section",
         "version_watch": "to turn it off, write version_watch: {paused: true}",
     },

@@ -76,6 +76,11 @@ class K3s(Distribution):
         """Query etcd over HTTP, because these nodes have no etcdctl."""
         return Command(node.survey("k3s/k3s_etcd_facts", _FUNCTIONS), self.access(layout), timeout_s=ETCD_FACTS_S)
 
+    def capture(self, layout: EtcdLayout) -> Command:
+        """Let the script find etcd's HTTP API, which newer releases serve on a port of its own."""
+        values = {**super().capture(layout).values, **self.access(layout), "http_url": ""}
+        return Command(node.program("capture", _FUNCTIONS), values)
+
     def extra_rows(self, surveys: tuple[NodeSurvey, ...]) -> Iterable[tuple[str, str]]:
         return server_rows(surveys)
 

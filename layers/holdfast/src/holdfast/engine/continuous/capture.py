@@ -109,7 +109,7 @@ def _start_timeline(
         etcd_member_id=head.member_id,
         etcd_version=head.version,
         key_names=previous.key_names if previous else (),
-        due_backup=DueBackup(since=head.started_at),
+        due_backup=DueBackup(since=head.started_at, revision=head.revision),
     )
     return _extend(services, state, changes, previous)
 
@@ -145,7 +145,7 @@ def _extend(services: Services, state: CaptureState, changes: Changes, previous:
             "ended": next_state(previous, header).ended,
             "overlap": state.overlap if state.overlap and not events else _overlap(changes, header.last, events),
             "key_names": (*state.key_names, *new_names)[-_MAX_KEY_NAMES:],
-            "due_backup": DueBackup(since=head.started_at) if new_names else state.due_backup,
+            "due_backup": DueBackup(since=head.started_at, revision=header.last) if new_names else state.due_backup,
         }
     )
 

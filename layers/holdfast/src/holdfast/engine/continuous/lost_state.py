@@ -51,5 +51,5 @@ def _confirmed_state(services: Services, source: Source, files: list[LogFile]) -
         until=header.until,
         etcd_cluster_id=head.cluster_id,
         etcd_version=header.etcd_version,
-        due_backup=DueBackup(since=head.started_at),  # it is unknown whether one was due
+        due_backup=DueBackup(since=head.started_at, revision=head.revision),  # in case one was due
     )

@@ -21,7 +21,8 @@ from holdfast.models.continuous import CaptureEvent, CaptureState
 _MINUTE = timedelta(minutes=1)
 # Two invocations can be almost two minutes apart, and the second may have to start a new environment.
 _LONGEST_STAY = timedelta(seconds=130)
-_MAX_SOURCES = 1_000
+_HANDOVER_CHECK = timedelta(seconds=5)
+_MAX_SOURCES = 200
 
 
 class ScheduledCaptures:
@@ -51,10 +52,11 @@ class ScheduledCaptures:
                 state = ensure_backup(services, capture(services, source, scheduled_at))
                 if due - began > _LONGEST_STAY:
                     return state
-                self._sleep_until(services, due)
-                newest = services.captures.get(state.cluster_id)
-                if newest and newest.scheduled_at and newest.scheduled_at > scheduled_at:
-                    return state
+                while (now := services.clock()) < due:
+                    self._sleep_until(services, min(due, max(now, began + _MINUTE) + _HANDOVER_CHECK))
+                    newest = services.captures.get(state.cluster_id)
+                    if newest and newest.scheduled_at and newest.scheduled_at > scheduled_at:
+                        return state
             except HoldfastError:
                 if due - began >= _MINUTE:
                     raise

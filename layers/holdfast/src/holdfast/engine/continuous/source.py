@@ -1,15 +1,18 @@
 """The connection from which a cluster's events are read. If a member fails, the next one takes over."""
 
 import time
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 
-from holdfast.engine.nodes.observe import etcd_of
+from holdfast.distributions import distribution_of
+from holdfast.engine.continuous.node_watch import NodeCommands, NodeWatch
+from holdfast.engine.nodes.observe import etcd_of, node_transport
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, combine_errors
+from holdfast.errors import HoldfastError, PermanentError, combine_errors
 from holdfast.etcd.base import Changes, EtcdCluster, Watch
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, NodeTransport
 from holdfast.models.continuous import CaptureRoute
+from holdfast.transports.base import Transport
 
 
 class Source:
@@ -20,27 +23,18 @@ class Source:
         self.route: CaptureRoute | None = None
         self._services = services
         self._sleep = sleep
-        self._etcd: EtcdCluster | None = None
+        self._members: _Endpoints | _Nodes | None = None
         self._watch: Watch | None = None
         self._open = ExitStack()
 
     def poll(self, first: int, route: CaptureRoute | None) -> Changes:
         """Poll as `Watch` does. `route` is the one that worked last. Raises an error only if every member fails."""
-        route = self.route or route
         errors: dict[str, HoldfastError] = {}
-        was_cached = self._etcd is not None
-        if route is not None:
+        for candidate in self._routes(self.route or route, errors):
             try:
-                return self._poll(route, first)
+                return self._poll(candidate, first)
             except HoldfastError as error:
-                errors[route.member] = error
-        self._etcd = None
-        for member in sorted(self._cluster().endpoints, key=errors.__contains__):
-            if was_cached or member not in errors:
-                try:
-                    return self._poll(CaptureRoute(member=member), first)
-                except HoldfastError as error:
-                    errors[member] = error
+                errors[candidate.member] = error
         failures = [(error.code, error.message) for error in errors.values()]
         hint = f"Fix the error shown for each member, then run holdfast cluster check {self.spec.id}."
         raise combine_errors("etcd_no_endpoint_answers", failures, list(errors.values()), hint=hint)
@@ -48,17 +42,105 @@ class Source:
     def close(self) -> None:
         self._watch = None
         self._open.close()
+        if self._members is not None:
+            self._members.close()
+
+    def _routes(self, known: CaptureRoute | None, errors: dict[str, HoldfastError]) -> Iterator[CaptureRoute]:
+        """Yield the known route, then every member's with fresh credentials, leaving the one that failed for last."""
+        if known is not None and self._connected().serves(known):
+            yield known
+            self.close()
+            self._members = None
+        for member in sorted(self._connected().names, key=errors.__contains__):
+            try:
+                yield from self._connected().routes(member)
+            except HoldfastError as error:
+                errors[member] = error
 
     def _poll(self, route: CaptureRoute, first: int) -> Changes:
         watch, self._watch = self._watch, None
         # A port-forward replaces an error that passes through it with the cause.
         with self._open:
-            watch = watch or self._open.enter_context(self._cluster().watch(route.member))
+            watch = watch or self._open.enter_context(self._connected().watch(route))
             changes = watch.poll(first, self._services.clock)
             kept = self._open.pop_all()
         self.route, self._watch, self._open = route, watch, kept
         return changes
 
-    def _cluster(self) -> EtcdCluster:
-        self._etcd = self._etcd or etcd_of(self._services, self.spec)
-        return self._etcd
+    def _connected(self) -> "_Endpoints | _Nodes":
+        if self._members is None:
+            services, spec = self._services, self.spec
+            if spec.capture_transport is not None:
+                spec = spec.model_copy(update={"transport": spec.capture_transport})
+            nodes = node_transport(spec.transport)
+            self._members = _Nodes(services, spec, nodes, self._sleep) if nodes else _Endpoints(etcd_of(services, spec))
+        return self._members
+
+
+class _Endpoints:
+    """The members of a transport that connects to etcd."""
+
+    def __init__(self, etcd: EtcdCluster) -> None:
+        self._etcd = etcd
+        self.names = etcd.endpoints
+
+    def serves(self, route: CaptureRoute) -> bool:
+        return route.member in self.names
+
+    def routes(self, member: str) -> Iterator[CaptureRoute]:
+        yield CaptureRoute(member=member)
+
+    def watch(self, route: CaptureRoute) -> AbstractContextManager[Watch]:
+        return self._etcd.watch(route.member)
+
+    def close(self) -> None:
+        """Do nothing: only a watch holds a connection."""
+
+
+class _Nodes:
+    """The members on nodes. A port-forward is much cheaper than a script, but sshd or RBAC may not allow one."""
+
+    def __init__(
+        self, services: Services, spec: ClusterSpec, transport: NodeTransport, sleep: Callable[[float], None]
+    ) -> None:
+        self._services, self._spec, self._sleep = services, spec, sleep
+        self._transport: Transport = services.capture_nodes(transport)
+        self._forwards = "port_forward" in self._transport.capabilities
+        self._tunnels: dict[str, EtcdCluster] = {}
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return self._transport.nodes
+
+    def serves(self, route: CaptureRoute) -> bool:
+        return route.member in self.names and (self._forwards or route.by_script)
+
+    def routes(self, member: str) -> Iterator[CaptureRoute]:
+        survey = self._commands(member).survey()
+        if survey.etcd is None or not survey.etcd.client_urls[0].startswith("https://"):
+            reason = survey.etcd.client_urls[0] if survey.etcd else survey.etcd_problem or survey.topology
+            raise PermanentError(
+                "no_etcd_here",
+                f"{member} has no etcd member to watch ({reason})",
+                hint="List the hosts that run etcd in transport.nodes. Without etcd, use a frequent schedule instead.",
+            )
+        if self._forwards:
+            yield CaptureRoute(member=member, layout=survey.etcd)
+        yield CaptureRoute(member=member, layout=survey.etcd, by_script=True)
+
+    def watch(self, route: CaptureRoute) -> AbstractContextManager[Watch]:
+        node, layout = route.member, route.layout
+        if layout is None:
+            raise TypeError(f"the route to {node} has no layout")
+        if route.by_script:
+            return nullcontext(NodeWatch(self._commands(node), self._spec.id, layout))
+        if node not in self._tunnels:
+            self._tunnels[node] = self._services.etcd_tunnel(self._transport, node, layout)
+        return self._tunnels[node].watch(layout.client_urls[0])
+
+    def close(self) -> None:
+        self._transport.close()
+
+    def _commands(self, node: str) -> NodeCommands:
+        driver = distribution_of(self._spec.driver).for_cluster(self._spec)
+        return NodeCommands(self._services, self._transport, driver, node, self._sleep)

@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from typing import Literal
 
+from pydantic import Field
+
 from holdfast.engine.evidence.recording import expected_subjects, record_configuration
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -12,6 +14,7 @@ from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.objects.difference import changed_fields
+from holdfast.planning.continuous.cost import estimated_dollars
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
 from holdfast.planning.schedules.groups import refuse_second_group_schedule
@@ -27,6 +30,8 @@ class ApplyResult(Model):
     schedule: ScheduleRequest | None
     watch: ScheduleRequest | None = None
     warnings: tuple[str, ...] = ()
+    # The estimated cost of continuous backup, in US dollars.
+    monthly_cost: float | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 def apply_cluster(
@@ -93,7 +98,14 @@ def _check_spec(
     _refuse_overlap(others, spec)
     refuse_second_group_schedule(others, spec)
     change, warnings = _change(before, spec), schedule_warnings(spec)
-    result = ApplyResult(cluster_id=spec.id, change=change, schedule=request, watch=watch, warnings=warnings)
+    result = ApplyResult(
+        cluster_id=spec.id,
+        change=change,
+        schedule=request,
+        watch=watch,
+        warnings=warnings,
+        monthly_cost=estimated_dollars(spec),
+    )
     return before, spec, result
 
 
@@ -119,6 +131,10 @@ def secret_readers(services: Services, spec: ClusterSpec) -> Iterator[tuple[str,
         yield str(transport.own_api_secret), credentials.kubernetes
     if transport.etcd_secret:
         yield transport.etcd_secret, credentials.etcd_tls
+    if spec.capture_transport is not None:
+        yield str(spec.capture_transport.etcd_secret), credentials.etcd_tls
+        if spec.capture_transport.api_secret:
+            yield spec.capture_transport.api_secret, credentials.kubernetes
     if spec.storage is not None and spec.storage.credentials and spec.storage.secrets_credentials:
         yield spec.storage.credentials, credentials.store_keys
         yield spec.storage.secrets_credentials, credentials.store_keys

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
+from holdfast.models.base import is_merged
 from holdfast.models.continuous import CaptureState, DueBackup, Overlap, TimelineReason
 from holdfast.models.etcd import EtcdHead
 from holdfast.models.run import RunRecord
@@ -48,11 +49,18 @@ def next_backup(due: DueBackup, runs: Sequence[RunRecord], now: datetime) -> Due
     A backup would be refused while another run holds the lease, as a restore does when its etcd comes up. Each failure
     is reported to the operator, so the pause between attempts doubles, up to about four hours.
     """
-    backups = (run for run in runs if run.job == "backup" and not run.read_again and run.started_at >= due.since)
-    if any(run.status == "succeeded" for run in backups):
+    if any(_satisfies(run, due) for run in runs):
         return None
     if any(run.status == "running" and now - run.started_at < _RUNS_LAST_AT_MOST for run in runs):
         return due
     if due.tried_at and now < due.tried_at + _FIRST_RETRY * 2 ** min(due.attempts - 1, _MAX_DOUBLINGS):
         return due
-    return DueBackup(since=due.since, attempts=due.attempts + 1, tried_at=now)
+    return due.model_copy(update={"attempts": due.attempts + 1, "tried_at": now})
+
+
+def _satisfies(run: RunRecord, due: DueBackup) -> bool:
+    """The revision rules out a snapshot that was adopted, or that came from a member that was behind."""
+    if run.job != "backup" or run.read_again or is_merged(run.backup_id) or run.status != "succeeded":
+        return False
+    figures = run.outcome.figures if run.outcome else None
+    return run.started_at >= due.since and (figures is None or figures.revision >= due.revision)

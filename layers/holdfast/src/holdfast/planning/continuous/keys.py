@@ -47,6 +47,11 @@ def signed_key(key: str) -> str:
     return key.removesuffix(_SIGNATURE)
 
 
+def upload_key(cluster_id: str, slot: int) -> str:
+    """Return where a node uploads events. The few slots are reused, because a capture cannot delete anything."""
+    return f"{log_prefix(cluster_id)}{slot:x}.upload"
+
+
 def parse_log_key(key: str, size: int) -> LogFile | None:
     """Return the file with this key, or None for any other key, such as a signature's."""
     match = _KEY.fullmatch(key)

@@ -151,8 +151,9 @@ class KubernetesNodes:
             self._api.delete_pod(pod.namespace, pod.pod)
 
     @contextmanager
-    def port_forward(self, node: str, port: int) -> Iterator[tuple[str, int]]:
+    def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> Iterator[tuple[str, int]]:
         """Forward a port through the pod, which uses the host network."""
+        del host
         pod = self._shared_pod(node)
         with port_forward(self._api, pod.namespace, pod.pod, port) as listener:
             yield listener
@@ -205,8 +206,10 @@ class KubernetesNodes:
     def _start_pod(self, node: str) -> Container:
         """Create a pod for this process and wait until it runs. Raises TransientError `kubernetes_pod_pending`."""
         key = os.urandom(8).hex()
-        name = pod_name(node, key)
         self._create_pod(node, key, _HELPER_LIFETIME_S)
+        return self._await_pod(node, pod_name(node, key))
+
+    def _await_pod(self, node: str, name: str) -> Container:
         deadline = time.monotonic() + _START_TIMEOUT_S
         while time.monotonic() < deadline:
             pod = self._api.pod(self._namespace, name)

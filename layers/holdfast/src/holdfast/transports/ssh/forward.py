@@ -15,7 +15,9 @@ _NO_LINGER = struct.pack("ii", 1, 0)
 
 
 @contextmanager
-def forward_port(where: str, transport: paramiko.Transport, port: int, connect_s: float) -> Iterator[tuple[str, int]]:
+def forward_port(
+    where: str, transport: paramiko.Transport, port: int, connect_s: float, host: str = "127.0.0.1"
+) -> Iterator[tuple[str, int]]:
     """Yield the listener's (host, port). If the node's port is closed, connections are reset."""
     pairs: list[tuple[socket.socket, paramiko.Channel]] = []
     threads: list[threading.Thread] = []
@@ -31,7 +33,7 @@ def forward_port(where: str, transport: paramiko.Transport, port: int, connect_s
             except OSError:
                 return
             try:
-                channel = transport.open_channel("direct-tcpip", ("127.0.0.1", port), origin, timeout=connect_s)
+                channel = transport.open_channel("direct-tcpip", (host, port), origin, timeout=connect_s)
             except (paramiko.SSHException, EOFError, OSError):
                 # Reset the connection, as a closed port would. A clean close would look like a server hanging up.
                 client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _NO_LINGER)

@@ -80,8 +80,8 @@ class SshNodes:
             yield chunks
 
     @contextmanager
-    def port_forward(self, node: str, port: int) -> Iterator[tuple[str, int]]:
-        with forward_port(node, self._transport(node), port, self._deadlines.connect_s) as address:
+    def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> Iterator[tuple[str, int]]:
+        with forward_port(node, self._transport(node), port, self._deadlines.connect_s, host) as address:
             yield address
 
     def exec(self, node: str, argv: tuple[str, ...], *, timeout_s: float = 30.0) -> CommandResult:  # noqa: ARG002

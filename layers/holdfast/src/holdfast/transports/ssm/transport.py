@@ -218,8 +218,8 @@ class SsmNodes:
         del node, argv
         raise unsupported_operation("ssm", "stream a program's output")
 
-    def port_forward(self, node: str, port: int) -> AbstractContextManager[tuple[str, int]]:
-        del node, port
+    def port_forward(self, node: str, port: int, *, host: str = "127.0.0.1") -> AbstractContextManager[tuple[str, int]]:
+        del node, port, host
         raise unsupported_operation("ssm", "forward ports")
 
     def exec(self, node: str, argv: tuple[str, ...], *, timeout_s: float = 30.0) -> CommandResult:

@@ -1,0 +1,118 @@
+"""`Watch` for a node to which no port can be forwarded. Each poll runs node/capture.sh, which uploads the events."""
+
+import gzip
+import hashlib
+import io
+import secrets
+import zlib
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from holdfast.distributions.base import Distribution
+from holdfast.engine.backups.urls import script_variables
+from holdfast.engine.nodes.node_steps import parse_step_report
+from holdfast.engine.services import Services
+from holdfast.errors import TransientError
+from holdfast.etcd.base import MAX_BACKLOG, Changes
+from holdfast.etcd.revisions import MAX_POLL_BYTES, Revisions
+from holdfast.etcd.watch_messages import gateway_responses
+from holdfast.facts.unreadable import unreadable
+from holdfast.models.command import Command, CommandResult
+from holdfast.models.continuous import CaptureReport
+from holdfast.models.etcd import EtcdHead
+from holdfast.models.node import EtcdLayout, NodeSurvey
+from holdfast.planning.continuous.keys import upload_key
+from holdfast.transports.base import Transport
+
+_STEP_TIMEOUT = timedelta(seconds=60)
+_WATCH_S, _POLL_WAIT_S, _URL_LIFETIME_S = 20, 5, 300
+_MAX_JSON_BYTES = 2 * MAX_POLL_BYTES
+
+
+@dataclass(frozen=True)
+class NodeCommands:
+    """Runs a capture's commands on one node, and waits for them."""
+
+    services: Services
+    transport: Transport
+    driver: Distribution
+    node: str
+    sleep: Callable[[float], None]
+
+    def survey(self) -> NodeSurvey:
+        asked_at, result = self.services.clock(), self.run(self.driver.survey())
+        return self.driver.read_survey(self.node, result, asked_at=asked_at, read_at=self.services.clock())
+
+    def run(self, command: Command) -> CommandResult:
+        """Unlike a backup, give up on a silent node at once: another member can take over."""
+        key, handle = f"capture-{secrets.token_hex(8)}", ""
+        deadline = self.services.clock() + _STEP_TIMEOUT
+        while True:
+            result = self.transport.run(self.node, key, replace(command, poll_wait_s=_POLL_WAIT_S), handle)
+            if isinstance(result, CommandResult):
+                return result
+            if result.silent_since or self.services.clock() > deadline:
+                raise TransientError(
+                    "node_unreachable", f"{self.node}: the command timed out", hint="Check the node and its load."
+                )
+            handle = result.handle
+            self.sleep(1)
+
+
+@dataclass(frozen=True)
+class NodeWatch:
+    commands: NodeCommands
+    cluster_id: str
+    layout: EtcdLayout
+
+    def poll(self, first: int, clock: Callable[[], datetime]) -> Changes:
+        key, started_at = upload_key(self.cluster_id, secrets.randbelow(16)), clock()
+        report = parse_step_report(self.commands.node, self.commands.run(self._command(first, key)), CaptureReport)
+        head = EtcdHead(
+            cluster_id=f"{report.cluster_id:x}",
+            member_id=f"{report.member_id:x}",
+            version=report.version,
+            revision=report.revision,
+            started_at=started_at,
+            finished_at=clock(),
+        )
+        first = first or head.revision
+        revisions = self._take_upload(key, report, first)
+        if report.compacted or not 0 <= head.revision - first <= MAX_BACKLOG:
+            return Changes(head, compacted=report.compacted)
+        if first < head.revision and revisions.last <= first:
+            raise TransientError(
+                "etcd_timeout",
+                f"{self.commands.node}: etcd sent no revision after {first} within {_WATCH_S} s",
+                hint="Check the member's log and disk.",
+            )
+        ttls = {lease % (1 << 64): ttl for lease, ttl in report.leases.items()}
+        last = max(revisions.last, first)
+        return Changes(head, revisions.events, last, at_compaction=report.at_compaction, lease_ttls=ttls)
+
+    def _command(self, first: int, key: str) -> Command:
+        grants, command = self.commands.services.grants, self.commands.driver.capture(self.layout)
+        limits = {"first": first, "max_backlog": MAX_BACKLOG, "max_bytes": _MAX_JSON_BYTES, "watch_s": _WATCH_S}
+        values = {name: str(value) for name, value in limits.items()} | script_variables(grants.url_use(key))
+        url = grants.put_url(key, expires_s=_URL_LIFETIME_S)
+        return replace(command, values={**command.values, **values}, secrets={"events_url": url})
+
+    def _take_upload(self, key: str, report: CaptureReport, first: int) -> Revisions:
+        """Parse the upload, and empty it. Its hash came through the transport, so the bucket is not trusted."""
+        services = self.commands.services
+        data = services.reader.read(key, end=min(report.size, _MAX_JSON_BYTES))
+        if hashlib.sha256(data).hexdigest() != report.sha256:
+            raise TransientError(
+                "storage_bytes_changed",
+                f"{key} is not what {self.commands.node} uploaded",
+                hint="Wait for the next capture. If this persists, find out who writes to the bucket.",
+            )
+        services.writer.put(key, b"", content_type="application/gzip")
+        revisions = Revisions(first, report.revision)
+        try:
+            with gzip.GzipFile(fileobj=io.BytesIO(data)) as file:
+                revisions.read(gateway_responses(iter(lambda: file.readline(_MAX_JSON_BYTES), b"")))
+        except (OSError, EOFError, zlib.error, ValueError) as error:
+            raise unreadable(f"{self.commands.node}: capture", "the events are not gzipped JSON from etcd") from error
+        return revisions

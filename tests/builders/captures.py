@@ -1,0 +1,29 @@
+"""Captures from real nodes, compared with what their etcd was given."""
+
+from builders.node_services import CLUSTER, NodeServices
+from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.continuous.log import open_log
+from holdfast.etcd.format.events import delete_event, put_event
+from holdfast.local.etcd_writer import EtcdWriter
+from holdfast.models.continuous import CaptureRoute
+
+
+def assert_captures_writes(services: NodeServices, etcd: EtcdWriter, *, by_script: bool = False) -> CaptureRoute:
+    """Capture a transaction and a deletion, and return the route. `by_script` acts as if a port-forward had failed."""
+    before = capture_once(services, CLUSTER, start_backup=False)
+    assert before.route is not None
+    if by_script:
+        route = before.route.model_copy(update={"by_script": True})
+        assert services.captures.advance(before.model_copy(update={"serial": before.serial + 1, "route": route}))
+    revision = etcd.put_many([(b"/captured/a", bytes(range(256))), (b"/captured/b", b"")])
+    etcd.delete_prefix(b"/captured/")
+    state = capture_once(services, CLUSTER, start_backup=False)
+    log = open_log(services, CLUSTER, before.timeline)
+    assert list(log.events(before.revision, state.revision, lambda key: key.startswith(b"/captured/"))) == [
+        put_event(b"/captured/a", bytes(range(256)), revision),
+        put_event(b"/captured/b", b"", revision, sub=1),
+        delete_event(b"/captured/a", revision + 1),
+        delete_event(b"/captured/b", revision + 1, sub=1),
+    ]
+    assert state.route is not None
+    return state.route
