@@ -1979,15 +1979,20 @@ Resources:
     Type: AWS::Serverless::Function
     Properties:
       FunctionName: !Sub ${AWS::StackName}-backup-compare
-      Description: "State Compare: compares the HashKV of the live members with the backup's"
+      Description: "State Compare: compares the backup with the live members and the continuous log"
       CodeUri: functions/backup_compare
       Role: !GetAtt BackupCompareRole.Arn
-      Timeout: 300
+      Timeout: 600
+      # To prove a continuous log, /tmp holds the previous backup's database.
+      EphemeralStorage: {Size: 10240}
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
           HOLDFAST_STACK_NAME: !Ref AWS::StackName
+          HOLDFAST_SIGNING_KEY_ARN:
+            !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
+          HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
 
   BackupCompareRole:
     Type: AWS::IAM::Role
@@ -2000,6 +2005,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -2019,6 +2025,22 @@ Resources:
               - Effect: Allow
                 Action: s3:PutObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/runs/*/comparison.json
+              # To compare the previous backup plus the continuous log with the new backup.
+              - Effect: Allow
+                Action: s3:ListBucket
+                Resource: !GetAtt SnapshotsBucket.Arn
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
+                  - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
+              - Effect: Allow
+                Action: s3:PutObject
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.mismatch
+                  - !Sub ${SnapshotsBucket.Arn}/*/proofs/*.json
 
   BackupFinishedFunction:
     Type: AWS::Serverless::Function
@@ -2697,11 +2719,11 @@ Resources:
               - Effect: Allow
                 Action: dynamodb:GetItem
                 Resource: !GetAtt Table.Arn
-                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS]}}
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CAPTURES, CLUSTERS]}}
               - Effect: Allow
                 Action: dynamodb:Query
                 Resource: !GetAtt Table.Arn
-                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CLUSTERS, FRESHNESS]}}
+                Condition: {"ForAllValues:StringEquals": {dynamodb:LeadingKeys: [CAPTURES, CLUSTERS, FRESHNESS]}}
               # Only the items that record the last notification.
               - Effect: Allow
                 Action: [dynamodb:DeleteItem, dynamodb:PutItem]
@@ -2721,6 +2743,8 @@ Resources:
                 Resource:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/proofs/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/round.json
               # To mark a backup that has lost objects, and to continue with the next backups at the next check.
@@ -3364,6 +3388,8 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/proofs/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
               - Effect: Allow
@@ -3587,6 +3613,8 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+                  - !Sub ${SnapshotsBucket.Arn}/*/proofs/*.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/approval.json
               - Effect: Allow
@@ -4035,6 +4063,8 @@ Resources:
               - !Sub ${SnapshotsBucket.Arn}/*/verified.json
               - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.zst
               - !Sub ${SnapshotsBucket.Arn}/*/snapshot.db.gz
+              - !Sub ${SnapshotsBucket.Arn}/*/objects.index
+              - !Sub ${SnapshotsBucket.Arn}/*/log/*
               - !Sub ${SnapshotsBucket.Arn}/*/runs/*/plan.json
               - !Sub ${SnapshotsBucket.Arn}/*/runs/*/emergency.json
               - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json
@@ -4620,7 +4650,9 @@ Resources:
   BackupStaleAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: A scheduled backup is overdue or unverified. Run holdfast freshness to find the cluster.
+      AlarmDescription: >-
+        A scheduled backup is overdue or unverified, or a continuous log is behind or has a new gap. Run holdfast
+        freshness to find the cluster.
       Namespace: Holdfast
       MetricName: ClustersStale
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4688,7 +4720,8 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       AlarmDescription: >-
-        A backup failed its restore drill. Run holdfast freshness to see the cluster, the cause and the next step.
+        A restore drill failed, or a continuous log is damaged or contradicts a backup. Run holdfast freshness to see the
+        cluster, the cause and the next step.
       Namespace: Holdfast
       MetricName: DrillsFailed
       Dimensions: [{Name: Stack, Value: !Ref AWS::StackName}]
@@ -4946,6 +4979,16 @@ Resources:
                 "title": "Age of the restored backup, hours", "region": "${AWS::Region}", "period": 3600,
                 "metrics": [
                   [{"expression": "SEARCH('{Holdfast,Stack,ClusterId} MetricName=\"RestoredBackupAgeHours\" Stack=\"${AWS::StackName}\"', 'Maximum', 3600)"}]
+                ]
+              }
+            },
+            {
+              "type": "metric", "x": 0, "y": 38, "width": 24, "height": 6,
+              "properties": {
+                "title": "Continuous logs: longest lag in seconds, and gaps", "region": "${AWS::Region}", "stat": "Maximum", "period": 900,
+                "metrics": [
+                  ["Holdfast", "LogLagSeconds", "Stack", "${AWS::StackName}"],
+                  ["Holdfast", "LogGaps", "Stack", "${AWS::StackName}", {"yAxis": "right"}]
                 ]
               }
             },

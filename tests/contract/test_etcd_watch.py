@@ -9,12 +9,14 @@ import ssl
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from builders.log_proofs import first_state, poll
+from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from holdfast.engine.continuous.capture import capture_once
@@ -106,6 +108,29 @@ def test_the_double_polls_like_etcd(etcd: LocalEtcd) -> None:
         assert real.poll(first, now).events == events
         for revision in (0, *range(max(first - 1, 1), first + 4)):
             assert real.poll(revision, lambda: moment) == fake.poll(revision, lambda: moment), revision
+
+
+def test_real_snapshots_prove_the_captured_log(etcd: LocalEtcd) -> None:
+    scene = scene_of(etcd)
+    services, writer = scene.services, etcd.writer()
+    scene.capture()
+
+    def prove() -> str:
+        services.clock.advance(timedelta(seconds=1))
+        backup = str(BackupMachine(services).execute(CLUSTER, services.clock()).backup_id)
+        state = poll(services, first_state(services, backup))
+        scene.capture()
+        proof = poll(services, state).proof
+        assert proof
+        return proof.result
+
+    assert prove() == "first"
+    writer.put_many([(b"/proof/a", b"1"), (b"/proof/b", b""), (b"/proof/gone", b"1")])
+    call(etcd, "kv/put", key=b64(b"/proof/a"), value=b64(b"2"), lease=int(call(etcd, "lease/grant", TTL=3600)["ID"]))
+    assert prove() == "proved"
+    writer.delete_prefix(b"/proof/gone")
+    writer.compact(scene.capture().revision)
+    assert prove() == "proved"
 
 
 def test_transaction_whose_last_fragment_is_missing_is_discarded() -> None:

@@ -121,7 +121,7 @@ GRANTED: dict[str, set[str]] = {
         "s3:ListBucket",
         "s3:PutObjectRetention",
     },
-    "BackupCompareRole": {"dynamodb:GetItem", "s3:GetObject", "s3:PutObject"},
+    "BackupCompareRole": {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"},
     "EvidenceRole": {
         "dynamodb:GetItem",
         "dynamodb:Query",
@@ -748,6 +748,7 @@ def test_verifiers_can_only_read_the_public_key() -> None:
         "CaptureRole",
         "ApiObjectsRole",
         "ApiReachRole",
+        "BackupCompareRole",
         "BackupSnapshotRole",
         "BackupStartedRole",
         "BackupVerifyRole",
@@ -953,6 +954,8 @@ def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> Non
     assert resources_of(role, "s3:GetObject") == [
         "${SnapshotsBucket.Arn}/*/verified.json",
         "${SnapshotsBucket.Arn}/*/drills/*.json",
+        "${SnapshotsBucket.Arn}/*/manifest.json",
+        "${SnapshotsBucket.Arn}/*/proofs/*.json",
         "${SnapshotsBucket.Arn}/*/damaged.json",
         "${SnapshotsBucket.Arn}/*/round.json",
     ]
@@ -969,8 +972,8 @@ def test_freshness_check_reads_no_snapshot_and_writes_only_its_findings() -> Non
         if action.startswith("dynamodb:")
     }
     assert keys["dynamodb:PutItem"] == keys["dynamodb:DeleteItem"] == [items.REPORTED]
-    assert keys["dynamodb:Query"] == [items.SPECS, items.REPORTED]
-    assert keys["dynamodb:GetItem"] == [items.SPECS]
+    assert keys["dynamodb:Query"] == [items.CAPTURES, items.SPECS, items.REPORTED]
+    assert keys["dynamodb:GetItem"] == [items.CAPTURES, items.SPECS]
 
 
 def test_break_glass_requires_mfa_except_for_one_configured_role() -> None:

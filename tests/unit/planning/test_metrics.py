@@ -7,6 +7,7 @@ from builders.runs import NOON, failed, succeeded
 from holdfast.models.comparison import Comparison
 from holdfast.models.etcd import HashKV
 from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessState, RestoredBackup
+from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding
 from holdfast.planning.text.metrics import METRICS, Document, backup_metrics, comparison_metrics, freshness_metrics
 
@@ -90,7 +91,8 @@ def test_every_listed_metric_is_written_and_no_other() -> None:
     restored = RestoredBackup(**ids, taken_at=NOON, at=NOON, age_s=0, level="restored", restore_seconds=3)
     compared = Comparison(result="equal", snapshot=HashKV(hash=1, revision=2, compact_revision=1), members=())
     drilled = FreshnessReport(
-        checked_at=NOON, clusters=(cluster("fresh").model_copy(update={"last_restored": restored}),)
+        checked_at=NOON,
+        clusters=(cluster("fresh").model_copy(update={"last_restored": restored, "log": LogStatus(lag_s=9)}),),
     )
     written = {
         (metric["Name"], tuple(dimensions)): metric["Unit"]

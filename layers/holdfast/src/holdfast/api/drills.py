@@ -6,9 +6,11 @@ from aws_lambda_powertools.event_handler import Response
 from aws_lambda_powertools.event_handler.openapi.params import Path
 from pydantic import Field
 
-from holdfast.api.fields import Cluster, JsonBody, RequestBody, new_router
+from holdfast.api.fields import Cluster, JsonBody, new_router
 from holdfast.api.pages import Cursor, Limit, Page, paginate
+from holdfast.api.points import PointFields
 from holdfast.api.request_context import current_request
+from holdfast.errors import InvalidInputError
 from holdfast.models.base import BackupId, Model
 from holdfast.models.drill import DrillEntry, DrillId, DrillRecord
 
@@ -22,7 +24,9 @@ class Drills(Page):
     drills: tuple[DrillEntry, ...]
 
 
-class DrillBody(RequestBody):
+class DrillBody(PointFields):
+    """A drill request. Set `backup`, a point (`at`, `revision` or `before_deletion`), or nothing."""
+
     backup: BackupId | Literal["latest"] = Field(
         default="latest", description="A backup id, or `latest` for the newest verified backup."
     )
@@ -53,12 +57,15 @@ def list_drills(cluster: Cluster, cursor: Cursor = "", limit: Limit = 50) -> Dri
 
 @router.post("/clusters/<cluster>/drills", summary="Start a restore drill", tags=_TAGS, status_code=202)
 def start_drill(cluster: Cluster, body: Annotated[DrillBody, JsonBody] = _DEFAULT_BODY) -> Response[DrillStatus]:
-    """Restores a backup into a temporary etcd. The cluster is not contacted."""
+    """Restores a backup or a point in time into a temporary etcd. The cluster is not contacted."""
     from holdfast.engine.drills.on_request import request_drill
 
     current_request().require("backup")
-    services = current_request().services
-    drill_id = request_drill(services, current_request().caller, cluster, body.backup, at=services.clock())
+    services, target = current_request().services, body.target()
+    if target and "backup" in body.model_fields_set:
+        raise InvalidInputError("input_invalid", "`backup` cannot be combined with a point", hint="Omit one.")
+    caller = current_request().caller
+    drill_id = request_drill(services, caller, cluster, body.backup, at=services.clock(), target=target)
     return Response(
         status_code=202,
         content_type="application/json",

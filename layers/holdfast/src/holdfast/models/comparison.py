@@ -2,8 +2,11 @@
 
 from typing import Literal
 
+from pydantic import Field
+
 from holdfast.models.base import Model, StoredModel
 from holdfast.models.etcd import HashKV
+from holdfast.models.log_status import LogProof
 from holdfast.models.run import BackupState
 from holdfast.models.text import SafeText
 
@@ -28,6 +31,8 @@ class CompareState(BackupState):
 
     hashes: tuple[MemberHash, ...] = ()  # collected by earlier polls
     comparison: Comparison | None = None
+    # Set once the members are compared, if the cluster has a continuous log.
+    proof: LogProof | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class CompareEvent(Model):

@@ -1,10 +1,11 @@
 """The request and record of a restore drill. Sizes are in bytes."""
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, StringConstraints
+from pydantic import Field, StringConstraints, model_validator
 
 from holdfast.models.base import BackupId, ClusterId, ExecutionInput, Model, Sha256Hex, StoredModel, Utc
+from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.run import CaughtError, ErrorInfo, ExecutionName
 from holdfast.models.text import SafeText
 
@@ -18,8 +19,9 @@ DrillResult = Literal["passed", "failed", "inconclusive"]
 #   restored  etcd ran on the data
 #   served    an API server ran on that etcd
 DrillLevel = Literal["none", "stored", "verified", "restored", "served"]
-# Why this backup was chosen.
-DrillReason = Literal["newest", "random", "version-change", "named"]
+# Why this backup, or this point in the continuous log, was chosen.
+DrillReason = Literal["newest", "random", "version-change", "named", "point", "random-point"]
+_POINT_REASONS = ("point", "random-point")
 ToolName = Literal["etcd", "kube-apiserver"]
 
 
@@ -30,10 +32,21 @@ class DrillRequest(ExecutionInput):
     backup: BackupId | None = None  # default: the newest verified backup
     reason: DrillReason | None = None  # default: "named" if `backup` is set, otherwise "newest"
     started_by: SafeText = ""  # as reported by the caller: an ARN, a chat user, or "schedule"
+    target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)  # in place of `backup`
 
     @property
     def effective_reason(self) -> DrillReason:
-        return self.reason or ("named" if self.backup else "newest")
+        return self.reason or ("point" if self.target else "named" if self.backup else "newest")
+
+    @model_validator(mode="after")
+    def _check_target(self) -> Self:
+        if self.target and self.backup:
+            raise ValueError("give either backup or target")
+        if (self.effective_reason in _POINT_REASONS) != (self.target is not None):
+            raise ValueError(
+                f"the reason {self.reason} does not apply to a drill of a {'point' if self.target else 'backup'}"
+            )
+        return self
 
 
 class DrillEvent(Model):
@@ -74,7 +87,8 @@ class DrillEntry(StoredModel):
 
     cluster_id: ClusterId
     drill_id: DrillId
-    backup_id: BackupId | None  # None if the drill ended before it found a backup
+    # None if the drill ended before it found a backup. Also None for a point: that result is no verdict on its base.
+    backup_id: BackupId | None
     requested_at: Utc  # the time in the id
     result: DrillResult
     level: DrillLevel  # the highest level without a failed check
@@ -82,6 +96,11 @@ class DrillEntry(StoredModel):
     # The time from the start of the download until etcd is healthy. None if the drill did not reach "restored".
     restore_seconds: float | None = None
     decryption_skipped: bool = False  # the backup has encrypted values that were not decrypted
+
+    @property
+    def is_of_point(self) -> bool:
+        """Whether the drill tested a point in the continuous log rather than a backup."""
+        return self.reason in _POINT_REASONS
 
 
 class DrillRecord(DrillEntry):
@@ -110,6 +129,9 @@ class DrillRecord(DrillEntry):
     error: ErrorInfo | None = None  # None if and only if the drill passed
     cleaned_up: bool = False  # the drill confirmed that its processes exited and its files were removed
     log_sha256: Sha256Hex | None = None  # of the programs' output
+    # For a drill of a point: what was asked for, and what that resolved to. The manifest is then the base's.
+    target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
+    point: RecoveryPoint | None = Field(default=None, exclude_if=lambda value: value is None)
     # ECDSA over the rest of the record. Omitted if there is none, so that earlier evidence keeps its hash.
     signature: _Base64 = Field(default="", max_length=200, exclude_if=lambda value: not value)
 

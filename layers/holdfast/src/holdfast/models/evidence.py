@@ -11,6 +11,7 @@ from holdfast.models.audit import AcceptedException, Removal, SignOff
 from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex, StoredModel, Utc
 from holdfast.models.cluster import LockMode
 from holdfast.models.drill import DrillRecord
+from holdfast.models.log_status import LogProof
 from holdfast.models.run import Outcome
 from holdfast.models.text import SafeText
 
@@ -148,6 +149,29 @@ class Encryption(StoredModel):
     secrets: str
 
 
+class UnrecoverablePeriod(Period):
+    reason: str  # a key of `GAP_CAUSES` in planning/text/log_text.py
+
+
+class LogEvidence(StoredModel):
+    """The continuous log in the period."""
+
+    enabled: tuple[Period, ...]  # configured and not paused
+    gaps: tuple[UnrecoverablePeriod, ...]
+    longest_lag_s: int | None  # as measured at each backup
+    proofs: tuple[LogProof, ...]
+    without_proof: tuple[BackupId, ...] = ()  # verified backups that were never compared with the log
+    lag_alerts: tuple[Utc, ...] = ()  # when the freshness check reported that the log was behind
+
+    @property
+    def unproved(self) -> int:
+        return len(self.without_proof) + sum(proof.result == "unproved" for proof in self.proofs)
+
+    @property
+    def disproved(self) -> int:
+        return sum(proof.result in ("mismatch", "damaged") for proof in self.proofs)
+
+
 class ClusterEvidence(StoredModel):
     cluster_id: ClusterId
     distribution: str
@@ -170,6 +194,7 @@ class ClusterEvidence(StoredModel):
     exceptions: tuple[AcceptedException, ...]
     reveals: tuple[Reveal, ...] = Field(default=(), exclude_if=_is_empty)
     unregistered: tuple[Period, ...] = Field(default=(), exclude_if=_is_empty)  # each from a removal of the cluster
+    log: LogEvidence | None = Field(default=None, exclude_if=_is_empty)
 
 
 class InstallationFacts(StoredModel):

@@ -2,8 +2,11 @@
 
 from typing import Literal
 
+from pydantic import Field
+
 from holdfast.models.base import BackupId, ClusterId, Model, Utc
 from holdfast.models.drill import DrillEntry, DrillId, DrillLevel, DrillResult
+from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding
 
 # fresh        no scheduled backup was missed
@@ -51,6 +54,7 @@ class Freshness(Model):
     last_drill: DrillEntry | None = None  # the latest drill, whether or not it passed
     last_restored: RestoredBackup | None = None
     last_good: GoodBackup | None = None  # set if `suspicious`: the newest backup from before the loss
+    log: LogStatus | None = Field(default=None, exclude_if=lambda value: value is None)  # with continuous backup
 
     @property
     def backup_to_restore(self) -> GoodBackup | None:

@@ -12,9 +12,11 @@ from zoneinfo import ZoneInfo
 
 from holdfast.models.evidence import BackupEvidence, ClusterEvidence, EvidenceReport, ExpectedBackup, Facts, Period
 from holdfast.pages.markup import Markup, Part, element, fragment
+from holdfast.planning.drills.points import drill_subject
 from holdfast.planning.drills.results import decryption_caveat
 from holdfast.planning.text.evidence import percent, summary
 from holdfast.planning.text.figures import age, human_bytes, human_seconds
+from holdfast.planning.text.log_text import GAP_CAUSES
 
 type Cell = Part | int | datetime | None
 type Row = Sequence[Cell]
@@ -118,6 +120,44 @@ def _expected_backups(facts: Facts) -> Iterator[Markup]:
     yield _by_cluster(facts, "Expected|On time|Late|Missing|Coverage", totals)
     yield element("h3", "Gaps")
     yield _by_cluster(facts, "Due|Backups|Reason|Alert sent|Next verified backup|Started by", _gaps)
+    if any(cluster.log for cluster in facts.clusters):
+        yield from _continuous_backup(facts)
+
+
+def _continuous_backup(facts: Facts) -> Iterator[Markup]:
+    def enabled(cluster: ClusterEvidence) -> Iterator[Row]:
+        return ((each.start, each.end) for each in (cluster.log.enabled if cluster.log else ()))
+
+    def totals(cluster: ClusterEvidence) -> Iterator[Row]:
+        if log := cluster.log:
+            proved = sum(proof.result == "proved" for proof in log.proofs)
+            yield (
+                *(_problem_count(len(log.gaps)), age(log.longest_lag_s), _problem_count(len(log.lag_alerts))),
+                *(proved, _problem_count(log.disproved), _problem_count(log.unproved)),
+            )
+
+    def gaps(cluster: ClusterEvidence) -> Iterator[Row]:
+        for gap in cluster.log.gaps if cluster.log else ():
+            length = age(round((gap.end - gap.start).total_seconds()))
+            yield gap.start, gap.end, _problem(length), GAP_CAUSES.get(gap.reason, gap.reason)
+
+    def doubts(cluster: ClusterEvidence) -> Iterator[Row]:
+        if log := cluster.log:
+            failed = (each for each in log.proofs if each.result not in ("proved", "first"))
+            yield from ((each.backup_id, _problem(each.result), each.reason) for each in failed)
+            yield from ((backup, _problem("unproved"), "no comparison is recorded") for backup in log.without_proof)
+
+    yield element("h3", "Continuous backup")
+    yield _note(
+        "The log makes every second between backups recoverable. Each backup is compared with the previous one plus the"
+        " log. A gap is any time for which no record shows that it was recoverable."
+    )
+    yield _by_cluster(facts, "Enabled from|Until", enabled)
+    yield _by_cluster(facts, "Gaps|Longest lag at a backup|Alerts about lag|Proved|Wrong or damaged|Not proved", totals)
+    yield element("h3", "Gaps in the log")
+    yield _by_cluster(facts, "From|Until|Length|Reason", gaps)
+    yield element("h3", "Backups that did not prove the log")
+    yield _by_cluster(facts, "Backup|Result|Reason", doubts)
 
 
 def _gaps(cluster: ClusterEvidence) -> Iterator[Row]:
@@ -178,7 +218,7 @@ def _drills(facts: Facts) -> Iterator[Markup]:
         for drill in cluster.drills:
             if drill.error:
                 cause = f"{drill.error.code}: {drill.error.message}"
-                yield drill.started_at, drill.backup_id, _problem(drill.result), cause
+                yield drill.started_at, drill_subject(drill), _problem(drill.result), cause
 
     yield _note(
         "A drill restores a backup into a temporary etcd, outside the cluster. Restore time runs from the start of"
@@ -349,7 +389,7 @@ def _presence(backup: BackupEvidence) -> Cell:
 def _drill_rows(cluster: ClusterEvidence) -> Iterator[Row]:
     for drill in cluster.drills:
         yield (
-            *(drill.drill_id, drill.backup_id, drill.reason, age(drill.backup_age_seconds)),
+            *(drill.drill_id, drill_subject(drill), drill.reason, age(drill.backup_age_seconds)),
             *(human_bytes(drill.raw_size) if drill.raw_size else None, drill.etcd_version, drill.result),
             drill.level + decryption_caveat(drill),
             *(_restore_time(drill.restore_seconds, cluster.restore_target_seconds), drill.started_by),

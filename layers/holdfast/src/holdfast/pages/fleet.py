@@ -14,6 +14,7 @@ from itertools import groupby
 from shlex import quote
 
 from holdfast.models.drill import DrillResult
+from holdfast.models.log_status import LogStatus
 from holdfast.models.objects import Deletion
 from holdfast.models.plan import Finding
 from holdfast.models.report import (
@@ -33,6 +34,7 @@ from holdfast.pages.markup import Markup, Part, element, fragment, user_text
 from holdfast.planning.drills.results import decryption_caveat
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.text.figures import format_elapsed, human_bytes, human_seconds, moment
+from holdfast.planning.text.log_text import GAP_CAUSES, log_summary
 from holdfast.planning.text.status_text import (
     StatusCells,
     database_only_summary,
@@ -174,7 +176,7 @@ def _row(cluster: ClusterReport) -> Markup:
     contents["cluster"] = fragment(
         (element("a", user_text(cells.cluster), href=f"#{_anchor(cells)}"), *_subtitle(cluster))
     )
-    contents["state"] = _state(cluster)
+    contents["state"] = fragment((_state(cluster), *_log_caption(cluster.status.log)))
     contents["restore"] = _restore_cell(cluster)
     contents["days"] = day_squares(cluster.days, _describe_days(cluster.days)) if cluster.days else "-"
     data_cells = (
@@ -202,6 +204,11 @@ def _subtitle(cluster: ClusterReport) -> Iterator[Markup]:
     caption = " · ".join(filter(None, (cluster.group, cluster.description)))
     if caption:
         yield element("span", user_text(caption), class_="about")
+
+
+def _log_caption(log: LogStatus | None) -> Iterator[Markup]:
+    if log:
+        yield element("span", f"log: {log_summary(log)}", class_="about")
 
 
 def _cell_classes(column: str, cell: str) -> str:
@@ -286,6 +293,8 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         )
         restore_hint = () if cluster.refusal else (label, command)
         yield element("p", "Last verified backup: ", newest, " from ", backup_time, ".", *restore_hint)
+    if status.log:
+        yield from _log_details(status.log)
     yield element("p", *_last_restored(status))
     yield from _last_restores(cluster)
     cells = status_cells(status)
@@ -301,6 +310,20 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         yield element("ol", *map(_run, cluster.runs), class_="runs")
     if cluster.backups:
         yield element("details", element("summary", "All figures"), _backup_stats_list(cluster.backups))
+
+
+def _log_details(log: LogStatus) -> Iterator[Markup]:
+    parts: list[Part] = [f"Continuous log: {log_summary(log)}."]
+    if log.recoverable_from and log.recoverable_until:
+        start, end = (element("time", moment(each)) for each in (log.recoverable_from, log.recoverable_until))
+        parts += [" Recoverable from ", start, " to ", end, ", except:" if log.gaps else "."]
+    yield element("p", *parts)
+    gaps = [
+        _note(f"{moment(gap.start)} to {moment(gap.end) if gap.end else 'now'}: {GAP_CAUSES[gap.reason]}", "", "warn")
+        for gap in log.gaps
+    ]
+    if gaps:
+        yield element("ul", *gaps, class_="findings")
 
 
 def _deletion(cluster_id: str, deletion: Deletion) -> Markup:

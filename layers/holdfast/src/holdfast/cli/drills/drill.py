@@ -15,6 +15,8 @@ from holdfast.cli.drills import tools
 from holdfast.cli.errors import FAILED, REFUSED, show_error
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.output.render import console, echo, print_result, spinner
+from holdfast.cli.point_backup import target_of
+from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
 
 if TYPE_CHECKING:
     from holdfast.models.drill import DrillRecord, DrillRequest
@@ -45,25 +47,34 @@ def run(
     timeout: Annotated[
         int | None, typer.Option(metavar="SECONDS", min=1, max=86400, help="With --here: time limit (default: 3600).")
     ] = None,
+    at: AtOption = None,
+    revision: RevisionOption = None,
+    before_deletion: BeforeDeletionOption = None,
 ) -> None:
-    """Restore a backup into a throw-away etcd and check it.
+    """Restore a backup or a point in time into a throw-away etcd and check it.
 
     The cluster is not contacted. Databases over 4 GiB need --here. With --wait or --here, the exit code is 1 if the
     drill failed and 3 if it was inconclusive.
     """
     from holdfast.cli.drills.view import drill_details
     from holdfast.engine.drills.lookup import wait_for_drill
-    from holdfast.engine.drills.start import drill_request, start_drill
+    from holdfast.engine.drills.start import drill_request, point_request, start_drill
     from holdfast.planning.drills.record_key import new_drill_id
 
     if not here and (work_dir or timeout):
         context.fail("--work-dir and --timeout need --here")
     if here and platform.system() != "Linux":
         context.fail("--here needs Linux")
+    target = target_of(context, at, revision, before_deletion)
+    if target and backup != "latest":
+        context.fail("pass either BACKUP or one of --at, --revision and --before-deletion")
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup_id, caller = resolve_backup(session, cluster, backup), session.services.identity.caller()
-    request = drill_request(session.services, cluster, backup_id, typed=backup, started_by=caller)
+    if target:
+        request = point_request(session.services, cluster, target, started_by=session.services.identity.caller())
+    else:
+        backup_id, caller = resolve_backup(session, cluster, backup), session.services.identity.caller()
+        request = drill_request(session.services, cluster, backup_id, typed=backup, started_by=caller)
     drill_id = new_drill_id(session.services.clock(), uuid.uuid4().hex)
     if here:
         record = _run_here(session, request, drill_id, work_dir, timeout)
@@ -76,12 +87,16 @@ def run(
             return
         if not session.as_json:
             echo(console(stderr=True), note)
-        with spinner(f"restoring {request.backup}"):
+        with spinner(f"restoring {_subject(request)}"):
             record = wait_for_drill(session.services, request.cluster, drill_id, session.sleep)
     print_result({"drill": record}, lambda: drill_details(record, with_error=False), as_json=session.as_json)
     if error := record.error:
         show_error(error.code, error.family, error.message, error.hint, as_json=session.as_json)
         raise typer.Exit(FAILED if record.result == "failed" else REFUSED)
+
+
+def _subject(request: "DrillRequest") -> str:
+    return request.backup or "the point"
 
 
 def _run_here(
@@ -91,13 +106,13 @@ def _run_here(
     from holdfast.local.demo.signals import termination_as_interrupt
     from holdfast.local.etcd_binaries import etcd_folder
 
-    with termination_as_interrupt(), spinner(f"restoring {request.backup}") as status:
+    with termination_as_interrupt(), spinner(f"restoring {_subject(request)}") as status:
         runner = Runner(
             name=platform.node(),
             work_dir=work_dir or Path(tempfile.gettempdir()),
             search_path=tuple(Path(folder) for folder in (etcd_folder(), *os.get_exec_path()) if folder),
             timeout_s=timeout or Runner.timeout_s,
-            on_step=lambda step: status.update(f"restoring {request.backup}: {step}"),
+            on_step=lambda step: status.update(f"restoring {_subject(request)}: {step}"),
         )
         return run_drill(session.services, request, drill_id, runner)
 

@@ -7,6 +7,7 @@ from rich.text import Text
 
 from holdfast.cli.output.render import age, human_bytes, human_seconds, key_value_table, moment, table
 from holdfast.models.drill import DrillEntry, DrillLevel, DrillRecord
+from holdfast.planning.drills.points import drill_subject
 from holdfast.planning.drills.results import decryption_caveat
 
 _STYLES = {"passed": "green", "failed": "bold red", "inconclusive": "yellow", "skipped": "yellow"}
@@ -27,7 +28,7 @@ def drill_table(entries: Iterable[DrillEntry], *, with_cluster: bool) -> Rendera
             Text(entry.result, style=_STYLES[entry.result]),
             entry.level + decryption_caveat(entry),
             "-" if entry.restore_seconds is None else human_seconds(entry.restore_seconds),
-            entry.backup_id or "-",
+            drill_subject(entry) or "-",
             entry.reason,
         )
         for entry in entries
@@ -68,6 +69,11 @@ def _lines(record: DrillRecord) -> Iterator[tuple[str, str]]:
     if record.backup_id:
         details = f", {human_bytes(record.raw_size)}, {age(record.backup_age_seconds)} old" if record.raw_size else ""
         yield "backup", f"{record.backup_id} ({record.reason}{details})"
+    if record.is_of_point:
+        yield "point", drill_subject(record) + (", chosen at random" if record.reason == "random-point" else "")
+    if record.point:
+        yield "base", f"{record.point.base}, revision {record.point.base_revision}"
+        yield from (("note", note) for note in record.point.notes)
     skipped = [check.name for check in record.checks if check.status == "skipped"]
     yield "result", record.result + (f" (not checked: {', '.join(skipped)})" if skipped else "")
     yield "level", f"{record.level}: {_LEVELS[record.level]}"

@@ -42,6 +42,7 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     if not fleet.clusters:
         yield NO_CLUSTERS_MESSAGE
         return
+    from holdfast.planning.text.log_text import log_summary
     from holdfast.planning.text.status_text import COLUMNS, headline, objects_only_summary
 
     yield headline(fleet.clusters)
@@ -49,8 +50,16 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     yield ""
     drop = ("EXPECTED", "DRIVER", "NEXT BACKUP")
     wide = ("BACKUP", "MISSED", "RESTORED BACKUP")
-    rows = ((*_row(each), each.backup_id or "-", str(each.missed), last_restored_id(each)) for each in fleet.clusters)
-    yield table((*COLUMNS, *wide), rows, right=("LAST VERIFIED", "MISSED"), drop=drop, wide=wide)
+    log = ("LOG",) if any(each.log for each in fleet.clusters) else ()
+    rows = (
+        (
+            *_row(each),
+            *((log_summary(each.log),) if log else ()),
+            *(each.backup_id or "-", str(each.missed), last_restored_id(each)),
+        )
+        for each in fleet.clusters
+    )
+    yield table((*COLUMNS, *log, *wide), rows, right=("LAST VERIFIED", "MISSED"), drop=drop, wide=wide)
     for each in fleet.clusters:
         yield from finding_lines(each)
         for run in each.runs:

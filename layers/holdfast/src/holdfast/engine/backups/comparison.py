@@ -17,6 +17,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.base import EtcdCluster
 from holdfast.models.base import is_merged
+from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command
 from holdfast.models.comparison import CompareState, MemberHash
 from holdfast.models.etcd import HashKV
@@ -35,12 +36,12 @@ from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport
 
 
-def compare_members(services: Services, state: CompareState) -> CompareState:
+def compare_members(services: Services, state: CompareState, spec: ClusterSpec | None = None) -> CompareState:
     """Poll once. The returned state has `pending` set until all nodes have computed their hashes."""
     run = state.run
     if is_merged(run.backup_id):  # the members have compacted that revision, or reused it after a restore
         return state.model_copy(update={"pending": None})
-    spec, plan = spec_of_run(services, run), load_plan(services, state)
+    spec, plan = spec or spec_of_run(services, run), load_plan(services, state)
     if spec.objects_only:  # no member can be reached
         return state.model_copy(update={"pending": None})
     snapshot_hash = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv

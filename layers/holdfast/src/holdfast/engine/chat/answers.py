@@ -9,6 +9,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.access import Caller
 from holdfast.models.status import ClusterStatus, FleetStatus
 from holdfast.planning.text.figures import age, human_bytes, minute, plural
+from holdfast.planning.text.log_text import log_summary
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.text.status_text import last_restored
 
@@ -18,7 +19,7 @@ _HELP = (
     Markup("*/holdfast status* shows all clusters; *status CLUSTER* shows one"),
     Markup("*/holdfast backups CLUSTER* lists the newest backups"),
     Markup("*/holdfast backup CLUSTER* takes a backup now"),
-    Markup("*/holdfast drill CLUSTER [BACKUP]* runs a test restore; *drills CLUSTER* lists the results"),
+    Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),
     Markup("*/holdfast restore CLUSTER* plans a restore of the newest verified backup and requests approval"),
     Markup("*/holdfast restore CLUSTER BACKUP* uses another backup; *allow CODE* overrides a check"),
     Markup("*/holdfast restore CLUSTER at TIME* restores a point (UTC); also *revision N*, *before-deletion ns/NAME*"),
@@ -73,6 +74,8 @@ def _cluster_lines(cluster: ClusterStatus) -> Iterator[Markup]:
     summary = f"last verified backup {age(cluster.age_s)} ago" if cluster.age_s is not None else "no verified backup"
     if cluster.drill_result == "passed" and cluster.last_restored:
         summary += f", last restored {last_restored(cluster)}"
+    if cluster.log:
+        summary += f", log: {log_summary(cluster.log)}"
     yield format_markup(
         "{} *{}* {}, {}", "✗" if cluster.needs_attention else "✓", cluster.cluster_id, cluster.state, summary
     )

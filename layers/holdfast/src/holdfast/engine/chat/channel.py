@@ -4,6 +4,7 @@ All members of the channel share one IAM role, so the access file grants roles t
 needs two identifiable people, so restores cannot be requested or approved in the channel.
 """
 
+from datetime import UTC
 from typing import NoReturn
 
 from holdfast.chat.blocks import Message, format_markup, message
@@ -18,6 +19,7 @@ from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, InvalidInputError, RefusedError
 from holdfast.models.access import Caller
+from holdfast.planning.continuous.targets import parse_target
 from holdfast.planning.text.chat_command import ChatCommand, normalize_id, parse_command
 from holdfast.planning.text.figures import minute
 
@@ -89,8 +91,10 @@ def _backup(services: Services, command: ChatCommand) -> Message:
 def _drill(services: Services, command: ChatCommand) -> Message:
     authorize(services, CHANNEL, "backup")
     cluster = require_exact_cluster_id(services, command.args[0])
-    this_minute = services.clock().replace(second=0, microsecond=0)
-    drill_id = request_drill(services, CHANNEL, cluster, *command.args[1:], at=this_minute)
+    now = services.clock()
+    target = parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC)
+    this_minute = now.replace(second=0, microsecond=0)
+    drill_id = request_drill(services, CHANNEL, cluster, *command.args[1:], at=this_minute, target=target)
     return started_message(cluster, drill_id, f"To see the result, send: drills {cluster}")
 
 

@@ -11,6 +11,7 @@ from holdfast.engine.drills.records import list_drills
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
 from holdfast.models.drill import DrillEntry, DrillRecord, DrillResult
+from holdfast.planning.drills.points import drill_subject
 from holdfast.planning.drills.results import decryption_caveat, show_command
 from holdfast.planning.text.figures import human_seconds, minute
 
@@ -73,7 +74,7 @@ def _outcome(drill: DrillEntry) -> str:
 
 
 def _lines(drill: DrillEntry) -> list[Markup]:
-    backup = drill.backup_id or "no backup"
+    backup = drill_subject(drill) or "no backup"
     lines = [
         format_markup("{} {}: {}, `{}`", _SYMBOLS[drill.result], minute(drill.requested_at), _outcome(drill), backup)
     ]

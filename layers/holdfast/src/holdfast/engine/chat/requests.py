@@ -127,7 +127,9 @@ def _backup(services: Services, request: ChatRequest, command: ChatCommand) -> R
 def _drill(services: Services, request: ChatRequest, command: ChatCommand) -> RequestResult:
     authorize(services, request.caller, "backup")
     cluster = require_exact_cluster_id(services, command.args[0])
-    drill_id = request_drill(services, request.caller, cluster, *command.args[1:], at=services.clock())
+    now = services.clock()
+    target = parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC)
+    drill_id = request_drill(services, request.caller, cluster, *command.args[1:], at=now, target=target)
     return RequestResult(started_message(cluster, drill_id, "The result will follow here."), drill=(cluster, drill_id))
 
 

@@ -11,9 +11,15 @@ from pathlib import Path
 from holdfast.engine.backups.backup import load_plan, open_run, refuse_sealed, run_of_request, save_plan
 from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.continuous.merged import CAPTURE_POLL_S, backup_of_point, is_capture_due, merged_file, pages_of
+from holdfast.engine.continuous.merged import (
+    CAPTURE_POLL_S,
+    backup_of_point,
+    is_capture_due,
+    merged_file,
+    next_bundles,
+    pages_of,
+)
 from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.progress import ProgressReporter, enter_phase
@@ -21,13 +27,13 @@ from holdfast.engine.restore.observe import load_backup_plan
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.inventory import read_summary
-from holdfast.models.backup import Manifest, MergeOrigin, SecretsBundle
-from holdfast.models.continuous import MergedPoint, RecoveryPoint
+from holdfast.models.backup import Manifest, MergeOrigin
+from holdfast.models.continuous import MergedPoint
 from holdfast.models.plan import BackupPlan, MemberChoice, MergePlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, ErrorInfo, Pending
 from holdfast.planning.backups.backup_plan import LEASE_DURATION
 from holdfast.planning.backups.parts import part_size
-from holdfast.planning.continuous.merges import can_decrypt, has_other_keys, merge_overrides, require_mergeable_size
+from holdfast.planning.continuous.merges import choose_bundles, merge_overrides, require_mergeable_size
 from holdfast.planning.naming import SNAPSHOT, backup_key, backup_prefix
 
 _READ_BYTES = 1 << 20
@@ -99,7 +105,7 @@ def _plan(services: Services, run: BackupRun, origin: MergeOrigin) -> BackupPlan
             source=source.model_copy(update={"reason": reason, "own_snapshot": ""}),
             base=base.snapshot,
             bundles=base.bundles,
-            next_bundles=_next_bundles(services, base, origin.point),
+            next_bundles=next_bundles(services, base, origin.point),
         ),
         findings=(),
         phases=(),
@@ -117,21 +123,6 @@ def _signed_manifest(services: Services, cluster_id: str, backup: str, origin: M
             "to the bucket.",
         )
     return signed.manifest
-
-
-def _next_bundles(services: Services, base: Manifest, point: RecoveryPoint) -> tuple[SecretsBundle, ...]:
-    """Return the bundles of the first backup after the point, if the encryption keys changed in between."""
-    if not base.bundles:
-        return ()
-    ranges = (
-        each for each in read_timeline(services.reader, point.cluster_id).ranges if each.timeline == point.timeline
-    )
-    later = next((each for found in ranges for each in found.bases if each.revision > point.revision), None)
-    if later is None:
-        return ()
-    signed = load_signed(services, point.cluster_id, later.backup_id)
-    bundles = signed.manifest.bundles
-    return bundles if signed.signature != "missing" and has_other_keys(base.bundles, bundles) else ()
 
 
 def merge_snapshot(services: Services, state: BackupState, work_dir: Path) -> BackupState:
@@ -157,6 +148,5 @@ def merge_snapshot(services: Services, state: BackupState, work_dir: Path) -> Ba
         bundles = merge.bundles
         if merge.next_bundles:
             keys = read_summary(pages_of(file), snapshot.sha256, size).encryption_keys
-            if not can_decrypt(bundles, keys) and can_decrypt(merge.next_bundles, keys):
-                bundles = merge.next_bundles
+            bundles = choose_bundles(bundles, merge.next_bundles, keys)
     return state.model_copy(update={"snapshot": snapshot, "bundles": bundles})

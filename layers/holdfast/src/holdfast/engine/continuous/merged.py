@@ -15,15 +15,16 @@ from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merging import merge_log
 from holdfast.engine.continuous.points import resolve_point
+from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError, none_on
 from holdfast.etcd.format.source import FileSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
-from holdfast.models.backup import Manifest, SnapshotObject
+from holdfast.models.backup import Manifest, SecretsBundle, SnapshotObject
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
-from holdfast.planning.continuous.merges import awaits_capture, merged_ids
+from holdfast.planning.continuous.merges import awaits_capture, has_other_keys, merged_ids
 from holdfast.storage.base import ObjectReader
 
 if TYPE_CHECKING:
@@ -104,6 +105,21 @@ def merged_file(
             text = f"{work_dir} has no room for both backup {point.base} and revision {point.revision}"
             raise RefusedError("disk_short", text, hint="Use a backup, or a point closer to one.") from error
         yield file
+
+
+def next_bundles(services: Services, base: Manifest, point: RecoveryPoint) -> tuple[SecretsBundle, ...]:
+    """Return the bundles of the first backup after the point, if the encryption keys changed in between."""
+    if not base.bundles:
+        return ()
+    ranges = (
+        each for each in read_timeline(services.reader, point.cluster_id).ranges if each.timeline == point.timeline
+    )
+    later = next((each for found in ranges for each in found.bases if each.revision > point.revision), None)
+    if later is None:
+        return ()
+    signed = load_signed(services, point.cluster_id, later.backup_id)
+    bundles = signed.manifest.bundles
+    return bundles if signed.signature != "missing" and has_other_keys(base.bundles, bundles) else ()
 
 
 def pages_of(file: BinaryIO) -> FileSource:

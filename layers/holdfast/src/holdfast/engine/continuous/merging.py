@@ -10,8 +10,12 @@ from holdfast.etcd.format.source import PageSource
 
 def merge_log(file: BinaryIO, base: PageSource, log: Log, revision: int) -> None:
     """Write the snapshot of `revision` to an empty file. Raises DamagedError `log_damaged` or `log_mismatch`."""
-    after = read_head(base).revision
-    if log.covers(after - 1, after):
-        after -= 1  # the base's own revision shows whether the base belongs to this log
+    after = read_after(base, log)
     lease_ttls = {lease: ttl for header in log.headers(after, revision) for lease, ttl in header.leases.items()}
     merge(file, base, log.newest_first(after, revision), revision=revision, lease_ttls=lease_ttls)
+
+
+def read_after(base: PageSource, log: Log) -> int:
+    """Return the revision after which to read the log. The base's own revision shows whether it belongs to this log."""
+    revision = read_head(base).revision
+    return revision - 1 if log.covers(revision - 1, revision) else revision

@@ -18,9 +18,13 @@ from holdfast.engine.backups.verification import find_report
 from holdfast.engine.catalogue.catalog import newest_verified, read_or_none
 from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
+from holdfast.engine.continuous.cluster_log import ClusterLog
+from holdfast.engine.continuous.past_objects import PastObjects
+from holdfast.engine.continuous.points import find_point
 from holdfast.engine.drills.bundles import BUNDLES, check_bundles
 from holdfast.engine.drills.checks import check_api, check_data, check_requests, kubernetes_prefix, newest_kubelet
 from holdfast.engine.drills.history import failed_check, failed_decryption
+from holdfast.engine.drills.point import merge_point
 from holdfast.engine.drills.progress import DrillProgress
 from holdfast.engine.drills.records import find_record, sign_record, write_record
 from holdfast.engine.drills.secrets import KeyCheck, check_encryption_keys, encryption_config
@@ -33,6 +37,7 @@ from holdfast.etcd.format.live import live_keys
 from holdfast.etcd.format.source import FileSource
 from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.backup import Manifest
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.drill import DrillRecord, DrillRequest, ToolName
 from holdfast.models.run import ErrorInfo
@@ -48,7 +53,7 @@ from holdfast.testbed.base import RestoredEtcd, Testbed
 
 # Space for etcd's write-ahead log and kube-apiserver, in addition to two copies of the database.
 _SPARE_BYTES = 384 << 20
-_RESTORE_STEPS = ("fetch", "restore", "start")
+_RESTORE_STEPS = ("fetch", "merge", "restore", "start")
 
 
 @dataclass(frozen=True)
@@ -86,10 +91,10 @@ def run_drill(services: Services, request: DrillRequest, drill_id: str, runner: 
     return drill.store(None)
 
 
-def _stored_values(testbed: Testbed, snapshot: Path, manifest: Manifest) -> Iterator[tuple[bytes, bytes]]:
+def _stored_values(testbed: Testbed, snapshot: Path) -> Iterator[tuple[bytes, bytes]]:
     """Yield the live keys and values from the file, because etcd counts all remaining keys for each page it returns."""
     with snapshot.open("rb") as file:
-        for each in live_keys(FileSource(file.fileno(), manifest.snapshot.raw_size - TRAILER_BYTES)):
+        for each in live_keys(FileSource(file.fileno(), snapshot.stat().st_size - TRAILER_BYTES)):
             testbed.seconds_left()
             yield each.key, each.value
 
@@ -142,10 +147,17 @@ class _Drill:
                 read_back(self._services.reader, manifest.snapshot, file, progress=check_deadline)
         with progress.step("verify"):
             database = self._verify(signed, snapshot)
-            if manifest.bundles:
+            if manifest.bundles and not progress.record.point:
                 self._check_bundles(manifest)
             if manifest.listing and manifest.listing.gaps:
                 progress.require([skipped("kinds", f"the backup lacks {describe_gaps(manifest.listing.gaps)}")])
+        if point := progress.record.point:
+            with progress.step("merge"):
+                database, manifest = merge_point(self._services, point, manifest, snapshot)
+                progress.update(raw_size=database.size)
+                progress.require([compare("point", f"revision {point.revision}", f"revision {database.head.revision}")])
+                if manifest.bundles:
+                    self._check_bundles(manifest)
         with progress.step("restore"):
             bump = (
                 revision_bump(database.head.revision, self._services.clock())
@@ -161,7 +173,7 @@ class _Drill:
         with progress.step("check"):
             progress.require(check_data(etcd, database, bump))
             progress.require(check_requests(etcd, progress.record.drill_id))
-            keys = self._check_values(manifest, database, etcd, _stored_values(testbed, snapshot, manifest))
+            keys = self._check_values(manifest, database, etcd, _stored_values(testbed, snapshot))
             snapshot.unlink()
         seconds = sum(step.seconds for step in progress.record.steps if step.name in _RESTORE_STEPS)
         progress.update(level="restored", restore_seconds=round(seconds, 3))
@@ -177,15 +189,27 @@ class _Drill:
                 f"holdfast backup run {manifest.cluster_id} --wait",
             )
 
-    def _find_backup(self) -> SignedManifest:
-        services, progress, record = self._services, self._progress, self._progress.record
+    def _choose_backup(self) -> str:
+        services, record = self._services, self._progress.record
         backup = record.backup_id or newest_verified(services.reader, record.cluster_id)
         if backup is None:
             services.clusters.get(record.cluster_id)
             hint = f"Take one: holdfast backup run {record.cluster_id} --wait"
             raise PermanentError("no_verified_backup", f"{record.cluster_id} has no verified backup", hint=hint)
         age = record.started_at - parse_backup_id(backup)[0]
-        progress.update(backup_id=backup, backup_age_seconds=round(age.total_seconds()))
+        self._progress.update(backup_id=backup, backup_age_seconds=round(age.total_seconds()))
+        return backup
+
+    def _find_base(self, target: RecoveryTarget) -> str:
+        cluster = self._progress.record.cluster_id
+        with PastObjects(ClusterLog(self._services, cluster)) as objects:
+            point = find_point(objects, target, f"holdfast drill run {cluster}")
+        self._progress.update(point=point.model_copy(update={"next_changes": ()}))
+        return point.base
+
+    def _find_backup(self) -> SignedManifest:
+        services, progress, record = self._services, self._progress, self._progress.record
+        backup = self._find_base(record.target) if record.target else self._choose_backup()
         signed = load_signed(services, record.cluster_id, backup)
         manifest = signed.manifest
         progress.update(
@@ -330,6 +354,8 @@ class _Drill:
         Retention deletes the manifest first, so a backup that still has its manifest was not removed.
         """
         cluster, backup = self._progress.record.cluster_id, self._progress.record.backup_id
+        if self._progress.record.target:
+            return PermanentError("drill_backup_removed", f"the point was removed during the drill: {error.message}")
         if backup and read_or_none(self._services.reader, backup_key(cluster, backup, MANIFEST)):
             return DamagedError(error.code, error.message)
         return PermanentError(

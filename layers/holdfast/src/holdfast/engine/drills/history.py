@@ -1,6 +1,6 @@
 """Read a cluster's recent drills without listing years of records."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -9,7 +9,14 @@ from holdfast.errors import HoldfastError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.planning.drills.record_key import period_prefixes
-from holdfast.planning.drills.results import OVERDUE_AFTER, DrillResults, is_overdue, summarize
+from holdfast.planning.drills.results import (
+    OVERDUE_AFTER,
+    POINT_RESULT_LASTS,
+    DrillResults,
+    is_overdue,
+    summarize,
+    with_point_results,
+)
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader
@@ -21,17 +28,22 @@ def recent_drills(reader: ObjectReader, cluster_id: str, now: datetime, period: 
         yield from (each for each in entries_below(reader, cluster_id, prefix) if each.requested_at > now - period)
 
 
-def drill_results(reader: ObjectReader, cluster_id: str, now: datetime) -> DrillResults:
+def drill_results(reader: ObjectReader, cluster_id: str, now: datetime, *, with_points: bool = False) -> DrillResults:
     """Summarize a cluster's drills. Older records are listed only if no recent drill passed.
 
-    The record of each pass that counts is read, which is usually one.
+    The record of each pass that counts is read, which is usually one. `with_points` adds the drills of points.
     """
+    period = POINT_RESULT_LASTS if with_points else OVERDUE_AFTER
+    recent: Iterable[DrillEntry] = recent_drills(reader, cluster_id, now, period)
+    if with_points:
+        recent = list(recent)
 
     def drills() -> Iterator[DrillEntry]:
-        yield from recent_drills(reader, cluster_id, now, OVERDUE_AFTER)
-        yield from (each for each in list_drills(reader, cluster_id) if each.requested_at <= now - OVERDUE_AFTER)
+        yield from recent
+        yield from (each for each in list_drills(reader, cluster_id) if each.requested_at <= now - period)
 
-    return summarize(confirmed(reader, each) for each in drills())
+    results = summarize(confirmed(reader, each) for each in drills() if not each.is_of_point)
+    return with_point_results(results, recent) if with_points else results
 
 
 def failed_drill_of(reader: ObjectReader, cluster_id: str, backup_id: str, now: datetime) -> str:
@@ -77,6 +89,8 @@ def with_causes(reader: ObjectReader, spec: ClusterSpec, results: DrillResults, 
         latest=latest,
         newest_failure=results.newest_failure and record_if_readable(reader, results.newest_failure),
         older_failure=results.older_failure and record_if_readable(reader, results.older_failure),
+        point_failure=results.point_failure and record_if_readable(reader, results.point_failure),
+        point_inconclusive=results.point_inconclusive and record_if_readable(reader, results.point_inconclusive),
     )
 
 

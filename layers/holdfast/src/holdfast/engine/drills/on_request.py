@@ -3,26 +3,38 @@
 from datetime import datetime
 
 from holdfast.engine.drills.records import find_record
-from holdfast.engine.drills.start import drill_request, start_drill
+from holdfast.engine.drills.start import drill_request, point_request, start_drill
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST, resolve_backup_id
 from holdfast.errors import PermanentError
 from holdfast.models.access import Caller
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.drill import DrillRecord
 from holdfast.planning.access import format_caller
 from holdfast.planning.drills.record_key import execution_name, new_drill_id
 
 
-def request_drill(services: Services, caller: Caller, cluster_id: str, backup: str = LATEST, *, at: datetime) -> str:
+def request_drill(
+    services: Services,
+    caller: Caller,
+    cluster_id: str,
+    backup: str = LATEST,
+    *,
+    at: datetime,
+    target: RecoveryTarget | None = None,
+) -> str:
     """Start a drill on behalf of the caller and return its id. Repeating the call does not start a second drill.
 
-    Raises PermanentError `cluster_unknown`, `backup_unknown` or `no_verified_backup` before the drill starts, so that a
-    typo leaves no drill record.
+    A `target` takes the place of `backup`. Raises PermanentError `cluster_unknown`, `backup_unknown`,
+    `no_verified_backup` or `point_unrecoverable` before the drill starts, so that a typo leaves no drill record.
     """
     services.clusters.get(cluster_id)
-    backup_id = resolve_backup_id(services, cluster_id, backup)
-    request = drill_request(services, cluster_id, backup_id, typed=backup, started_by=format_caller(caller))
+    if target:
+        request = point_request(services, cluster_id, target, started_by=format_caller(caller))
+    else:
+        backup_id = resolve_backup_id(services, cluster_id, backup)
+        request = drill_request(services, cluster_id, backup_id, typed=backup, started_by=format_caller(caller))
     drill_id = new_drill_id(at, request.model_dump_json())
     start_drill(services, request, drill_id)
     return drill_id

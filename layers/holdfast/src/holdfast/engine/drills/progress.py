@@ -27,6 +27,7 @@ class DrillProgress:
             cluster_id=request.cluster,
             drill_id=drill_id,
             backup_id=request.backup,
+            target=request.target,
             requested_at=drill_time(drill_id),
             started_at=now,
             finished_at=now,
@@ -62,7 +63,8 @@ class DrillProgress:
 
     def finish(self, error: ErrorInfo | None) -> DrillRecord:
         if error:
-            hint = next_step(error, self.record.cluster_id, self.record.drill_id, self.record.backup_id)
+            record = self.record
+            hint = next_step(error, record.cluster_id, record.drill_id, record.backup_id, target=record.target)
             error = error.model_copy(update={"hint": hint})
         self.update(result=result_of(error), error=error, finished_at=self._clock())
         return self.record

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, list_backups, load_manifest
+from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.drills.history import recent_drills, record_if_readable
 from holdfast.engine.drills.records import list_drills
 from holdfast.engine.drills.start import start_drill
@@ -18,7 +19,16 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord, DrillRequest
 from holdfast.models.drill_schedule import ScheduledDrills
 from holdfast.planning.drills.record_key import new_drill_id
-from holdfast.planning.drills.schedule import SCHEDULER, WEEK, choose_older, due_reason, is_in_slot, version_changed
+from holdfast.planning.drills.schedule import (
+    SCHEDULER,
+    WEEK,
+    choose_older,
+    choose_point,
+    due_reason,
+    is_in_slot,
+    is_point_due,
+    version_changed,
+)
 from holdfast.planning.schedules.groups import with_effective_schedules
 from holdfast.planning.text.name_lists import summarize
 from holdfast.storage.base import ObjectReader
@@ -72,6 +82,10 @@ def _due_drill(reader: ObjectReader, spec: ClusterSpec, now: datetime) -> DrillR
         return DrillRequest(cluster=spec.id, backup=newest, reason=reason, started_by=SCHEDULER)
     if _has_new_version(reader, spec.id, newest, last_week):
         return DrillRequest(cluster=spec.id, backup=newest, reason="version-change", started_by=SCHEDULER)
+    if spec.continuous and is_point_due(spec, last_week, now):
+        ranges = read_timeline(reader, spec.id).ranges
+        if target := choose_point(ranges, spec.id + now.isoformat(), now - spec.continuous.window):
+            return DrillRequest(cluster=spec.id, target=target, reason="random-point", started_by=SCHEDULER)
     if reason == "random" and older:
         backup = choose_older(older, list_drills(reader, spec.id), seed=now.isoformat())
         return DrillRequest(cluster=spec.id, backup=backup, reason=reason, started_by=SCHEDULER)

@@ -1,10 +1,13 @@
 """Start a drill through the installation's drill state machine."""
 
 from holdfast.engine.catalogue.catalog import find_backup
+from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import LATEST
 from holdfast.errors import PermanentError
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.drill import DrillReason, DrillRequest
+from holdfast.planning.continuous.timeline_text import no_range, ranges_with, revision_outside, time_outside
 from holdfast.planning.drills.record_key import execution_name
 
 
@@ -19,6 +22,22 @@ def drill_request(services: Services, cluster_id: str, backup_id: str, *, typed:
         raise PermanentError("backup_unknown", f"cluster {cluster_id} has no backup {backup_id}", hint=hint)
     reason: DrillReason = "newest" if typed.strip().lower() == LATEST else "named"
     return DrillRequest(cluster=cluster_id, backup=backup_id, reason=reason, started_by=started_by)
+
+
+def point_request(services: Services, cluster_id: str, target: RecoveryTarget, *, started_by: str) -> DrillRequest:
+    """Return the drill request for a point. Raises RefusedError `point_unrecoverable` if it is in no range.
+
+    Only the drill reads the log, so it is the drill that reports a deletion that it cannot find.
+    """
+    timeline, command = read_timeline(services.reader, cluster_id), f"holdfast drill run {cluster_id}"
+    if not timeline.ranges:
+        services.clusters.get(cluster_id)
+        raise no_range(cluster_id)
+    if target.at and not any(each.start <= target.at <= each.end for each in timeline.ranges):
+        raise time_outside(timeline, target.at, command)
+    if target.revision and not ranges_with(timeline, target.revision):
+        raise revision_outside(timeline, f"revision {target.revision}", target.revision, command)
+    return DrillRequest(cluster=cluster_id, target=target, started_by=started_by)
 
 
 def start_drill(services: Services, request: DrillRequest, drill_id: str) -> None:

@@ -1,5 +1,6 @@
 """Reading the records of one cluster. Only metadata is read: no snapshot and no secrets bundle."""
 
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import datetime
 from itertools import takewhile
@@ -8,6 +9,7 @@ from typing import Any
 from pydantic import model_validator
 
 from holdfast.engine.catalogue.catalog import scan_objects
+from holdfast.engine.continuous.status import read_survey
 from holdfast.engine.drills.records import list_drills, load_record
 from holdfast.engine.evidence.trail import Loader, TrailEntry, entries
 from holdfast.engine.services import Services
@@ -18,8 +20,11 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.base import StoredModel, Utc
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.models.evidence import BackupEvidence, Period, RestoreEvidence, Reveal
+from holdfast.models.log_status import LogProof
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.run import Outcome
+from holdfast.planning.continuous.proof import proof_key, proofs_prefix
+from holdfast.planning.evidence.log import LogRecords
 from holdfast.planning.evidence.population import verified_by_run
 from holdfast.planning.evidence.report import LEVELS, AuditContext, StoreRecords, TrailRecords
 from holdfast.planning.naming import (
@@ -133,7 +138,20 @@ def read_store(services: Services, loader: Loader, audit: AuditContext, cluster_
             for run in runs
             if run.finished_at - CLOCK_SKEW > uploaded.get(run_key(cluster_id, run.run_id, _REPORT), run.finished_at)
         ),
+        log=_read_log(reader, loader, audit, cluster_id),
     )
+
+
+def _read_log(reader: ObjectReader, loader: Loader, audit: AuditContext, cluster_id: str) -> LogRecords:
+    """Read the proofs of the window and the first one after it, whose survey may be the only one of the last days."""
+    if not any(each.end > audit.period.start for each in audit.history.logged(cluster_id, audit.period.end)):
+        return LogRecords()
+    first, last = (
+        proof_key(cluster_id, f"{moment:%Y%m%dT%H%M%S}") for moment in (audit.window.start, audit.window.end)
+    )
+    keys = [info.key for info in reader.list(proofs_prefix(cluster_id)) if info.key >= first]
+    proofs = loader.load(reader, LogProof, keys[: bisect_right(keys, last) + 1])
+    return LogRecords(proofs, read_survey(reader, cluster_id, audit.now))
 
 
 def _verification_times(

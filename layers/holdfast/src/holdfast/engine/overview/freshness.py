@@ -4,7 +4,8 @@ The check reads the bucket and does not rely on what the runs reported.
 
 A healthy cluster needs three LIST calls: one each for its catalogue, the objects of its newest verified backup, and its
 recent drills. Replication adds one call, as do held backups and each backup with missing objects. The objects
-themselves are fetched only to explain a finding. The record of the last passed drill is read.
+themselves are fetched only to explain a finding. The record of the last passed drill is read. A continuous log adds
+the requests that engine/continuous/status.py describes.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,6 +24,7 @@ from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.backup import BackupEntry, DamageReport
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSummary, GoodBackup
+from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.backups.suspicion import newest_unsuspicious
 from holdfast.planning.drills.results import drill_findings, restored_backup
@@ -48,6 +50,7 @@ COPY_GRACE = timedelta(hours=6)
 _MAX_ROUND_DURATION = timedelta(days=6)
 
 type ReplicaReaderFactory = Callable[[str], ObjectReader | None]
+type LogCheck = Callable[[ClusterSpec, Sequence[BackupEntry]], tuple[LogStatus | None, list[Finding]]]
 
 
 def check_freshness(
@@ -66,9 +69,10 @@ def check_freshness(
     specs, unreadable = registered_specs(services, clusters)
     reader, now = services.reader, services.clock()
     copies_of = services.copies if copies else _no_copies
+    check_log = log_check(services, specs)
 
     def check_one(spec: ClusterSpec) -> Freshness:
-        return cluster_freshness(reader, spec, now, copies_of, services if record else None)
+        return cluster_freshness(reader, spec, now, copies_of, services if record else None, check_log=check_log)
 
     with ThreadPoolExecutor(max_workers=threads) as pool:
         results = [*pool.map(check_one, specs), *(unknown_freshness(name, error) for name, error in unreadable.items())]
@@ -94,15 +98,31 @@ def _no_copies(_cluster_id: str) -> None:
     return None
 
 
+def log_check(services: Services, specs: Sequence[ClusterSpec]) -> LogCheck:
+    """Return the check of these clusters' continuous logs."""
+    if not any(spec.continuous for spec in specs):
+        return _no_log
+    # Imported here because it loads cryptography, which would slow down every `holdfast status`.
+    from holdfast.engine.continuous.status import LogChecker
+
+    return LogChecker(services, specs).check
+
+
+def _no_log(_spec: ClusterSpec, _backups: Sequence[BackupEntry]) -> tuple[None, list[Finding]]:
+    return None, []
+
+
 def cluster_freshness(
     reader: ObjectReader,
     spec: ClusterSpec,
     now: datetime,
     copies_of: ReplicaReaderFactory = _no_copies,
     recorder: Services | None = None,
+    *,
+    check_log: LogCheck = _no_log,
 ) -> Freshness:
     try:
-        return _check_cluster(reader, spec, now, copies_of, recorder)
+        return _check_cluster(reader, spec, now, copies_of, recorder, check_log=check_log)
     except HoldfastError as error:
         return unknown_freshness(spec.id, error)
     except Exception as error:  # noqa: BLE001 - an error in one cluster must not hide the others
@@ -113,7 +133,13 @@ def cluster_freshness(
 
 
 def _check_cluster(
-    reader: ObjectReader, spec: ClusterSpec, now: datetime, copies_of: ReplicaReaderFactory, recorder: Services | None
+    reader: ObjectReader,
+    spec: ClusterSpec,
+    now: datetime,
+    copies_of: ReplicaReaderFactory,
+    recorder: Services | None,
+    *,
+    check_log: LogCheck,
 ) -> Freshness:
     entries, findings = _entries(reader, spec.id)
     complete, defects = _complete_backups(reader, [entry for entry in entries if entry.state == "verified"])
@@ -122,7 +148,9 @@ def _check_cluster(
         findings += _check_older(recorder, spec.id, entries, defects)
     present = [entry for entry in entries if entry.backup_id not in defects]
     findings += [*_damage_findings(reader, spec.id, entries, defects), *_replica_findings(copies_of, present, now)]
-    drills = drill_results(reader, spec.id, now)
+    log, log_findings = check_log(spec, present)
+    findings += log_findings
+    drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None)
     findings += drill_findings(spec, with_causes(reader, spec, drills, now), now)
     result = freshness(spec, complete, findings, _suspicions(reader, present, now), now)
     return result.model_copy(
@@ -130,6 +158,7 @@ def _check_cluster(
             "last_drill": drills.latest,
             "last_restored": restored_backup(drills, present, now),
             "last_good": _last_good(reader, present, now) if result.suspicious else None,
+            "log": log,
         }
     )
 

@@ -11,7 +11,7 @@ from typing import Literal
 from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.objects.find import recent_deletions
 from holdfast.engine.optional_services import restore_executions
-from holdfast.engine.overview.freshness import THREADS, registered_specs
+from holdfast.engine.overview.freshness import THREADS, LogCheck, log_check, registered_specs
 from holdfast.engine.overview.status import CHANGE_UNFINISHED, cluster_status, severity_key, unreadable_status
 from holdfast.engine.restore.acceptance import restore_refusal
 from holdfast.engine.restore.journal import Journal
@@ -58,16 +58,17 @@ def fleet_report(services: Services, clusters: Sequence[str] | None = None) -> F
             f"one page shows at most {MAX_CLUSTERS} clusters, not {count}",
             hint="Select fewer clusters: holdfast report ID ID … --html FILE",
         )
+    check_log = log_check(services, specs)
     with ThreadPoolExecutor(max_workers=THREADS) as pool:
-        reports = list(pool.map(lambda spec: _cluster_report(services, spec), specs))
+        reports = list(pool.map(lambda spec: _cluster_report(services, spec, check_log), specs))
     reports += [ClusterReport(status=unreadable_status(name, error)) for name, error in unreadable.items()]
     return FleetReport(
         checked_at=services.clock(), clusters=tuple(sorted(reports, key=lambda each: severity_key(each.status)))
     )
 
 
-def _cluster_report(services: Services, spec: ClusterSpec) -> ClusterReport:
-    status = cluster_status(services, spec)
+def _cluster_report(services: Services, spec: ClusterSpec, check_log: LogCheck) -> ClusterReport:
+    status = cluster_status(services, spec, check_log)
     refusal = _result_or_error(lambda: _refusal(services, spec, status))
     report = ClusterReport(status=status, description=spec.description, group=spec.group or "", refusal=refusal)
     result = _result_or_error(lambda: _with_history(services, spec, report))

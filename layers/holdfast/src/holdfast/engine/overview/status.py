@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
-from holdfast.engine.overview.freshness import THREADS, cluster_freshness, registered_specs
+from holdfast.engine.overview.freshness import THREADS, LogCheck, cluster_freshness, log_check, registered_specs
 from holdfast.engine.registry.unfinished import find_unfinished
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
@@ -34,8 +34,9 @@ def fleet_status(services: Services, clusters: Sequence[str] | None = None) -> F
     An error in one cluster becomes a finding of that cluster. Raises PermanentError `cluster_unknown`.
     """
     specs, unreadable = registered_specs(services, clusters)
+    check_log = log_check(services, specs)
     with ThreadPoolExecutor(max_workers=THREADS) as pool:
-        statuses = list(pool.map(lambda spec: cluster_status(services, spec), specs))
+        statuses = list(pool.map(lambda spec: cluster_status(services, spec, check_log), specs))
     statuses += [unreadable_status(name, error) for name, error in unreadable.items()]
     return FleetStatus(checked_at=services.clock(), clusters=tuple(sorted(statuses, key=severity_key)))
 
@@ -45,8 +46,9 @@ def unreadable_status(cluster_id: str, error: HoldfastError) -> ClusterStatus:
     return ClusterStatus.model_validate(dict(unknown_freshness(cluster_id, error)))
 
 
-def cluster_status(services: Services, spec: ClusterSpec) -> ClusterStatus:
-    freshness = cluster_freshness(services.reader, spec, services.clock(), services.copies)
+def cluster_status(services: Services, spec: ClusterSpec, check_log: LogCheck | None = None) -> ClusterStatus:
+    check_log = check_log or log_check(services, [spec])
+    freshness = cluster_freshness(services.reader, spec, services.clock(), services.copies, check_log=check_log)
     runs, findings = _runs(services, spec.id)
     next_at, interval = _next_backup(spec, services.clock())
     return ClusterStatus.model_validate(

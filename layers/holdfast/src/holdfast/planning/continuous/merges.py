@@ -61,6 +61,13 @@ def has_other_keys(bundles: Sequence[SecretsBundle], later: Sequence[SecretsBund
     return keys.keys() == later_keys.keys() and keys != later_keys
 
 
+def choose_bundles(
+    bundles: tuple[SecretsBundle, ...], later: tuple[SecretsBundle, ...], labels: Collection[str]
+) -> tuple[SecretsBundle, ...]:
+    """Return the base's bundles, unless only the later ones have the keys of the merged database."""
+    return later if later and not can_decrypt(bundles, labels) and can_decrypt(later, labels) else bundles
+
+
 def can_decrypt(bundles: Sequence[SecretsBundle], labels: Collection[str]) -> bool:
     """Return whether the bundles have a database's keys. Nodes without an API server list none, and do not count."""
     needed = {key_name(label) for label in labels}

@@ -1,7 +1,7 @@
 """Derive a cluster's state from its drill results. An inconclusive drill counts as neither a pass nor a failure."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from holdfast.models.backup import BackupEntry
@@ -10,11 +10,14 @@ from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.models.freshness import RestoredBackup
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.text import sanitize
+from holdfast.planning.drills.points import drill_subject
 from holdfast.planning.drills.schedule import SCHEDULER, is_nightly
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.text.figures import human_seconds, minute
 
 OVERDUE_AFTER = timedelta(days=2)
+# The result of a point's drill counts until the next weekly one is overdue.
+POINT_RESULT_LASTS = timedelta(days=8)
 # If drills stop, retention must not keep the last restored backup forever.
 KEEP_RESTORED_FOR = timedelta(days=30)
 _MAX_CAUSE_LENGTH = 300
@@ -29,13 +32,16 @@ class DrillResults:
     restored: DrillEntry | None = None
     newest_failure: DrillEntry | None = None  # set if the newest tested backup failed its drill
     older_failure: DrillEntry | None = None  # a failed drill of an older backup; set until any later drill passes
+    # Drills of points in the continuous log. They say nothing about a backup, and a backup's drill nothing about them.
+    point_failure: DrillEntry | None = None  # set if the last conclusive one failed
+    point_inconclusive: DrillEntry | None = None  # set if the last one was scheduled and inconclusive
 
 
 def summarize(drills: Iterable[DrillEntry]) -> DrillResults:
     """Summarize drills, which must be sorted newest first. Stops reading as soon as the result is known."""
     latest = None
     verdicts: dict[str, DrillEntry] = {}
-    for drill in drills:
+    for drill in (each for each in drills if not each.is_of_point):
         latest = latest or drill
         if drill.result == "inconclusive" or drill.backup_id is None or drill.backup_id in verdicts:
             continue
@@ -52,6 +58,17 @@ def summarize(drills: Iterable[DrillEntry]) -> DrillResults:
         restored=next((each for each in by_backup if each.result == "passed"), None),
         newest_failure=newest_failure,
         older_failure=last if last.result == "failed" and newest_failure is None else None,
+    )
+
+
+def with_point_results(results: DrillResults, drills: Iterable[DrillEntry]) -> DrillResults:
+    """Add the results of the drills of points. `drills` must be sorted newest first."""
+    points = [each for each in drills if each.is_of_point and (each.result, each.reason) != ("inconclusive", "point")]
+    conclusive = next((each for each in points if each.result != "inconclusive"), None)
+    return replace(
+        results,
+        point_failure=conclusive if conclusive and conclusive.result == "failed" else None,
+        point_inconclusive=points[0] if points and points[0].result == "inconclusive" else None,
     )
 
 
@@ -105,8 +122,11 @@ def drill_findings(spec: ClusterSpec, results: DrillResults, now: datetime) -> I
         yield finding.model_copy(update={"text": f"{finding.text}; retention is paused"})
     if results.older_failure:
         yield refuse("drill_older_failed", *_explain(results.older_failure, "failed"))
-    if latest and latest.result == "inconclusive" and not spec.drill.paused:
-        yield warn("drill_inconclusive", *_explain(latest, "was inconclusive"))
+    if results.point_failure:
+        yield refuse("drill_point_failed", *_explain(results.point_failure, "failed"))
+    inconclusive = latest if latest and latest.result == "inconclusive" else results.point_inconclusive
+    if inconclusive and not spec.drill.paused:
+        yield warn("drill_inconclusive", *_explain(inconclusive, "was inconclusive"))
     if isinstance(latest, DrillRecord) and latest.started_by == SCHEDULER and is_overdue(spec, latest, now):
         text = f"no drill has finished since {minute(latest.requested_at)}"
         hint = f"Check the log of the function schedule-drills, then run: holdfast drill run {spec.id}"
@@ -136,7 +156,7 @@ def show_command(drill: DrillEntry) -> str:
 
 def _explain(drill: DrillEntry, outcome: str) -> tuple[str, str]:
     """Return the text and the hint for a drill that did not pass."""
-    text = f"the restore drill of {drill.backup_id or 'the newest backup'} {outcome}"
+    text = f"the restore drill of {drill_subject(drill) or 'the newest backup'} {outcome}"
     details = f"See the details: {show_command(drill)}"
     error = drill.error if isinstance(drill, DrillRecord) else None
     if error is None:

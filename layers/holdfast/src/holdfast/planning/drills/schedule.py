@@ -8,10 +8,12 @@ next one makes up for it.
 import hashlib
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, time, timedelta
+from math import ceil
 from zoneinfo import ZoneInfo
 
 from holdfast.models.backup import SnapshotSource
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import LogRange, RecoveryTarget
 from holdfast.models.drill import DrillEntry, DrillReason, DrillRecord
 
 TICK_MINUTES = 5
@@ -46,9 +48,21 @@ def due_reason(spec: ClusterSpec, newest: str, last_week: Sequence[DrillEntry], 
     reasons = {each.reason for each in tonight}
     if not reasons & {"newest", "version-change"}:
         return "newest"
-    older_due = spec.drill.older and night.weekday() == _hash(spec.id) % 7 and "random" not in reasons
-    # Whatever made tonight's drill inconclusive would most likely affect an older backup too.
-    return "random" if older_due and any(each.result != "inconclusive" for each in tonight) else None
+    return "random" if "random" not in reasons and _is_weekly_due(spec, night, tonight) else None
+
+
+def is_point_due(spec: ClusterSpec, last_week: Sequence[DrillEntry], now: datetime) -> bool:
+    """Return whether the weekly drill of a random point in the continuous log is due."""
+    night = _night_start(spec, now)
+    tonight = [each for each in last_week if each.requested_at >= night]
+    is_done = any(each.reason == "random-point" for each in tonight)
+    return spec.continuous is not None and not is_done and _is_weekly_due(spec, night, tonight)
+
+
+def _is_weekly_due(spec: ClusterSpec, night: datetime, tonight: Sequence[DrillEntry]) -> bool:
+    # Whatever made tonight's drill inconclusive would most likely affect another one too.
+    is_conclusive = any(each.result != "inconclusive" for each in tonight)
+    return spec.drill.older and night.weekday() == _hash(spec.id) % 7 and is_conclusive
 
 
 def version_changed(last: DrillRecord, source: SnapshotSource, holdfast_version: str) -> bool:
@@ -67,13 +81,28 @@ def choose_older(backups: Sequence[str], drills: Iterable[DrillEntry], seed: str
     return min(backups, key=lambda backup: (backup in tested, _hash(seed + backup)))
 
 
+def choose_point(ranges: Sequence[LogRange], seed: str, since: datetime) -> RecoveryTarget | None:
+    """Pick a recoverable second after `since` at random, or return None if there is none. The seed determines it.
+
+    Earlier points are left out, because they may expire during the drill.
+    """
+    seconds = [range(ceil(max(each.start, since).timestamp()), int(each.end.timestamp())) for each in ranges]
+    index = _hash(seed) % (sum(map(len, seconds)) or 1)
+    for each in seconds:
+        if index < len(each):
+            return RecoveryTarget(at=datetime.fromtimestamp(each[index], UTC))
+        index -= len(each)
+    return None
+
+
 def describe_schedule(spec: ClusterSpec) -> str:
     """Describe a cluster's drill schedule in one line."""
     if spec.drill.paused:
         return "paused"
     if not is_nightly(spec):
         return "weekly, while backups are paused"
-    older = ", and an older backup weekly" if spec.drill.older else ""
+    weekly = "a point in time and an older backup" if spec.continuous else "an older backup"
+    older = f", and {weekly} weekly" if spec.drill.older else ""
     return f"nightly between {spec.drill.hour:02}:00 and {spec.drill.hour + 1:02}:00 {_zone(spec)}{older}"
 
 

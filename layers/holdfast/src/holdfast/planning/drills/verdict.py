@@ -4,8 +4,10 @@ import re
 from collections.abc import Mapping
 
 from holdfast.errors import DamagedError
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.drill import DrillCheck, DrillResult
 from holdfast.models.run import ErrorInfo
+from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.text.name_lists import join_first
 
 # These errors do not mean that the data is damaged. The drill still counts as failed, because a real restore would
@@ -58,13 +60,20 @@ def result_of(error: ErrorInfo | None) -> DrillResult:
     return "failed" if error.family == DamagedError.family or error.code in _UNUSABLE else "inconclusive"
 
 
-def next_step(error: ErrorInfo, cluster_id: str, drill_id: str, backup_id: str | None) -> str:
+def next_step(
+    error: ErrorInfo, cluster_id: str, drill_id: str, backup_id: str | None, *, target: RecoveryTarget | None = None
+) -> str:
     """Return the hint for the error that ended a drill."""
-    rerun = f"holdfast drill run {cluster_id} {backup_id or 'latest'}"
+    rerun = f"holdfast drill run {cluster_id} {target_options(target) if target else backup_id or 'latest'}"
     if error.code in _OUT_OF_RESOURCES:
         return f"Run the drill on a Linux machine with more disk, memory or time: {rerun} --here"
     if error.code in ("drill_apiserver_failed", "drill_restore_failed"):
         return f"Read the log: holdfast drill show {cluster_id} {drill_id} --log"
+    if target and error.family == DamagedError.family:
+        return (
+            f"To see whether the backups are affected too: holdfast drill run {cluster_id} --wait. "
+            f"Then take a new one, and test a later point: holdfast backup run {cluster_id} --wait"
+        )
     if error.code == "drill_check_failed":
         for pattern, advice in _ADVICE:
             if re.match(pattern, error.message):

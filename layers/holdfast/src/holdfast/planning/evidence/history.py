@@ -42,6 +42,17 @@ class History:
             if (back or removal.at) > period.start:
                 yield Period(start=removal.at, end=min(back or period.end, period.end))
 
+    def logged(self, cluster_id: str, until: datetime) -> list[Period]:
+        """Return the times before `until` in which continuous backup was enabled and not paused."""
+        periods: list[Period] = []
+        records = [each for each in self.records(cluster_id) if each.at < until]
+        for record, end in zip(records, (*(each.at for each in records[1:]), until), strict=False):
+            continuous = (record.settings or {}).get("continuous")
+            if continuous is not None and not continuous.get("paused"):
+                start = periods.pop().start if periods and periods[-1].end == record.at else record.at
+                periods.append(Period(start=start, end=end))
+        return periods
+
     def at(self, subject: str, moment: datetime) -> Configuration | None:
         """Return the record in force at that time."""
         records = self.records(subject)

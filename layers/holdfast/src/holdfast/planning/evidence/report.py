@@ -1,7 +1,7 @@
 """Build one cluster's part of an evidence report from its records."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from statistics import median
 from typing import Any
@@ -16,6 +16,7 @@ from holdfast.models.evidence import (
     ClusterEvidence,
     Encryption,
     InstallationFacts,
+    LogEvidence,
     Period,
     RestoreEvidence,
     RestoreTimes,
@@ -24,6 +25,7 @@ from holdfast.models.evidence import (
 from holdfast.models.run import Outcome
 from holdfast.planning.drills.results import failed_drills
 from holdfast.planning.evidence.history import History
+from holdfast.planning.evidence.log import LogRecords, log_evidence
 from holdfast.planning.evidence.population import Population, attempts_of, coverage, verified_by_run
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.firings import Cron
@@ -45,6 +47,7 @@ class StoreRecords:
     existing: frozenset[str] = frozenset()  # the ids of all stored backups, including those outside the period
     reveals: Sequence[Reveal] = ()
     misdated: frozenset[str] = frozenset()  # the ids of runs whose report reached the store before the time in it
+    log: LogRecords = field(default_factory=LogRecords)
 
 
 @dataclass(frozen=True)
@@ -104,6 +107,27 @@ def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, 
         exceptions=tuple(each for each in trail.exceptions if each.start < period.end and each.end > period.start),
         reveals=tuple(sorted(store.reveals, key=lambda each: each.at)),
         unregistered=tuple(history.unregistered(cluster_id, period)),
+        log=_log(audit, cluster_id, store.log, backups, trail.alerts),
+    )
+
+
+def _log(
+    audit: AuditContext,
+    cluster_id: str,
+    records: LogRecords,
+    backups: Sequence[BackupEvidence],
+    alerts: Sequence[Alert],
+) -> LogEvidence | None:
+    log = log_evidence(audit.history.logged(cluster_id, audit.period.end), records, audit.period, audit.now)
+    if log is None:
+        return None
+    compared = {proof.backup_id for proof in records.proofs}
+    due = (each for each in backups if each.is_verified and any(each.taken_at in period for period in log.enabled))
+    return log.model_copy(
+        update={
+            "without_proof": tuple(each.backup_id for each in due if each.backup_id not in compared),
+            "lag_alerts": tuple(each.at for each in alerts if each.at in audit.period and "log_lagging" in each.codes),
+        }
     )
 
 

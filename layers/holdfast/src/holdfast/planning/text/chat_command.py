@@ -38,7 +38,7 @@ _ALIASES = {
 _POINT_OPTIONS = ("at", "revision", "before-deletion")
 _OPTIONS = ("allow", "mode", *_POINT_OPTIONS)
 _FLAGS = ("new-hosts", "wait")
-_ACCEPTED_OPTIONS = {"restore": (*_OPTIONS, *_FLAGS), "backup": ("wait",), "drill": ("wait",)}
+_ACCEPTED_OPTIONS = {"restore": (*_OPTIONS, *_FLAGS), "backup": ("wait",), "drill": (*_POINT_OPTIONS, "wait")}
 # Smart quotes, and punctuation that gets copied along with a word.
 _PUNCTUATION = "\"'`*_~<>()[]{},;:.!?\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb\u2039\u203a"
 # The timestamp in backup ids and run ids.
@@ -78,7 +78,7 @@ class ChatCommand:
             "backups": f"holdfast backup list {args}",
             "backup": f"holdfast backup run {args} --wait",
             "drills": f"holdfast drill list {args}",
-            "drill": f"holdfast drill run {args} --wait",
+            "drill": f"holdfast drill run {args}{point} --wait",
             "run": f"holdfast run show {' --cluster '.join(self.args)}",
         }.get(self.name, f"holdfast status {args}".strip())
 

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from holdfast.models.evidence import Coverage, Facts
-from holdfast.planning.text.figures import human_seconds
+from holdfast.planning.text.figures import age, human_seconds, plural
 
 
 def percent(coverage: Coverage) -> str:
@@ -25,6 +25,13 @@ def summary(facts: Facts) -> Iterator[str]:
     yield f"Verified backups, including manual ones: {sum(backup.is_verified for backup in backups):,}"
     results = f"{drills['passed']:,} passed, {drills['failed']:,} failed, {drills['inconclusive']:,} inconclusive"
     yield f"Restore drills: {results}" + ("" if slowest is None else f" (slowest restore {human_seconds(slowest)})")
+    logs = [each.log for each in clusters if each.log]
+    if logs:
+        gaps = [gap for log in logs for gap in log.gaps]
+        total_time = (
+            f" ({age(round(sum((gap.end - gap.start).total_seconds() for gap in gaps)))} in all)" if gaps else ""
+        )
+        yield f"Continuous backup: {plural(len(logs), 'cluster')}, {plural(len(gaps), 'gap')}{total_time}"
     findings = {
         "Clusters without a verified backup": sum(not each.backed_up for each in clusters),
         "Damaged backups": sum(backup.level == "damaged" for backup in backups),
@@ -32,6 +39,8 @@ def summary(facts: Facts) -> Iterator[str]:
         "Backups that failed their last drill": sum(bool(backup.failed_drill) for backup in backups),
         "Clusters without a passed drill": sum(each.restore_times is None for each in clusters),
         "Drills that skipped decryption": sum(drill.decryption_skipped for each in clusters for drill in each.drills),
+        "Backups that showed the continuous log to be wrong or damaged": sum(log.disproved for log in logs),
+        "Backups up to which the continuous log is not proved": sum(log.unproved for log in logs),
         "Clusters that were paused": sum(any(span.paused for span in each.schedules) for each in clusters),
         "Clusters that had no schedule": sum(any(not span.expression for span in each.schedules) for each in clusters),
         "Clusters that were unregistered": sum(bool(each.unregistered) for each in clusters),

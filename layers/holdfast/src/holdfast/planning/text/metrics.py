@@ -11,6 +11,7 @@ from typing import Any, Literal
 from holdfast.models.comparison import Comparison
 from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.models.run import Outcome
+from holdfast.planning.continuous.findings import is_log_stale
 
 NAMESPACE = "Holdfast"
 STACK, CLUSTER = "Stack", "ClusterId"
@@ -22,6 +23,8 @@ type Document = dict[str, Any]
 # Publish a drill's metrics for only this long after it ran. CloudWatch bills a metric for each hour that has data, so
 # publishing them all day would cost more than the drill.
 _MAX_DRILL_AGE_S = 3600
+# The findings of a failed test, whether of a backup or of a continuous log.
+_FAILED_TESTS = ("drill_failed", "drill_older_failed", "drill_point_failed", "log_mismatch", "log_damaged")
 _PER_STACK, _PER_CLUSTER = (STACK,), (STACK, CLUSTER)
 # Each metric's unit, keyed by its name and dimensions. CloudWatch charges for each cluster's series separately.
 METRICS: Mapping[tuple[str, tuple[str, ...]], Unit] = {
@@ -38,6 +41,8 @@ METRICS: Mapping[tuple[str, tuple[str, ...]], Unit] = {
     ("DrillsOverdue", _PER_STACK): "Count",
     ("MembersDiffer", _PER_STACK): "Count",
     ("MembersNotCompared", _PER_STACK): "Count",
+    ("LogLagSeconds", _PER_STACK): "Seconds",
+    ("LogGaps", _PER_STACK): "Count",
     ("VerifiedBackupAgeHours", _PER_CLUSTER): "None",
     ("MissedSchedules", _PER_CLUSTER): "Count",
     ("RestoredBackupAgeHours", _PER_CLUSTER): "None",
@@ -56,17 +61,18 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
         report.checked_at,
         {
             "ClustersChecked": len(clusters),
-            "ClustersStale": sum(each.late for each in clusters),
+            "ClustersStale": sum(each.late or is_log_stale(each, report.checked_at) for each in clusters),
             "ClustersPaused": sum(each.state == "paused" for each in clusters),
             "SuspiciousBackups": sum(each.suspicious for each in clusters),
             "BackupObjectsGone": _count_with(report, "backup_object_gone"),
             "CopiesMissing": _count_with(report, "copy_missing"),
             "FreshnessCheckFailed": sum(_is_unchecked(each) for each in clusters),
             "MissedSchedules": sum(each.missed for each in clusters),
-            "DrillsFailed": _count_with(report, "drill_failed", "drill_older_failed"),
+            "DrillsFailed": _count_with(report, *_FAILED_TESTS),
             "DrillsInconclusive": _count_with(report, "drill_inconclusive"),
             "DrillsOverdue": _count_with(report, "drill_overdue"),
-        },
+        }
+        | _log_metrics(report),
     )
     for each in clusters:
         # The age of a paused cluster's backup is meaningless, and a failed check reports no age.
@@ -79,13 +85,25 @@ def freshness_metrics(stack: str, report: FreshnessReport) -> Iterator[Document]
         yield _document({STACK: stack, CLUSTER: each.cluster_id}, report.checked_at, values)
 
 
+def _log_metrics(report: FreshnessReport) -> dict[str, int]:
+    """Return no metric unless a cluster has a continuous log, because CloudWatch charges for each."""
+    logs = [each.log for each in report.clusters if each.log and not each.log.paused]
+    lags = [log.lag_s for log in logs if log.lag_s is not None]
+    gaps = {"LogGaps": sum(len(log.gaps) for log in logs)} if logs else {}
+    return gaps | ({"LogLagSeconds": max(lags)} if lags else {})
+
+
 def _is_unchecked(cluster: Freshness) -> bool:
-    """Return whether the cluster's backups or their copies could not be checked."""
-    return cluster.state == "unknown" or any(finding.code == "copy_unknown" for finding in cluster.findings)
+    """Return whether the cluster's backups, their copies or its log could not be checked."""
+    return cluster.state == "unknown" or _has(cluster, "copy_unknown", "log_unknown")
+
+
+def _has(cluster: Freshness, *codes: str) -> bool:
+    return any(finding.code in codes for finding in cluster.findings)
 
 
 def _count_with(report: FreshnessReport, *codes: str) -> int:
-    return sum(any(finding.code in codes for finding in each.findings) for each in report.clusters)
+    return sum(_has(each, *codes) for each in report.clusters)
 
 
 def backup_metrics(stack: str, outcome: Outcome) -> Iterator[Document]:

@@ -1,0 +1,155 @@
+"""Prove the continuous log in the Compare state: the previous backup plus the log must equal the new backup.
+
+The comparison has polls of its own, after the members'. Before them, the backup's record and a warning say that the log
+is not proved, so that this is what remains if the function is killed.
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from pathlib import Path
+
+from holdfast.engine.backups.comparison import compare_members
+from holdfast.engine.backups.verification import load_report
+from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.engine.continuous.log import list_log, open_log
+from holdfast.engine.continuous.merging import read_after
+from holdfast.engine.continuous.timeline import log_bases
+from holdfast.engine.objects.stored_backup import download_snapshot
+from holdfast.engine.run_spec import spec_of_run
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError
+from holdfast.etcd.format.live_checksum import LiveChecksum, live_checksum
+from holdfast.etcd.format.merge import merged_records
+from holdfast.models.backup import Manifest
+from holdfast.models.base import is_merged
+from holdfast.models.comparison import CompareState
+from holdfast.models.continuous import LogBase, LogFile
+from holdfast.models.log_status import LogProof, ProofResult
+from holdfast.models.run import Pending
+from holdfast.planning.continuous.keys import log_key
+from holdfast.planning.continuous.proof import (
+    describe_proof,
+    find_base,
+    has_reached,
+    may_predate,
+    proof_key,
+    survey_log,
+    wait_for_capture,
+)
+from holdfast.planning.continuous.ranges import build_timeline
+
+_STAGE = "log"
+_UNFINISHED = "the comparison did not finish; see the log of the function backup-compare"
+_RESULTS: dict[str, ProofResult] = {"log_mismatch": "mismatch", "log_damaged": "damaged"}
+
+
+def compare_backup(services: Services, state: CompareState, work_dir: Path) -> CompareState:
+    """Poll once: compare the backup with the members, and then with the log if the cluster has one."""
+    if is_merged(state.run.backup_id):
+        return compare_members(services, state)
+    spec = spec_of_run(services, state.run)
+    if state.proof is None:
+        state = compare_members(services, state, spec)
+        if state.pending or spec.continuous is None or spec.continuous.paused:
+            return state
+    return _poll(services, state, spec.continuous.interval if spec.continuous else timedelta(), work_dir)
+
+
+def _poll(services: Services, state: CompareState, interval: timedelta, work_dir: Path) -> CompareState:
+    run = state.run
+    manifest, _ = load_manifest(services.reader, run.cluster_id, run.backup_id)
+    capture, now = services.captures.get(run.cluster_id), services.clock()
+    since = state.pending.since if state.pending else now
+    is_reached = has_reached(capture, manifest)
+    wait_s = 0 if is_reached else wait_for_capture(capture, interval, since, now)
+    pending = Pending(stage=_STAGE, wait_s=max(wait_s, 1), since=since)
+    if state.proof is None:
+        proof = LogProof(
+            cluster_id=run.cluster_id,
+            backup_id=run.backup_id,
+            taken_at=manifest.snapshot.started_at,
+            revision=manifest.database.revision,
+            result="unproved",
+            reason=_UNFINISHED,
+            lag_s=max(0, int((now - capture.until).total_seconds())) if capture else None,
+        )
+        return _record(services, state, proof, pending)
+    if wait_s:
+        return state.model_copy(update={"pending": pending})
+    proof = _prove(services, state.proof, manifest, work_dir, is_reached=is_reached)
+    return _record(services, state, proof, None)
+
+
+def _record(services: Services, state: CompareState, proof: LogProof, pending: Pending | None) -> CompareState:
+    """Store the proof without its survey in the state, and replace the previous warning about it."""
+    services.writer.put(proof_key(proof.cluster_id, proof.backup_id), proof.model_dump_json(indent=2).encode())
+    previous = describe_proof(state.proof) if state.proof else ""
+    warnings = (*(each for each in state.warnings if each != previous), *filter(None, [describe_proof(proof)]))
+    return state.model_copy(
+        update={"proof": proof.model_copy(update={"survey": None}), "warnings": warnings, "pending": pending}
+    )
+
+
+def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Path, *, is_reached: bool) -> LogProof:
+    reader, cluster_id = services.reader, proof.cluster_id
+    files = list_log(reader, cluster_id)
+    bases = log_bases(reader, cluster_id, files)
+    # An earlier attempt may have written its marker, which would make this backup look like the start of a range.
+    unmarked = [file for file in files if not _is_marker_of(file, proof)]
+    timeline, base = find_base(build_timeline(cluster_id, unmarked, bases), proof.backup_id) or ("", None)
+    result: ProofResult
+    if base:
+        result, reason = _compare(services, manifest, base, timeline, work_dir)
+    elif timeline:
+        result, reason = "first", "the backup starts a range"
+    else:
+        cause = "it does not cover" if is_reached else "no capture has reached"
+        result, reason = "unproved", f"{cause} revision {proof.revision}"
+    if base and result == "mismatch":
+        marker = log_key(cluster_id, timeline, "mismatch", base.revision, proof.revision, proof.taken_at)
+        services.writer.put(marker, reason.encode(), content_type="text/plain")
+        files = list_log(reader, cluster_id)
+    survey = survey_log(build_timeline(cluster_id, files, bases), files, services.clock())
+    origin = {"base": base.backup_id, "base_taken_at": base.taken_at} if base else {}
+    return LogProof.model_validate(dict(proof) | origin | {"result": result, "reason": reason, "survey": survey})
+
+
+def _is_marker_of(file: LogFile, proof: LogProof) -> bool:
+    """A key has the time only to the millisecond."""
+    return file.kind == "mismatch" and abs(file.until - proof.taken_at) < timedelta(milliseconds=1)
+
+
+def _compare(
+    services: Services, manifest: Manifest, base: LogBase, timeline: str, work_dir: Path
+) -> tuple[ProofResult, str]:
+    revision = manifest.database.revision
+    try:
+        previous, _ = load_manifest(services.reader, manifest.cluster_id, base.backup_id)
+        if adopted := _adopted_earlier((manifest, previous), timeline):
+            return "unproved", f"{adopted} was adopted from before this timeline, so a restore may lie in between"
+        expected = _checksum_of(services, manifest, work_dir)
+        log = open_log(services, manifest.cluster_id, timeline)
+        with download_snapshot(services.reader, previous.snapshot, work_dir) as source:
+            events = log.newest_first(read_after(source, log), revision)
+            found = live_checksum(merged_records(source, events, revision))
+    except PermanentError as error:
+        result = _RESULTS.get(error.code, "unproved")
+        return result, f"{error.code}: {error.message}" if result == "unproved" else error.message
+    if found.keys != expected.keys:
+        return "mismatch", f"at revision {revision}, they have {found.keys:,} and {expected.keys:,} keys"
+    if found != expected:
+        return "mismatch", f"at revision {revision}, both have {found.keys:,} keys, but their checksums differ"
+    return "proved", ""
+
+
+def _adopted_earlier(manifests: Sequence[Manifest], timeline: str) -> str:
+    return next((each.backup_id for each in manifests if may_predate(each, timeline)), "")
+
+
+def _checksum_of(services: Services, manifest: Manifest, work_dir: Path) -> LiveChecksum:
+    """Return the checksum from the backup's report. That has none if a compaction removed the last record."""
+    database = load_report(services.reader, manifest.cluster_id, manifest.backup_id).database
+    if database.living_crc is not None:
+        return LiveChecksum(database.live_keys, database.living_crc)
+    with download_snapshot(services.reader, manifest.snapshot, work_dir) as source:
+        return live_checksum(merged_records(source, (), manifest.database.revision))

@@ -1,0 +1,33 @@
+"""Merge the point that a drill tests, in the drill's own workspace."""
+
+from pathlib import Path
+
+from holdfast.engine.continuous.log import open_log
+from holdfast.engine.continuous.merged import next_bundles, pages_of
+from holdfast.engine.continuous.merging import merge_log
+from holdfast.engine.services import Services
+from holdfast.etcd.format.inventory import read_summary
+from holdfast.etcd.format.trailer import TRAILER_BYTES
+from holdfast.models.backup import Manifest
+from holdfast.models.continuous import RecoveryPoint
+from holdfast.models.database import DatabaseSummary
+from holdfast.planning.continuous.merges import choose_bundles
+
+
+def merge_point(
+    services: Services, point: RecoveryPoint, base: Manifest, snapshot: Path
+) -> tuple[DatabaseSummary, Manifest]:
+    """Replace the base in the file `snapshot` with the point. Raises the same errors as `merge_log`.
+
+    Returns the new file's summary, and the base's manifest with the secrets bundles that a restore would use.
+    """
+    log = open_log(services, point.cluster_id, point.timeline)
+    with snapshot.open("rb") as source:
+        snapshot.unlink()
+        with snapshot.open("w+b") as merged:
+            merge_log(merged, pages_of(source), log, point.revision)
+            pages = pages_of(merged)
+            merged.seek(pages.size)
+            database = read_summary(pages, merged.read().hex(), pages.size + TRAILER_BYTES)
+    bundles = choose_bundles(base.bundles, next_bundles(services, base, point), database.encryption_keys)
+    return database, base.model_copy(update={"bundles": bundles})

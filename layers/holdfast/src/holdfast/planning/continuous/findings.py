@@ -1,0 +1,155 @@
+"""Derive the status and the findings of a continuous log."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from holdfast.models.backup import BackupEntry
+from holdfast.models.continuous import CaptureState, LogGap
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.freshness import Freshness
+from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
+from holdfast.models.plan import Finding, refuse, warn
+from holdfast.planning.continuous.keys import parse_timeline_id
+from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
+from holdfast.planning.continuous.timeline_text import GAP_REASONS
+from holdfast.planning.text.figures import age, minute, moment
+
+# The time that a backup has to get its proof, and that a new log has to get its first backup.
+_GRACE = timedelta(hours=1)
+# Roll-ups are hourly, so this allows for one that fails.
+_ROLLUP_OVERDUE_AFTER = timedelta(hours=3)
+# A gap that has closed remains a finding for this long. It remains in the status until the log expires.
+_GAP_REPORTED_FOR = timedelta(days=1)
+# The longest interval of the freshness check, so that a gap raises the alarm even if it closes between two checks.
+_GAP_ALARMS_FOR = timedelta(minutes=30)
+_UNPROTECTED = ("log_not_started", "log_lagging", "log_no_range", "log_interrupted", "log_rollup_overdue")
+
+
+@dataclass(frozen=True)
+class LogFacts:
+    cluster_id: str
+    spec: ContinuousSpec
+    capture: CaptureState | None
+    survey: LogSurvey
+    proofs: Sequence[LogProof]  # of the newest backups, newest first
+    newest_backup: BackupEntry | None
+
+
+def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: datetime) -> LogSurvey:
+    """Bring an earlier survey up to date, assuming that the captures since then are stored."""
+    if survey is None or capture is None or not survey.ranges or _open_gap(survey.gaps):
+        return survey or LogSurvey(at=now)
+    *earlier, last = survey.ranges
+    until = next((each.until for each in (capture, *capture.ended) if each.timeline == last.timeline), last.end)
+    return survey.model_copy(update={"ranges": (*earlier, last.model_copy(update={"end": max(last.end, until)}))})
+
+
+def assess_log(facts: LogFacts, now: datetime) -> tuple[LogStatus, list[Finding]]:
+    ranges, gaps, proof = facts.survey.ranges, _gaps(facts), _current_proof(facts, now)
+    until = facts.capture.until if facts.capture else None
+    if until and ranges and not _open_gap(gaps):
+        until = min(until, ranges[-1].end)  # the bucket has the last word
+    status = LogStatus(
+        paused=facts.spec.paused,
+        lag_s=max(0, int((now - until).total_seconds())) if until else None,
+        recoverable_from=ranges[0].start if ranges else None,
+        recoverable_until=ranges[-1].end if ranges else None,
+        gaps=tuple(gap for gap in gaps if gap.end is None or gap.end > now - facts.spec.window),
+        proof=proof.result if proof else None,
+    )
+    if facts.spec.paused:
+        return status, []
+    return status, [
+        *_capture_findings(facts, status, now),
+        *_gap_findings(facts.cluster_id, status, now),
+        *_proof_findings(proof),
+    ]
+
+
+def is_log_stale(cluster: Freshness, now: datetime) -> bool:
+    """Return whether the log fails to protect writes now, or has just had a gap that the operator did not cause."""
+    if any(finding.code in _UNPROTECTED and finding.level == "refuse" for finding in cluster.findings):
+        return True
+    unplanned = (
+        gap for gap in (cluster.log.gaps if cluster.log else ()) if gap.reason in ("gap", "backlog", "missing")
+    )
+    return any(gap.end and now - gap.end <= _GAP_ALARMS_FOR for gap in unplanned)
+
+
+def _open_gap(gaps: Sequence[LogGap]) -> LogGap | None:
+    return next((gap for gap in gaps if gap.end is None), None)
+
+
+def _gaps(facts: LogFacts) -> tuple[LogGap, ...]:
+    """Return the survey's gaps, and an open one if the current timeline has no range."""
+    capture, ranges, gaps = facts.capture, facts.survey.ranges, facts.survey.gaps
+    if capture is None or _open_gap(gaps) or any(each.timeline >= capture.timeline for each in ranges):
+        return gaps
+    started, reason = parse_timeline_id(capture.timeline)
+    return *gaps, LogGap(start=ranges[-1].end if ranges else started, end=None, reason=reason)
+
+
+def _current_proof(facts: LogFacts, now: datetime) -> LogProof | None:
+    """Return the proof of the newest backup. While its run may still be in progress, the previous proof stands."""
+    backup, proofs = facts.newest_backup, facts.proofs
+    finished = next((each for each in proofs if each.survey), None)
+    # A comparison that did not finish must not clear the alarm of the one before it.
+    if backup is None or now - backup.taken_at < _GRACE or (finished and finished.result in ("mismatch", "damaged")):
+        return finished
+    if proofs and proofs[0].backup_id == backup.backup_id:
+        return proofs[0]
+    if facts.capture is None or backup.taken_at < parse_timeline_id(facts.capture.timeline)[0]:
+        return finished
+    return LogProof(
+        cluster_id=facts.cluster_id,
+        backup_id=backup.backup_id,
+        taken_at=backup.taken_at,
+        revision=0,
+        result="unproved",
+        reason="there is no record of a comparison",
+    )
+
+
+def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iterator[Finding]:
+    name, survey = facts.cluster_id, facts.survey
+    hint = f"Test the connection: holdfast cluster check {name}. Then read the log of the function capture."
+    if status.lag_s is None:
+        yield refuse("log_not_started", f"{name} has continuous backup, but no capture has succeeded", hint)
+    elif status.lag_s > MAX_LAG.total_seconds():
+        text = f"the log is {age(status.lag_s)} behind: it ends at {minute(now - timedelta(seconds=status.lag_s))}"
+        yield refuse("log_lagging", text, hint)
+    if survey.unsigned_since and survey.at - survey.unsigned_since > _ROLLUP_OVERDUE_AFTER:
+        text = f"the log since {minute(survey.unsigned_since)} is in no roll-up, so it is not signed or locked"
+        yield refuse("log_rollup_overdue", text, "Read the log of the function rollup.")
+
+
+def _gap_findings(cluster_id: str, status: LogStatus, now: datetime) -> Iterator[Finding]:
+    if gap := _open_gap(status.gaps):
+        hint = f"A backup starts the next range: holdfast backup run {cluster_id} --wait"
+        if status.recoverable_from is None:
+            level = warn if gap.reason == "start" and now - gap.start < _GRACE else refuse
+            yield level("log_no_range", "no point can be recovered until the log has a backup to start from", hint)
+        else:
+            text = f"no point after {moment(gap.start)} can be recovered: {GAP_REASONS[gap.reason]}"
+            yield refuse("log_interrupted", text, hint)
+    if recent := [(gap, gap.end) for gap in status.gaps if gap.end and now - gap.end < _GAP_REPORTED_FOR]:
+        gap, end = recent[-1]
+        text = f"no point from {moment(gap.start)} to {moment(end)} can be recovered: {GAP_REASONS[gap.reason]}"
+        yield warn("log_gap", text, f"List all ranges and gaps: holdfast timeline {cluster_id}")
+
+
+def _proof_findings(proof: LogProof | None) -> Iterator[Finding]:
+    if proof is None:
+        return
+    text, again = describe_proof(proof), f"holdfast backup run {proof.cluster_id} --wait"
+    if proof.result == "mismatch":
+        hint = (
+            f"The points between them are now refused. Take a backup, which also checks for a corrupt member: {again}"
+        )
+        yield refuse("log_mismatch", text, hint)
+    elif proof.result == "damaged":
+        hint = f"Check the bucket for older versions of the file, and who wrote to it. Then take a backup: {again}"
+        yield refuse("log_damaged", text, hint)
+    elif proof.result == "unproved":
+        yield warn("log_unproved", text, f"The next backup is compared again. To take one now: {again}")
