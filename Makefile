@@ -13,7 +13,7 @@ PIP_INSTALL = $(UV) pip install --quiet --require-hashes
 COMPILE = ../$(UV) pip compile --quiet --python-version 3.13 --generate-hashes --no-emit-index-url --no-emit-find-links --custom-compile-command 'make requirements'
 
 # Programs that checks and tests need, as program:Debian package.
-SYSTEM = $(NODES) shellcheck:shellcheck sshd:openssh-server sudo:sudo busybox:busybox dash:dash
+SYSTEM = $(NODES) shellcheck:shellcheck sshd:openssh-server sudo:sudo busybox:busybox dash:dash sqlite3:sqlite3
 # Programs for the test nodes, which run in namespaces. The demo needs them too.
 NODES := nsenter:util-linux curl:curl openssl:openssl zstd:zstd
 # A real S3 server for tests/interop: 67 MB to download, 250 MB on disk, 13 seconds.

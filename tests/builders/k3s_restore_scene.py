@@ -10,8 +10,9 @@ from typing import Any
 from builders.k3s_services import K3sScene, k3s_scene
 from builders.node_services import CLUSTER
 from builders.restore_scene import ADDED_PREFIX, BACKED_UP_PREFIX, RestoreScene, RestoreServices, shorten_sleeps
+from builders.runbook_reader import RunbookReader
 from builders.specs import cluster_spec
-from holdfast.local.machines.k3s import ConfigStyle, Product, ServerCluster
+from holdfast.local.machines.k3s import ConfigStyle, Product, Server, ServerCluster
 from holdfast.models.cluster import SshTransport
 
 
@@ -56,6 +57,17 @@ class ServerScene(RestoreScene):
         self.cluster.wait_until_healthy()
 
 
+@dataclass(frozen=True)
+class ServerRunbookReader(RunbookReader):
+    """Runs each block in a root shell on a server that already has everything that *Prepare* fetches."""
+
+    servers: dict[str, Server]
+
+    def _paste(self, node: str, block: str) -> tuple[str, Any]:
+        output = self.servers[node].run("sh", text=block, timeout_s=120)
+        return node, json.loads(output.splitlines()[-1])
+
+
 @contextmanager
 def server_scene(
     folder: Path, members: int = 3, *, product: Product = "k3s", form: ConfigStyle = "shared", **options: Any
@@ -72,4 +84,4 @@ def server_scene(
             scene.services.ssh_nodes.disconnect()
 
 
-__all__ = ["ADDED_PREFIX", "BACKED_UP_PREFIX", "CLUSTER", "ServerScene", "server_scene"]
+__all__ = ["ADDED_PREFIX", "BACKED_UP_PREFIX", "CLUSTER", "ServerRunbookReader", "ServerScene", "server_scene"]

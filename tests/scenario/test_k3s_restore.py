@@ -4,26 +4,21 @@ unit/distributions/k3s/test_restore.py fails every step on every server in memor
 """
 
 import io
-import json
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import pytest
 import zstandard
 from rich.console import Console
 
-from builders.k3s_restore_scene import ServerScene, server_scene
+from builders.k3s_restore_scene import ServerRunbookReader, ServerScene, server_scene
 from builders.node_services import CLUSTER
 from builders.restore_faults import Fault
-from builders.runbook_reader import RunbookReader
 from holdfast.cli.learn.demo_view import ConsoleView
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.restore.run_state import load_plan, run_of
 from holdfast.local.demo.k3s import K3sScene
-from holdfast.local.machines.k3s import Server
 from holdfast.planning.naming import RUNBOOK, backup_key
 
 
@@ -108,17 +103,6 @@ def test_new_machines_with_an_older_release_are_refused_with_the_required_versio
     assert outcome.error
     assert outcome.error.code == "server_release_older"
     assert "v1.31.3+k3s1" in outcome.error.message
-
-
-@dataclass(frozen=True)
-class ServerRunbookReader(RunbookReader):
-    """Runs each block in a root shell on a server that already has everything that *Prepare* fetches."""
-
-    servers: dict[str, Server]
-
-    def _paste(self, node: str, block: str) -> tuple[str, Any]:
-        output = self.servers[node].run("sh", text=block, timeout_s=120)
-        return node, json.loads(output.splitlines()[-1])
 
 
 @pytest.fixture(scope="module")

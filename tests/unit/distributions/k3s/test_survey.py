@@ -46,9 +46,16 @@ def test_server_has_a_member_and_bundle_paths() -> None:
     assert found.bundle_paths == (f"{DATA}/server/token",)
 
 
-@pytest.mark.parametrize(("store", "advice"), [("sqlite", "--cluster-init"), ("other", "external database")])
-def test_server_without_etcd_reports_its_datastore(store: str, advice: str) -> None:
-    found = survey(datastore=store)
+@pytest.mark.parametrize(
+    ("store", "release", "advice"),
+    [
+        ("other", "v1.31.3+k3s1", "external database: use `driver: kubernetes`"),
+        ("sqlite", "v1.31.3+rke2r1", "only on K3s"),
+        ("sqlite", "v1.21.2+k3s1", "too old"),
+    ],
+)
+def test_server_without_etcd_reports_its_datastore(store: str, release: str, advice: str) -> None:
+    found = survey(datastore=store, release=release)
     assert (found.etcd, found.topology) == (None, "control-plane")
     assert advice in found.etcd_problem
     assert advice in DRIVER.why_unusable(found, 0)

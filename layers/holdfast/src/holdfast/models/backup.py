@@ -6,7 +6,7 @@ from pydantic import Field
 
 from holdfast.models.base import BackupId, ClusterId, Model, RunId, Sha256Hex, StoredModel, Utc
 from holdfast.models.continuous import RecoveryPoint
-from holdfast.models.database import DatabaseHead, DatabaseSummary
+from holdfast.models.database import DatabaseHead, DatabaseSummary, SqliteDatabase
 from holdfast.models.listing import ApiListing
 from holdfast.models.node import Certificate
 from holdfast.models.signature import SignatureState
@@ -33,6 +33,8 @@ class SnapshotObject(StoredModel):
     version_id: str | None = None
     started_at: Utc
     finished_at: Utc
+    # Set if the database is an SQLite file, not etcd's. It has the same trailer, and is converted when it is read.
+    sqlite: SqliteDatabase | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class SnapshotSource(StoredModel):

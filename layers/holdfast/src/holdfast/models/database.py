@@ -24,6 +24,13 @@ class DatabaseHead(StoredModel):
     cluster_version: str = ""  # "" if not recorded
 
 
+class SqliteDatabase(StoredModel):
+    """The revisions in the SQLite database of a K3s server."""
+
+    revision: int
+    compact_revision: int  # 0 if it was never compacted
+
+
 class DatabaseSummary(StoredModel):
     """The result of scanning every page of the database."""
 

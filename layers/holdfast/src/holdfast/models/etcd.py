@@ -6,6 +6,9 @@ from typing import Literal, Self
 from holdfast.errors import HoldfastError
 from holdfast.models.base import Model, Utc
 
+# The start of a member's endpoint if its data is in an SQLite file, as on a single K3s server. The file's path follows.
+SQLITE_SCHEME = "sqlite://"
+
 
 class Member(Model):
     """A row of the member list."""
@@ -38,6 +41,10 @@ class MemberStatus(Model):
     def is_leader(self) -> bool:
         return self.member_id == self.leader_id
 
+    @property
+    def is_sqlite(self) -> bool:
+        return self.endpoint.startswith(SQLITE_SCHEME)
+
 
 class EndpointFailure(Model):
     """An endpoint whose status request failed, and its error."""
@@ -67,6 +74,10 @@ class EtcdFacts(Model):
     alarms: tuple[Alarm, ...] = ()
     # The remaining validity of Holdfast's client certificate at the time of the query.
     client_certificate_left: timedelta | None = None
+
+    @property
+    def is_sqlite(self) -> bool:
+        return any(status.is_sqlite for status in self.statuses)
 
 
 class HashKV(Model):

@@ -5,7 +5,8 @@ from typing import Annotated, Literal
 from pydantic import AfterValidator, Field, StringConstraints
 
 from holdfast.models.base import Model, Sha256Hex, StoredModel, Utc
-from holdfast.models.etcd import Alarm, Member, MemberStatus
+from holdfast.models.database import SqliteDatabase
+from holdfast.models.etcd import SQLITE_SCHEME, Alarm, Member, MemberStatus
 from holdfast.models.openshift import OpenShiftView
 from holdfast.models.text import Lines, SafeText, sanitize
 
@@ -52,6 +53,10 @@ class EtcdLayout(Model):
     runs_as: Annotated[str, StringConstraints(pattern=r"^(?:[0-9]{1,10}(?::[0-9]{1,10})?)?$")] = ""
     # The server and peer certificates of an etcd on the host.
     own_certificates: tuple[NodePath, ...] = ()
+
+    @property
+    def is_sqlite(self) -> bool:
+        return any(url.startswith(SQLITE_SCHEME) for url in self.client_urls)
 
 
 class EtcdUnit(Model):
@@ -140,6 +145,10 @@ class NodeSurvey(Model):
     own_snapshots: tuple[OwnSnapshot, ...] = ()  # the distribution's newest snapshots on this node
     own: dict[str, str] = Field(default_factory=dict)  # distribution-specific facts
 
+    @property
+    def uses_sqlite(self) -> bool:
+        return self.etcd is not None and self.etcd.is_sqlite
+
 
 class NodeEtcd(Model):
     """What one node's member reported about itself and the cluster."""
@@ -177,6 +186,7 @@ class SnapshotReport(StoredModel):
     started: int  # Unix time on the node's clock, like `finished`
     finished: int
     possibly_dirty: bool = False  # the vendor's backup script marked its files as possibly dirty
+    sqlite: SqliteDatabase | None = None
     warnings: Lines = ()
 
 

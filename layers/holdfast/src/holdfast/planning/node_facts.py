@@ -40,6 +40,23 @@ def merge_etcd_reports(
     )
 
 
+def without_stray_sqlite(
+    surveys: tuple[NodeSurvey, ...], failures: tuple[EndpointFailure, ...]
+) -> tuple[NodeSurvey, ...]:
+    """Count an SQLite database as the cluster's only if no other node is a server, or may be one.
+
+    A K3s server that loses its etcd data can start on an empty SQLite database, which must not pass for the cluster.
+    """
+    servers = {each.node for each in surveys if each.topology != "none"} | {each.endpoint for each in failures}
+
+    def excluded(survey: NodeSurvey) -> NodeSurvey:
+        others = ", ".join(sorted(servers - {survey.node}))
+        problem = f"it uses SQLite, which allows only one server, but the cluster file also lists {others}"
+        return survey.model_copy(update={"etcd": None, "topology": "control-plane", "etcd_problem": problem})
+
+    return tuple(excluded(each) if each.uses_sqlite and len(servers) > 1 else each for each in surveys)
+
+
 def unusable_nodes(
     surveys: tuple[NodeSurvey, ...], expected_bytes: int, why_unusable: Callable[[NodeSurvey, int], str]
 ) -> dict[str, str]:

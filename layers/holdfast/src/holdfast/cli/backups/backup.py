@@ -291,12 +291,16 @@ def _new_host_facts(files: "Sequence[Path]", commands: "Sequence[str]") -> "Iter
 
 def _download_facts(path: Path, signed: "SignedManifest") -> "Iterator[tuple[str, str]]":
     from holdfast.cli.backups.backup_details import SIGNATURE_LABELS
+    from holdfast.engine.backups.download import CONVERTED
 
     manifest = signed.manifest
     contents = "objects only, with encrypted Secrets" if manifest.listing else "contains every Secret"
     yield "file", f"{path} ({human_bytes(manifest.snapshot.raw_size)}, mode 0600: {contents})"
     yield "sha256", manifest.snapshot.sha256
     yield "signature", SIGNATURE_LABELS[signed.signature]
+    if manifest.snapshot.sqlite:
+        path = path.with_name(CONVERTED)
+        yield "converted", f"{path} (mode 0600: the same objects as an etcd snapshot; restores need the SQLite file)"
     yield "inspect", f"holdfast snapshot inspect {path}"
     for bundle in manifest.bundles:
         files = "the key for the Secrets" if manifest.listing else f"files of {bundle.node}, including private keys"

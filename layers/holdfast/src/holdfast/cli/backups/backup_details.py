@@ -132,6 +132,8 @@ def _lines(backup: BackupDetails) -> Iterator[tuple[str, str]]:
     yield "size", f"{human_bytes(snapshot.raw_size)}, compressed {human_bytes(snapshot.size)}"
     if listing := manifest.listing:
         yield from _listing_lines(listing, source.endpoint)
+    elif snapshot.sqlite:
+        yield "database", f"SQLite, {source.endpoint.partition('://')[2]}"
     elif source.endpoint:
         yield "member", f"{source.member_name} at {source.endpoint}, etcd {source.etcd_version}"
     yield "transport", _transport(source)

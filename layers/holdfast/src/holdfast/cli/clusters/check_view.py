@@ -71,6 +71,8 @@ def check_view(report: "ClusterCheck", rows: Iterable[tuple[str, str]] = ()) -> 
 
 
 def _member_row(status: "MemberStatus") -> tuple[str, ...]:
+    if status.is_sqlite:
+        return (status.endpoint, "-", human_bytes(status.db_size), "-", str(status.revision or "-"))
     role = "learner" if status.is_learner else "leader" if status.is_leader else "follower"
     return (status.endpoint, status.version, human_bytes(status.db_size), role, str(status.revision))
 

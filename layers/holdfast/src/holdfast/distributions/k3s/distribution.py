@@ -5,9 +5,11 @@ from datetime import datetime
 
 from holdfast import node
 from holdfast.distributions.base import Distribution, layout_of
+from holdfast.distributions.k3s import sqlite
 from holdfast.distributions.k3s.failures import FAILURES
 from holdfast.distributions.k3s.planner import K3sPlanner
-from holdfast.distributions.k3s.runbook import K3sRunbookText, pod_restart_hint
+from holdfast.distributions.k3s.runbook import AGENT_RESTART_HINT, K3sRunbookText, pod_restart_hint
+from holdfast.distributions.k3s.sqlite_restore import restores_sqlite
 from holdfast.distributions.k3s.survey import (
     SNAPSHOT_DIR,
     data_disk_problem,
@@ -20,10 +22,10 @@ from holdfast.distributions.k3s.view import server_rows
 from holdfast.models.base import StoredModel
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdFacts
-from holdfast.models.node import TOOLS, EtcdLayout, NodeSurvey
+from holdfast.models.node import TOOLS, EtcdLayout, NodeEtcd, NodeSurvey
 from holdfast.models.plan import Finding, refuse
 from holdfast.models.restore import RestorePlan
-from holdfast.models.restore_reports import BundleFilesReport, EtcdReadyReport, OldDataReport, ReadyReport
+from holdfast.models.restore_reports import BundleFilesReport, EtcdReadyReport, FetchReport, OldDataReport, ReadyReport
 from holdfast.planning.backups.node_requirements import why_unusable
 from holdfast.planning.timeouts import ETCD_FACTS_S, SURVEY_S, snapshot_timeout_s
 
@@ -38,6 +40,11 @@ REPORTS: dict[str, type[StoredModel]] = {
     "k3s/reset": ReadyReport,
     "k3s/start_server": EtcdReadyReport,
     "k3s/api_ready": ReadyReport,
+    "k3s/prepare_db": FetchReport,
+    "k3s/db_closed": ReadyReport,
+    "k3s/put_db_aside": OldDataReport,
+    "k3s/install_db": ReadyReport,
+    "k3s/start_on_db": ReadyReport,
 }
 
 
@@ -64,7 +71,7 @@ class K3s(Distribution):
 
     def survey(self) -> Command:
         values = {"product": self.name, "tool_names": " ".join(TOOLS)}
-        return Command(node.survey("k3s/k3s_survey", *_SETTINGS), values, timeout_s=SURVEY_S)
+        return Command(node.survey("k3s/k3s_survey", *_SETTINGS, "k3s/k3s_sqlite"), values, timeout_s=SURVEY_S)
 
     def read_survey(self, node: str, result: CommandResult, *, asked_at: datetime, read_at: datetime) -> NodeSurvey:
         return read_survey(node, result, asked_at=asked_at, read_at=read_at)
@@ -74,7 +81,13 @@ class K3s(Distribution):
 
     def etcd_facts(self, layout: EtcdLayout) -> Command:
         """Query etcd over HTTP, because these nodes have no etcdctl."""
+        if layout.is_sqlite:
+            return sqlite.facts_command(self.access(layout))
         return Command(node.survey("k3s/k3s_etcd_facts", _FUNCTIONS), self.access(layout), timeout_s=ETCD_FACTS_S)
+
+    def read_etcd_facts(self, node: str, result: CommandResult, layout: EtcdLayout) -> NodeEtcd:
+        read = sqlite.read_facts if layout.is_sqlite else super().read_etcd_facts
+        return read(node, result, layout)
 
     def capture(self, layout: EtcdLayout) -> Command:
         """Let the script find etcd's HTTP API, which newer releases serve on a port of its own."""
@@ -92,12 +105,12 @@ class K3s(Distribution):
         return why_unusable(
             survey,
             expected_bytes,
-            etcdctl_check=lambda each: data_disk_problem(each, expected_bytes),
+            etcdctl_check=lambda each: sqlite.tool_problem(each) or data_disk_problem(each, expected_bytes),
             beside_data=False,
         )
 
     def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
-        return (pod_restart_hint(plan.driver),)
+        return (*((AGENT_RESTART_HINT,) if restores_sqlite(plan) else ()), pod_restart_hint(plan.driver))
 
     def token_key(self, token: str) -> str:
         return token_key(token)
@@ -107,6 +120,8 @@ class K3s(Distribution):
 
     def snapshot(self, survey: NodeSurvey, *, member_id: str, expected_bytes: int, part_bytes: int) -> Command:
         """Use the server's built-in snapshot command. Saving and uploading each get the full timeout."""
+        if survey.uses_sqlite:
+            return sqlite.backup_command(self.access(layout_of(survey)), expected_bytes, part_bytes)
         seconds = snapshot_timeout_s(expected_bytes)
         values = self.access(layout_of(survey)) | {
             "member_id": str(int(member_id, 16)),

@@ -13,6 +13,7 @@ FAILURES = failures_by_code(
         },
         PermanentError: {
             "server_reset_failed": "See the server's error in the message.",
+            "sqlite_backup_failed": "If the database is damaged, restore the newest verified backup.",
             "native_snapshot_failed": (
                 "Try `k3s etcd-snapshot save` (RKE2: `rke2 etcd-snapshot save`) manually on the server."
             ),

@@ -1,4 +1,4 @@
-"""Check and plan restores of K3s and RKE2. The steps are in restore.py."""
+"""Check and plan restores of K3s and RKE2. The steps are in restore.py and sqlite_restore.py."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -7,6 +7,8 @@ from typing import Unpack
 
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.roles import Roles, settings_after_restore
+from holdfast.distributions.k3s.sqlite import DB_SUBDIR
+from holdfast.distributions.k3s.sqlite_restore import check_datastore, sqlite_steps
 from holdfast.distributions.k3s.survey import DATASTORE, RANCHER, RANCHER_URL, describe_rancher, product_data_dir
 from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
@@ -17,7 +19,7 @@ from holdfast.planning.backups.node_requirements import tools_problem
 from holdfast.planning.naming import TOKEN_BUNDLE
 from holdfast.planning.restores import restore_backup_checks as backup_checks
 from holdfast.planning.restores import restore_node_checks as node_checks
-from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, with_restored_layout
 from holdfast.planning.restores.planner import RunDetails, no_plan_error
 from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, describe_request
 from holdfast.planning.restores.restore_plan import plan_from_backup
@@ -44,13 +46,18 @@ class K3sPlanner(RestoreOnlyPlanner):
         self, spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest, now: datetime
     ) -> Iterator[Finding]:
         del now
+        yield from _check_move_to_etcd(observed, backup)
+        observed = _with_layout_to_restore(observed, backup, request)
         yield from backup_checks.check_backup_state(backup)
         yield from backup_checks.check_signature(backup)
         yield from node_checks.check_reachability(spec, observed, backup)
         yield from node_checks.check_root_access(observed)
         yield from _check_rancher(spec, observed, backup, request)
         yield from _check_layout(spec, observed, request)
-        yield from _check_roles(_etcd_servers(spec, observed), backup, request)
+        if backup.manifest.snapshot.sqlite:
+            yield from check_datastore(spec.id, _etcd_servers(spec, observed), observed)
+        else:
+            yield from _check_roles(_etcd_servers(spec, observed), backup, request)
         yield from _check_bundles(
             _etcd_servers(spec, observed), _api_only_servers(spec, observed, backup, request), backup, request
         )
@@ -64,7 +71,13 @@ class K3sPlanner(RestoreOnlyPlanner):
             "this restore cannot bump the revision, so the watches of agents and controllers may miss changes",
             "After the restore, restart the agents (systemctl restart k3s-agent, or rke2-agent) and the operators.",
         )
-        if request.mode == "new-hosts":
+        if request.mode == "new-hosts" and backup.manifest.snapshot.sqlite:
+            yield info(
+                "addresses_must_match",
+                "the new server gets the old configuration, and agents connect to the old address",
+                "Give it the old name and address.",
+            )
+        elif request.mode == "new-hosts":
             yield info(
                 "addresses_must_match",
                 "the new servers get the old configuration, and join through the address in `server:`",
@@ -80,9 +93,10 @@ class K3sPlanner(RestoreOnlyPlanner):
         **run: Unpack[RunDetails],
     ) -> RestorePlan:
         """Build the plan. Raises the first refusal if the snapshot cannot be restored on any server."""
+        observed = _with_layout_to_restore(observed, backup, request)
         servers = _etcd_servers(spec, observed)
         first = Roles.of(servers, backup, request).first
-        if first is None or first.etcd is None or _bundle(backup, first, request) is None:
+        if first is None or first.etcd is None or _lacks_bundle(backup, first, request):
             raise no_plan_error(run["findings"], "layout_unknown", "no server has an etcd member")
         manifest, new_hosts = backup.manifest, request.mode == "new-hosts"
         nodes = tuple(
@@ -113,15 +127,18 @@ class K3sPlanner(RestoreOnlyPlanner):
             without_etcd=without_etcd,
         )
         bundle_nodes = task.servers if new_hosts else nodes[:1]
-        return plan_from_backup(
+        if manifest.snapshot.sqlite:
+            task = replace(task, first=replace(task.first, data_dir=f"{task.data}{DB_SUBDIR}"), others=())
+        plan = plan_from_backup(
             spec,
             backup,
             request,
             **run,
             bundle_keys={each.node: each.bundle.key for each in bundle_nodes if each.bundle},
-            steps=restore_steps(task),
+            steps=sqlite_steps(task) if manifest.snapshot.sqlite else restore_steps(task),
             backup_after=True,
         )
+        return plan.model_copy(update={"hash_kv": None, "compact_revision": None}) if manifest.snapshot.sqlite else plan
 
     def _node(self, survey: NodeSurvey, backup: ChosenBackup, request: ChangeRequest) -> TaskNode:
         return TaskNode(
@@ -139,6 +156,37 @@ def _bundle(backup: ChosenBackup, server: NodeSurvey, request: ChangeRequest) ->
     """Return the server's bundle. On the original servers, a bundle with only the token is enough."""
     token = None if request.mode == "new-hosts" else backup.bundle_of(TOKEN_BUNDLE)
     return backup.bundle_of(server.node) or token
+
+
+def _lacks_bundle(backup: ChosenBackup, server: NodeSurvey, request: ChangeRequest) -> bool:
+    """An emergency backup has no bundle. On SQLite, the original server restores it with its own token."""
+    is_optional = backup.manifest.snapshot.sqlite is not None and request.mode == "etcd"
+    return _bundle(backup, server, request) is None and not is_optional
+
+
+def _with_layout_to_restore(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> ObservedCluster:
+    """Give a server on SQLite the backup's layout if the restore moves it to etcd, or replaces its configuration."""
+
+    def restored(server: NodeSurvey) -> NodeSurvey:
+        before = backup.survey_of(server.node)
+        if backup.manifest.snapshot.sqlite:
+            return with_restored_layout(server, before) if before and request.mode == "new-hosts" else server
+        if before and not before.uses_sqlite:
+            return with_restored_layout(server, before)
+        problem = "it uses SQLite, and the backup does not record its etcd member: restart K3s with --cluster-init"
+        return server.model_copy(update={"etcd": None, "etcd_problem": problem})
+
+    return replace(observed, surveys=tuple(restored(each) if each.uses_sqlite else each for each in observed.surveys))
+
+
+def _check_move_to_etcd(observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    on_sqlite = [each.node for each in observed.surveys if each.own.get(DATASTORE) == "sqlite"]
+    if on_sqlite and not backup.manifest.snapshot.sqlite:
+        yield warn(
+            "datastore_differs",
+            f"the backup is from etcd, but SQLite is in use on {', '.join(on_sqlite)}: the cluster moves to etcd",
+            "server/db/state.db stays in place, and K3s ignores it.",
+        )
 
 
 def _etcd_servers(spec: ClusterSpec, observed: ObservedCluster) -> tuple[NodeSurvey, ...]:
@@ -234,7 +282,7 @@ def _check_bundles(
 ) -> Iterator[Finding]:
     first = Roles.of(servers, backup, request).first
     needed = (*servers, *without_etcd) if request.mode == "new-hosts" else (first,) if first else ()
-    missing = [each.node for each in needed if _bundle(backup, each, request) is None]
+    missing = [each.node for each in needed if _lacks_bundle(backup, each, request)]
     if missing and backup.bundle_of(TOKEN_BUNDLE):
         yield refuse(
             "bundle_missing",

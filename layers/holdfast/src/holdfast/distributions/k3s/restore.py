@@ -52,23 +52,23 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
         # Download and check while the servers are still running, to shorten the outage.
         data_steps.fetch(task.restore, (task.first,), phase="Shutdown"),
         data_steps.fetch_bundle(run_id, task.servers if task.new_hosts else (task.first,), phase="Shutdown"),
-        _check_servers(task),
-        _stop(task.servers),
+        check_servers(task),
+        stop_servers(task.servers),
         _wait_for_etcd_exit(task),
         _put_aside(task),
-        _put_files(task) if task.new_hosts else None,
+        put_files(task) if task.new_hosts else None,
         _reset(task),
         _start(task, task.first, voters=1, at=task.restore.revision),
         *(_start(task, node, voters=number) for number, node in enumerate(task.others, start=2)),
         _start_without_etcd(task.without_etcd),
-        _api_ready(task),
+        api_ready(task),
         data_steps.tidy(run_id, task.servers),
         report_step(),
     ]
     return tuple(step for step in steps if step is not None)
 
 
-def _check_servers(task: ServerTask) -> RestoreStep:
+def check_servers(task: ServerTask, **more: str) -> RestoreStep:
     return RestoreStep(
         name="check-server",
         phase="Shutdown",
@@ -76,7 +76,7 @@ def _check_servers(task: ServerTask) -> RestoreStep:
         script="k3s/check_server",
         commands=tuple(
             task.command(
-                node, release=task.release, **({"joins": "1"} if task.new_hosts and node != task.first else {})
+                node, release=task.release, **more, **({"joins": "1"} if task.new_hosts and node != task.first else {})
             )
             for node in task.servers
         ),
@@ -85,7 +85,7 @@ def _check_servers(task: ServerTask) -> RestoreStep:
     )
 
 
-def _stop(nodes: Sequence[TaskNode]) -> RestoreStep | None:
+def stop_servers(nodes: Sequence[TaskNode]) -> RestoreStep | None:
     return unless_empty(
         RestoreStep(
             name="stop-servers",
@@ -126,7 +126,7 @@ def _put_aside(task: ServerTask) -> RestoreStep:
     )
 
 
-def _put_files(task: ServerTask) -> RestoreStep:
+def put_files(task: ServerTask) -> RestoreStep:
     return RestoreStep(
         name="put-files",
         phase="Restore",
@@ -182,7 +182,7 @@ def _start_without_etcd(nodes: Sequence[TaskNode]) -> RestoreStep | None:
     )
 
 
-def _api_ready(task: ServerTask) -> RestoreStep:
+def api_ready(task: ServerTask) -> RestoreStep:
     """Check the API. Prefer an API-only server: if there is one, the etcd servers may not run an API server."""
     node = (*task.without_etcd, task.first)[0]
     return RestoreStep(

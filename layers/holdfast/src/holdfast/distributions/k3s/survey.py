@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Literal
 
 from holdfast.distributions.k3s.releases import MIN_RELEASE, is_too_old
+from holdfast.distributions.k3s.sqlite import DB_SUBDIR, TOOL_PROBLEM, check_sqlite, sqlite_layout
 from holdfast.facts.etcd_config import read_etcd_config
 from holdfast.facts.host_files import NodeFiles, read_disks, read_paths, reported_node_name
 from holdfast.facts.host_survey import host_fields
@@ -52,10 +53,15 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
     datastore, data = about.get("datastore", ""), about.get("data", "")
     match = _RELEASE.search(about.get("release", ""))
     release = match[0] if match else ""
-    problem = _why_no_backup(datastore, data, release)
+    problem = _why_no_backup(datastore, release)
     etcd = _layout(context, data, output.get("etcd-config", "")) if datastore == "etcd" and not problem else None
     if datastore == "etcd" and not problem and etcd is None:
         problem = f"{data}{ETCD_SUBDIR}/config lacks the member name or a client URL"
+    if datastore == "sqlite" and not problem:
+        etcd = sqlite_layout(context, node, data)
+    own = {name: about.get(name, "") for name in _FACT_NAMES} if datastore else {}
+    if TOOL_PROBLEM in about:
+        own[TOOL_PROBLEM] = about[TOOL_PROBLEM][:200]
     data_disk = disks.of(f"{data}{ETCD_SUBDIR}")
     return build_model(
         context,
@@ -69,29 +75,23 @@ def read_survey(node: str, result: CommandResult, *, asked_at: datetime, read_at
         apiserver=_apiserver(data, paths) if etcd else None,
         kubernetes_version=release,
         bundle_paths=paths.existing(_bundle_paths(data, paths)) if datastore else (),
-        own={name: about.get(name, "") for name in _FACT_NAMES} if datastore else {},
+        own=own,
     )
 
 
-def _why_no_backup(datastore: str, data: str, release: str) -> str:
+def _why_no_backup(datastore: str, release: str) -> str:
     """Return why the datastore cannot be backed up, or "" if it can be backed up on this server or another."""
-    if datastore == "sqlite":
-        return (
-            f"its data is in SQLite, which has no snapshots. Copy {data}/server/db, then restart K3s with "
-            "--cluster-init, which copies the data into an embedded etcd. Upgrade K3s first if it is older than v1.23 "
-            "(it would start an empty cluster instead), or if it is a May 2025 release such as v1.32.5 (the migration "
-            "would fail)"
-        )
-    if datastore == "other":
-        return "its data is in an external database: back that up instead"
-    if datastore == "etcd" and is_too_old(release):
+    if datastore == "other" or (datastore == "sqlite" and "rke2" in release):
+        where = "an external database" if datastore == "other" else "SQLite, which Holdfast supports only on K3s"
+        return f"its data is in {where}: use `driver: kubernetes` (docs/distributions/managed.md)"
+    if datastore in ("etcd", "sqlite") and is_too_old(release):
         return f"{release} is too old for Holdfast, which needs at least {MIN_RELEASE}"
     return ""
 
 
 def product_data_dir(layout: EtcdLayout) -> str:
     """Return the product's data directory, such as "/var/lib/rancher/k3s"."""
-    return layout.data_dir.removesuffix(ETCD_SUBDIR)
+    return layout.data_dir.removesuffix(DB_SUBDIR if layout.is_sqlite else ETCD_SUBDIR)
 
 
 def _layout(context: str, data: str, text: str) -> EtcdLayout | None:
@@ -144,7 +144,7 @@ def _bundle_paths(data: str, paths: NodeFiles) -> Iterator[str]:
 
 def data_disk_problem(survey: NodeSurvey, expected_bytes: int) -> str:
     """Check for free space on etcd's file system, where the server writes its snapshot."""
-    if survey.data_on_work_disk or survey.data_free >= expected_bytes:
+    if survey.uses_sqlite or survey.data_on_work_disk or survey.data_free >= expected_bytes:
         return ""
     return f"{human_bytes(survey.data_free)} are free on etcd's file system, {human_bytes(expected_bytes)} are needed"
 
@@ -161,6 +161,7 @@ def node_findings(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> tuple[Fi
         *checks.check_root(surveys),
         *checks.check_member_nodes(surveys, space_problem, "node_disk_short", hint),
         *checks.check_tools(surveys),
+        *check_sqlite(surveys, facts),
         *checks.check_queryable(surveys),
         *checks.check_clocks(surveys),
         *checks.check_unsurveyed_members(surveys, facts),

@@ -20,7 +20,8 @@ def server_rows(surveys: tuple[NodeSurvey, ...]) -> Iterator[tuple[str, str]]:
     if not servers:
         return
     yield "server token", f"{_describe_token(servers)}; each backup keeps it in its secrets bundle"
-    yield "own snapshots", _own_snapshots(servers)
+    if not any(each.uses_sqlite for each in servers):
+        yield "own snapshots", _own_snapshots(servers)
     if rancher := describe_rancher(surveys):
         yield "made by", f"{rancher}; restore through Rancher if it is available"
 

@@ -46,6 +46,8 @@ def compare_members(services: Services, state: CompareState, spec: ClusterSpec |
         return state.model_copy(update={"pending": None})
     snapshot_hash = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv
     driver = distribution_of(spec.driver).for_cluster(spec)
+    if any(survey.uses_sqlite for survey in plan.surveys):  # SQLite has neither other members nor HashKV
+        return state.model_copy(update={"pending": None})
     # An adopted snapshot may predate a restore, after which the same revision refers to different data.
     if snapshot_hash is None or not spec.compare_members or plan.adopted or driver.backs_up_externally:
         return state.model_copy(update={"pending": None})

@@ -1,10 +1,12 @@
 """Downloading a backup for use with etcdutl. The file is verified and written atomically."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import BinaryIO
 
-from holdfast.engine.backups.readback import read_back, require_disk_space
+from holdfast.engine.backups.readback import read_as_etcd, read_back, require_disk_space
 from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import SignedManifest, load_signed
 from holdfast.engine.services import Services
@@ -12,6 +14,7 @@ from holdfast.errors import PermanentError, RefusedError
 from holdfast.planning.naming import MANIFEST, SIGNATURE, backup_key
 
 DATABASE = "snapshot.db"
+CONVERTED = "converted.db"
 
 
 def download(
@@ -22,6 +25,8 @@ def download(
     progress: Callable[[int], None] | None = None,
 ) -> tuple[Path, SignedManifest]:
     """Write `snapshot.db` (mode 0600), its manifest and any valid signature.
+
+    An SQLite backup is also written as an etcd snapshot, to `converted.db`.
 
     Returns the database's path and the manifest. Raises RefusedError `manifest_signature_invalid`, `file_exists` or
     `disk_short` before writing. A DamagedError leaves no file, and marks the backup as damaged.
@@ -36,11 +41,25 @@ def download(
         raise PermanentError("file_failed", f"{directory}: {error.strerror}", hint=hint) from error
     target = refuse_existing(directory)
     require_disk_space(directory, manifest.snapshot.raw_size)
-    part = directory / f".{DATABASE}.part"
+    if manifest.snapshot.sqlite:
+        converted = refuse_existing(directory, CONVERTED)
+        with _new_file(converted) as file, reporting_damage(services, cluster_id, backup, "download"):
+            read_as_etcd(reader, manifest.snapshot, file, directory)
+    with _new_file(target) as file, reporting_damage(services, cluster_id, backup, "download"):
+        read_back(reader, manifest.snapshot, file, progress=progress)
+    (directory / MANIFEST).write_bytes(signed.body)
+    if signed.signature == "valid":
+        (directory / SIGNATURE).write_bytes(reader.read(backup_key(cluster_id, backup, SIGNATURE)))
+    return target, signed
+
+
+@contextmanager
+def _new_file(target: Path) -> Iterator[BinaryIO]:
+    """Yield a private file, which becomes `target` only if the block succeeds."""
+    part = target.with_name(f".{target.name}.part")
     try:
         with os.fdopen(os.open(part, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600), "w+b") as file:
-            with reporting_damage(services, cluster_id, backup, "download"):
-                read_back(reader, manifest.snapshot, file, progress=progress)
+            yield file
             file.flush()
             os.fsync(file.fileno())
         part.rename(target)
@@ -48,15 +67,11 @@ def download(
         raise PermanentError("file_not_written", f"{target}: {error.strerror}") from error
     finally:
         part.unlink(missing_ok=True)
-    (directory / MANIFEST).write_bytes(signed.body)
-    if signed.signature == "valid":
-        (directory / SIGNATURE).write_bytes(reader.read(backup_key(cluster_id, backup, SIGNATURE)))
-    return target, signed
 
 
-def refuse_existing(directory: Path) -> Path:
+def refuse_existing(directory: Path, name: str = DATABASE) -> Path:
     """Return the database's path. Raises RefusedError `file_exists`."""
-    target = directory / DATABASE
+    target = directory / name
     if target.exists():
         raise RefusedError("file_exists", f"{target} already exists", hint="Choose an empty directory.")
     return target

@@ -243,6 +243,7 @@ class _NodeSnapshot:
             version_id=completed.version_id,
             started_at=started,
             finished_at=started + timedelta(seconds=duration_s),
+            sqlite=report.sqlite,
         )
 
     def _complete_upload(self, key: str, upload_id: str, report: SnapshotReport) -> CompletedUpload:

@@ -1,16 +1,21 @@
 """Reading a stored snapshot back into a file, and comparing it with what was uploaded."""
 
 import hashlib
+import os
 import shutil
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 from typing import BinaryIO
 
 from holdfast.engine.backups.inspect import unpack_stream
 from holdfast.engine.backups.stored_head import check_size
 from holdfast.errors import DamagedError, RefusedError
+from holdfast.etcd.format.kine import convert
+from holdfast.etcd.format.source import FileSource
+from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.backup import SnapshotObject
 from holdfast.storage.base import ObjectReader
 
@@ -43,6 +48,31 @@ def read_back(
     _require_object_hash(received.hexdigest(), expected)
     _require_equal("snapshot_size_mismatch", "the unpacked size", str(raw_size), str(expected.raw_size), expected)
     _require_equal("snapshot_sha256_mismatch", "the database's SHA-256", sha256, expected.sha256, expected)
+
+
+def read_as_etcd(
+    reader: ObjectReader,
+    expected: SnapshotObject,
+    out: BinaryIO,
+    work_dir: Path,
+    *,
+    progress: Callable[[int], None] | None = None,
+) -> None:
+    """Like `read_back`, but convert an SQLite database to an etcd snapshot. `out` must be seekable and readable."""
+    if expected.sqlite is None:
+        read_back(reader, expected, out, progress=progress)
+        return
+    require_disk_space(work_dir, 2 * expected.raw_size)
+    with NamedTemporaryFile(dir=work_dir, prefix="sqlite-") as file:
+        read_back(reader, expected, file.file, progress=progress)  # type: ignore[arg-type] # it is a binary file
+        file.truncate(expected.raw_size - TRAILER_BYTES)
+        found = convert(Path(file.name), out)
+    _require_equal("manifest_mismatch", "the database's state", str(found), str(expected.sqlite), expected)
+
+
+def database_in(file: BinaryIO) -> FileSource:
+    """Return the database in a snapshot file, without its trailer."""
+    return FileSource(file.fileno(), os.fstat(file.fileno()).st_size - TRAILER_BYTES)
 
 
 def check_object(reader: ObjectReader, expected: SnapshotObject, progress: Callable[[int], None] | None = None) -> None:

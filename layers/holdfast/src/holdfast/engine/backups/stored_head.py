@@ -2,6 +2,7 @@
 
 from holdfast.errors import DamagedError
 from holdfast.etcd.format.head import read_head
+from holdfast.etcd.format.kine import read_sqlite_head
 from holdfast.etcd.format.seekable import FrameSource, SeekTable
 from holdfast.models.backup import SnapshotObject
 from holdfast.models.database import DatabaseHead
@@ -42,4 +43,5 @@ def read_stored_head(reader: ObjectReader, snapshot: SnapshotObject) -> Database
             "snapshot_size_mismatch",
             f"{snapshot.key} unpacks to {table.raw_size} bytes, but the snapshot had {snapshot.raw_size}",
         )
-    return read_head(FrameSource(table, read_range))
+    source = FrameSource(table, read_range)
+    return read_sqlite_head(source, snapshot.sqlite) if snapshot.sqlite else read_head(source)

@@ -164,8 +164,11 @@ def _read_and_check(
 
 
 def compare(manifest: Manifest, summary: DatabaseSummary) -> None:
-    """Raise DamagedError `manifest_mismatch` if the full scan contradicts the manifest."""
-    if summary.head != manifest.database:
+    """Raise DamagedError `manifest_mismatch` if the full scan contradicts the manifest.
+
+    An SQLite database is compared when it is converted; the summary describes the result of the conversion.
+    """
+    if summary.head != manifest.database and not manifest.snapshot.sqlite:
         differing = sorted(
             name
             for name in type(summary.head).model_fields

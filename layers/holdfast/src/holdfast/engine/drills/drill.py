@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.engine.backups.readback import read_back
+from holdfast.engine.backups.readback import database_in, read_as_etcd
 from holdfast.engine.backups.server_token import unverifiable_error
 from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.backups.verification import compare as compare_with_manifest
@@ -34,8 +34,6 @@ from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, TransientError
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.live import live_keys
-from holdfast.etcd.format.source import FileSource
-from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.backup import Manifest
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.database import DatabaseSummary
@@ -94,7 +92,7 @@ def run_drill(services: Services, request: DrillRequest, drill_id: str, runner: 
 def _stored_values(testbed: Testbed, snapshot: Path) -> Iterator[tuple[bytes, bytes]]:
     """Yield the live keys and values from the file, because etcd counts all remaining keys for each page it returns."""
     with snapshot.open("rb") as file:
-        for each in live_keys(FileSource(file.fileno(), snapshot.stat().st_size - TRAILER_BYTES)):
+        for each in live_keys(database_in(file)):
             testbed.seconds_left()
             yield each.key, each.value
 
@@ -138,13 +136,13 @@ class _Drill:
             manifest = signed.manifest
             self._check_disk_space(manifest.snapshot.raw_size)
             server, restorer = self._install_etcd(testbed, manifest)
-        with progress.step("fetch"), snapshot.open("wb") as file:
+        with progress.step("fetch"), snapshot.open("w+b") as file:
 
             def check_deadline(_bytes_read: int) -> None:
                 testbed.seconds_left()
 
             with reporting_damage(self._services, manifest.cluster_id, manifest.backup_id, "drill"):
-                read_back(self._services.reader, manifest.snapshot, file, progress=check_deadline)
+                read_as_etcd(self._services.reader, manifest.snapshot, file, testbed.directory, progress=check_deadline)
         with progress.step("verify"):
             database = self._verify(signed, snapshot)
             if manifest.bundles and not progress.record.point:
@@ -269,8 +267,7 @@ class _Drill:
         is_complete = database is not None and database.living_crc is not None
         if database is None or not is_complete or "namespaces" not in database.resources:
             with snapshot.open("rb") as file:
-                source = FileSource(file.fileno(), stored.raw_size - TRAILER_BYTES)
-                summary = read_summary(source, stored.sha256, stored.raw_size)
+                summary = read_summary(database_in(file), stored.sha256, stored.raw_size)
             compare_with_manifest(manifest, summary)
             if database is None or not is_complete or summary.prefixes != database.prefixes:
                 database = summary

@@ -46,13 +46,21 @@ def check_cluster(
     while isinstance(observed, Pending):
         wait(observed)
         observed = observe_cluster(services, spec, check_id, observed)
-    result = check_result(spec.id, observed, (*signing_findings(services.signing), *store_results))
+    extra_findings = (*signing_findings(services.signing), *store_results, *_sqlite_findings(spec, observed))
+    result = check_result(spec.id, observed, extra_findings)
     if spec.objects_only:
         return result.model_copy(update={"findings": (*result.findings, *gap_findings(services, spec))})
     if result.choice is None or node_transport(spec.transport) is not None:
         return result
     snapshot_findings = _snapshot_findings(services, spec, result.choice.endpoint)
     return result.model_copy(update={"findings": (*result.findings, *snapshot_findings)})
+
+
+def _sqlite_findings(spec: ClusterSpec, observed: ClusterObservation) -> tuple[Finding, ...]:
+    if spec.continuous is None or not observed.etcd.is_sqlite:
+        return ()
+    text = "`continuous` captures nothing: it watches etcd, and this server uses SQLite"
+    return (warn("continuous_needs_etcd", text, "Remove `continuous`, and use a more frequent schedule."),)
 
 
 def _snapshot_findings(services: Services, spec: ClusterSpec, endpoint: str) -> tuple[Finding, ...]:

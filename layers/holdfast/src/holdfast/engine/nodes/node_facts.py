@@ -11,7 +11,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import EtcdLayout, NodeEtcd, NodeStep, NodeSurvey
 from holdfast.models.run import Pending
-from holdfast.planning.node_facts import merge_etcd_reports
+from holdfast.planning.node_facts import merge_etcd_reports, without_stray_sqlite
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport
 
@@ -128,6 +128,7 @@ def _survey(
     failures = pending.failures + _failures(polled)
     if polled.waiting:
         return _next_pending(pending, polled, now, surveys=surveys, failures=failures)
+    surveys = without_stray_sqlite(surveys, failures)
     members = tuple(survey for survey in surveys if survey.etcd)
     if not members:
         return NodeReports(surveys, (), failures, tuple(polled.failed.values()))

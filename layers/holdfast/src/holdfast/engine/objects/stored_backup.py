@@ -7,7 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from typing import TYPE_CHECKING
 
-from holdfast.engine.backups.readback import read_back, require_disk_space
+from holdfast.engine.backups.readback import database_in, read_as_etcd, require_disk_space
 from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.catalogue.damage import has_damage_report, reporting_damage
 from holdfast.engine.catalogue.signing import load_signed
@@ -17,7 +17,6 @@ from holdfast.engine.services import Services
 from holdfast.errors import none_on
 from holdfast.etcd.format.seekable import FrameSource, SeekTable
 from holdfast.etcd.format.source import FileSource
-from holdfast.etcd.format.trailer import TRAILER_BYTES
 from holdfast.models.backup import Manifest, SnapshotObject
 from holdfast.storage.base import ObjectReader
 
@@ -42,6 +41,7 @@ def open_backup(
     With `full_download`, the snapshot is downloaded to `work_dir` and compared with the signed manifest. Partial reads
     do not allow that comparison. A snapshot without a usable index is also downloaded in full, after a call to
     `on_unindexed`. A download reports the damage that it finds. Partial reads do so with `report_frames`.
+    An SQLite database is always downloaded, because it must be converted.
 
     Raises the same errors as `load_signed` and `read_back`.
     """
@@ -51,7 +51,7 @@ def open_backup(
     damaged = (backup,) if has_damage_report(services.reader, cluster_id, backup) else ()
     gaps = manifest.listing.reasons if manifest.listing else {}
     reporting = partial(reporting_damage, services, cluster_id, backup, "download")
-    if not full_download:
+    if not full_download and not manifest.snapshot.sqlite:
         if index := none_on("object_index_invalid", lambda: open_index(services.reader, manifest)):
             frames = _ReportingFrames(services.reader, manifest.snapshot, reporting if report_frames else nullcontext)
             yield Snapshot(frames, index, load_keyring, command, damaged, gaps)
@@ -72,8 +72,8 @@ def download_snapshot(
     """Unpack a snapshot into an unnamed temporary file. Raises `disk_short`, or any error from `read_back`."""
     require_disk_space(work_dir, snapshot.raw_size)
     with TemporaryFile(dir=work_dir) as file:
-        read_back(reader, snapshot, file, progress=progress)
-        yield FileSource(file.fileno(), snapshot.raw_size - TRAILER_BYTES)
+        read_as_etcd(reader, snapshot, file, work_dir, progress=progress)
+        yield database_in(file)
 
 
 class _ReportingFrames:

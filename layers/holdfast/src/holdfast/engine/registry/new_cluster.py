@@ -103,6 +103,8 @@ def _uses_external_etcd(survey: NodeSurvey) -> bool:
 def require_member(surveys: Sequence[NodeSurvey]) -> None:
     """Raise PermanentError `no_etcd_here` unless one of the hosts runs etcd."""
     if not any(survey.etcd for survey in surveys):
+        if problems := "; ".join(f"{each.node}: {each.etcd_problem}" for each in surveys if each.etcd_problem):
+            raise PermanentError("no_etcd_here", problems, hint="Fix the cause, then run the same command again.")
         raise PermanentError(
             "no_etcd_here",
             f"etcd runs on other hosts than {', '.join(survey.node for survey in surveys)}",
@@ -137,7 +139,10 @@ def ssh_node(host: Host, survey: NodeSurvey, address: str, port: int) -> Mapping
 
 
 def etcd_endpoints(surveys: Sequence[NodeSurvey]) -> list[str]:
-    """Return the members' client URLs, without loopback addresses."""
+    """Return the members' client URLs, without loopback addresses. Raises PermanentError `no_etcd_here`."""
+    if any(each.uses_sqlite for each in surveys):
+        hint = "Use transport ssh, which backs up the database file."
+        raise PermanentError("no_etcd_here", "the server uses SQLite, so it has no etcd to connect to", hint=hint)
     urls = [url for each in surveys if each.etcd for url in each.etcd.client_urls]
     return [url for url in dict.fromkeys(urls) if not _LOOPBACK_URL.match(url)]
 

@@ -70,8 +70,8 @@ def diagnose_file(start: bytes) -> HoldfastError:
     if start.startswith(b"SQLite format 3\0"):
         return foreign_file_error(
             "this is an SQLite database, which K3s uses instead of etcd by default",
-            "To back it up, stop K3s and copy /var/lib/rancher/k3s/server/db and server/token. To migrate the data to "
-            "etcd, start the server once with --cluster-init.",
+            "To inspect it, back the cluster up with driver k3s. `holdfast backup download` then also writes "
+            "converted.db, an etcd snapshot with the same objects.",
         )
     for magic, tool in _ENCRYPTED.items():
         if start.startswith(magic):

@@ -1,4 +1,5 @@
 """K3s and RKE2 test servers. Each has a real etcd member at the usual paths, and a stand-in binary (programs/k3s.sh).
+A K3s server without `cluster-init` runs on a real SQLite database instead (kine.py).
 
 Not simulated: Kubernetes itself, the supervisor port, S3 and the encryption of bootstrap data. Bootstrap data is stored
 in plain text under its real etcd key. That key is derived from the token, so a wrong token does not find the data.
@@ -8,6 +9,7 @@ import hashlib
 import json
 import random
 import shutil
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -128,10 +130,12 @@ class Server(Machine):
             self.write(f"{self.data}/bin/kubectl", "#!/bin/sh\nexec rke2 kubectl\n", mode=0o755)
         for name, text in programs.items():
             self.write(f"/usr/local/bin/{name}", text, mode=0o755)
-        self.path("/opt/k3s-stand-in/without-etcd").mkdir(parents=True)
+        for folder in ("without-etcd", "on-sqlite"):
+            self.path(f"/opt/k3s-stand-in/{folder}").mkdir(parents=True)
         for name, target in {
             "k3s-server": "/opt/etcd/etcd",
             "without-etcd/k3s-server": "/usr/bin/tail",
+            "on-sqlite/k3s-server": "/opt/python/bin/python{}.{}".format(*sys.version_info),
             "kube-apiserver": "/usr/bin/tail",
         }.items():
             self.path(f"/opt/k3s-stand-in/{name}").symlink_to(target)

@@ -23,7 +23,9 @@ def choose_member(facts: EtcdFacts, unusable: Mapping[str, str] | None = None) -
     """
     unusable = unusable or {}
     candidates = _usable(_candidates(facts), facts, unusable)
-    if quorum_lost(facts):
+    if facts.is_sqlite:
+        chosen, description = candidates[0], "the only server, and uses SQLite"
+    elif quorum_lost(facts):
         chosen = min(candidates, key=lambda status: (_lag(facts, status), *_tie_breaker(facts, status)))
         description = "the most advanced voting member that responds; quorum is lost"
     else:

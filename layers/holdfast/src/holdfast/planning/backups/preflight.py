@@ -29,6 +29,8 @@ def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[F
 
     `through_nodes` means that etcd was queried by commands on the nodes, so members need no configured endpoint.
     """
+    if facts.is_sqlite:
+        return ()
     checks = (
         _quorum,
         _partitioned_members,

@@ -22,6 +22,9 @@ def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Ite
     statuses = observed.etcd.statuses if observed.etcd else ()
     if backup is None or not statuses:
         return
+    if any(status.is_sqlite != bool(backup.manifest.snapshot.sqlite) or not status.revision for status in statuses):
+        yield info(WRITTEN_SINCE, "everything written since the backup; the amount is unknown")
+        return
     newest, backed_up = max(status.revision for status in statuses), backup.manifest.database.revision
     since = "since the point" if backup.point else "since the backup"
     if newest - backed_up >= MIN_REVISION_BUMP:

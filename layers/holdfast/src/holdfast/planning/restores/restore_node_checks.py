@@ -225,7 +225,13 @@ def check_disk_space(observed: ObservedCluster, backup: ChosenBackup, request: C
 
 def check_cluster_health(observed: ObservedCluster) -> Iterator[Finding]:
     voters = observed.voters()
-    if voters.has_quorum:
+    if voters.has_quorum and observed.etcd and observed.etcd.is_sqlite:
+        yield refuse(
+            "cluster_healthy",
+            "the server is running: a restore would discard everything written since the backup",
+            "To restore anyway: --allow cluster_healthy.",
+        )
+    elif voters.has_quorum:
         yield refuse(
             "cluster_healthy",
             f"the cluster is healthy ({voters}): a restore would discard everything written since the backup",

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from holdfast import node
-from holdfast.models.restore import CHANGE_PHASES, RestorePlan, RestoreStep
+from holdfast.models.restore import CHANGE_PHASES, ChangePhase, RestorePlan, RestoreStep
 from holdfast.models.storage import StorageSpec
 from holdfast.planning.runbooks.markdown import escape_markdown
 from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, shell_code_block
@@ -40,6 +40,18 @@ class RunbookText:
         """Return what the operator must know before starting."""
         del plan
         return ()
+
+    def manual_backup(self, plan: RestorePlan) -> str:
+        """Return how to save the current state if Holdfast took no emergency backup."""
+        del plan
+        return (
+            "If an etcd member still responds, back it up first and keep the file: run `etcdctl snapshot save` "
+            "against that one member, with its certificates."
+        )
+
+    def phase_introduction(self, plan: RestorePlan, phase: ChangePhase) -> str:
+        del plan
+        return _PHASE_INTRODUCTIONS[phase]
 
     def after_no_return(self, plan: RestorePlan) -> Iterable[str]:
         """Return how to continue or revert after the point of no return."""
@@ -125,10 +137,7 @@ def _introduction(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
     if plan.emergency:
         yield f"Holdfast took an emergency backup of the previous state: `{plan.emergency}`."
     elif plan.job == "restore":
-        yield (
-            "If an etcd member still responds, back it up first and keep the file: run `etcdctl snapshot save` "
-            "against that one member, with its certificates."
-        )
+        yield text.manual_backup(plan)
     findings = [
         f"- `{each.code}`: {escape_markdown(each.text)}. {escape_markdown(each.hint)}".rstrip()
         for each in plan.findings
@@ -156,7 +165,7 @@ def _steps(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
         if not steps:
             continue
         yield f"## {phase}"
-        yield _PHASE_INTRODUCTIONS[phase]
+        yield text.phase_introduction(plan, phase)
         for step in steps:
             if step.no_return and not warned:
                 warned = True

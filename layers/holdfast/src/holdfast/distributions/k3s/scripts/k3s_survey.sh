@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034,SC2154 # frames.sh, host.sh and k3s_settings.sh come before this script
+# shellcheck shell=sh disable=SC2034,SC2154 # frames.sh, host.sh, k3s_settings.sh and k3s_sqlite.sh come before this script
 # Survey a K3s or RKE2 node. Read-only; omits whatever is unreadable, and never prints the token.
 #
 # Variables: product (k3s or rke2), tool_names.
@@ -20,7 +20,8 @@ server_process() {
 open_database() { # print the database that the server or RKE2's etcd has open
 	for each in $server $(processes etcd); do
 		ls -l "$each/fd" # one call for all descriptors, because there may be thousands
-	done 2>/dev/null | sed -n 's/.* -> //p' | grep -E '/server/db/(etcd/member/snap/db|state\.db)$' | head -n 1
+	done 2>/dev/null | sed -n -e 's/state\.db (deleted)$/state.db/' -e 's/.* -> //p' |
+		grep -E '/server/db/(etcd/member/snap/db|state\.db)$' | sort | head -n 1
 }
 
 service_name() { # print the process's unit, or the default, without ".service"
@@ -68,7 +69,9 @@ about() {
 	echo "release=$(within 10 "$product" --version 2>/dev/null | head -n 1)"
 	echo "server=${server:+runs}"
 	echo "data=$data"
-	echo "datastore=$(datastore)"
+	store=$(datastore)
+	echo "datastore=$store"
+	[ "$store" != sqlite ] || choose_sqlite || echo "sqlite-problem=$sqlite_problem"
 	snapshots=$(snapshot_times)
 	echo "kept=$(printf '%s\n' "$snapshots" | grep -c .)"
 	echo "newest=$(printf '%s\n' "$snapshots" | tail -n 1)"

@@ -79,6 +79,24 @@ without_etcd() { # FILE: runs a server that has no etcd of its own and keeps FIL
 	exit
 }
 
+on_sqlite() { # runs a server on server/db/state.db, with local/machines/kine.py
+	kine="env PYTHONHOME=/opt/python LD_LIBRARY_PATH=/opt/python/lib /opt/k3s-stand-in/on-sqlite/k3s-server -BPS /opt/holdfast/holdfast/local/machines/kine.py"
+	[ -n "$token" ] || token=$(cat "$server/token" 2>/dev/null || cat /proc/sys/kernel/random/uuid)
+	keys=$({ date +%s && cat "$server/cred/encryption-config.json" 2>/dev/null; } |
+		$kine bootstrap "$server/db/state.db" "/bootstrap/$(hash_of "$token")") || fatal "starting kubernetes: creating storage endpoint"
+	[ -n "$keys" ] || fatal "starting kubernetes: preparing server: bootstrap data already found and encrypted with different token"
+	reconcile "$keys"
+	mkdir -p "$server/tls"
+	[ -d "$server/tls/etcd" ] || cp -Rp "$installation/tls" "$server/tls/etcd"
+	printf 'K10%064d::server:%s\n' 0 "$(password_of "$token")" >"$server/token"
+	shared_settings >/run/server.settings
+	exec $kine serve "$server/db/state.db"
+}
+
+serves_sqlite() {
+	grep -qsa 'kine\.py.serve' /proc/[0-9]*/cmdline
+}
+
 kill_pods() { # NAME: kills the running pod, as the kubelet does when it replaces one
 	grep -lx "$1" /proc/[0-9]*/comm | while IFS= read -r each; do
 		each=${each#/proc/}
@@ -102,8 +120,7 @@ run() {
 	elif [ -n "$join_url" ] && [ -n "$token" ]; then
 		join "$join_url"
 	elif [ "$product" = k3s ] && [ "$(setting cluster-init)" != true ]; then
-		: >"$server/db/state.db"
-		without_etcd "$server/db/state.db"
+		on_sqlite
 	else
 		[ -z "$join_url" ] || fatal "starting kubernetes: preparing server: RKE2_TOKEN is required to join a cluster"
 		token=${token:-$(cat /proc/sys/kernel/random/uuid)}
@@ -174,7 +191,7 @@ server=$data/server snapshots=$data/server/db/snapshots etcd=$data/server/db/etc
 case $verb in
 --version) echo "$product version $(cat "$installation/release") (6e6af988)" ;;
 server) if [ "$(setting cluster-reset)" = true ]; then reset; else run; fi ;;
-kubectl) if local_etcdctl endpoint health >/dev/null 2>&1; then printf ok; else fatal "connection refused"; fi ;;
+kubectl) if serves_sqlite || local_etcdctl endpoint health >/dev/null 2>&1; then printf ok; else fatal "connection refused"; fi ;;
 etcd-snapshot) etcd_snapshot "$@" ;;
 *) fatal "No help topic for '$verb'" ;;
 esac

@@ -67,7 +67,33 @@ token_matches_snapshot() { # FILE SNAPSHOT: whether the snapshot's CA keys are e
 }
 
 copy_of() { # tls | cred: print the path of that folder's saved copy
-	echo "$data/server/$1.${keep##*/etcd.}"
+	echo "$data/server/$1.holdfast-${keep##*.holdfast-}"
+}
+
+# When a key file differs from the key in the database, the server replaces the file if it is older, but refuses to start
+# if it is newer. So save a copy of the key files, and backdate the originals. Their folders cannot simply be moved,
+# because they also hold unrelated files.
+save_keys() {
+	for each in tls cred; do
+		keys=$data/server/$each copy=$(copy_of $each)
+		if [ ! -d "$keys" ] || [ -e "$copy" ]; then continue; fi
+		output=$({ rm -rf "$copy.new" && cp -RPp "$keys" "$copy.new" && mv "$copy.new" "$copy"; } 2>&1) ||
+			stopped_by restore_tool_failed "copying $keys" "$output"
+	done
+	backdate_keys
+}
+
+backdate_keys() {
+	for keys in "$data/server/tls" "$data/server/cred"; do
+		[ -d "$keys" ] || continue
+		output=$(find "$keys" -type f -exec touch -t 200001010000 {} + 2>&1)
+		[ -z "$output" ] || stopped_by restore_tool_failed "backdating the files in $keys" "$output"
+	done
+}
+
+is_open() { # FILE: whether a process has it open; SQLite takes no lock that flock could test
+	# shellcheck disable=SC2012 # one call for all descriptors, because there may be thousands
+	ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's/.* -> //p' | grep -qxF "$(readlink -f "$1")"
 }
 
 is_free() { # whether the database is unlocked; unlike not_in_use, it does not exit

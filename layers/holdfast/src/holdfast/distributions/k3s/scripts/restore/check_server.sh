@@ -2,7 +2,8 @@
 # Check that this server can be restored, and that the server token matches the snapshot if it was downloaded here.
 # Read-only.
 # Variables: product, data, keep, data_dir, unit, release (the backup's, such as "v1.31.3+k3s1"), new (1 on new
-# servers), joins (1 on a new server that must join the first one).
+# servers), joins (1 on a new server that must join the first one), sqlite (1 for an SQLite backup), own_token (1 if
+# the backup has no secrets bundle).
 has_join_url() { # whether the backed-up config file, service arguments or environment specify a server to join
 	tree=$keep/files/tree
 	grep -qsE "(^|[^A-Za-z0-9_-])server[\"']?[[:space:]]*:[[:space:]]*[\"']?https?:" \
@@ -19,7 +20,9 @@ installed_release=$("$product" --version 2>/dev/null | sed -n 's/.* \(v[0-9][^ ]
 min_minor=$(minor_of "$release")
 [ "$(minor_of "$installed_release")" -ge "${min_minor:-0}" ] 2>/dev/null ||
 	give_up server_release_older "the backup is from $release, which is too new for ${installed_release:-this $product}"
-if [ -e "$data_dir" ] || [ -L "$data_dir" ]; then
+if [ -n "${sqlite:-}" ]; then
+	keep_dir
+elif [ -e "$data_dir" ] || [ -L "$data_dir" ]; then
 	! apart "$data_dir" || give_up restore_layout_unsupported "$data_dir is a mount point or a link, and $product has to rename \
 it. Stop $unit, make it a plain folder with the same content, and mount or link ${data_dir%/*} instead"
 	check_data_layout
@@ -29,7 +32,10 @@ service_binary=$(sed -n 's/^ExecStart=[-@:+!]*\([^ ]*\).*/\1/p' "$keep/files/tre
 	give_up server_program_missing "the backed-up service runs $service_binary, which does not exist"
 [ -z "${joins:-}" ] || has_join_url || give_up server_joins "this server's configuration in the backup names \
 no server to join, so this server initialized the cluster"
-if [ -f "$keep/snapshot.db" ]; then
+if [ -n "${own_token:-}" ]; then
+	token_matches_snapshot "$data/server/token" "$keep/snapshot.db" || give_up snapshot_token_unfit \
+		"the backup has no server token, and is not encrypted with the one in $data/server/token"
+elif [ -f "$keep/snapshot.db" ]; then
 	brought=$(token_hash "$(brought_token)") ||
 		give_up server_token_missing "the secrets bundle has no $data/server/token, so the snapshot cannot be decrypted"
 	if ! token_matches_snapshot "$(server_token)" "$keep/snapshot.db"; then

@@ -1,0 +1,103 @@
+"""K3s on SQLite. The server is treated as a cluster of one member, whose endpoint is the database file."""
+
+from collections.abc import Iterator
+
+from holdfast import node
+from holdfast.errors import PermanentError
+from holdfast.facts.sections import pairs, sections
+from holdfast.facts.unreadable import build_model
+from holdfast.models.command import Command, CommandResult
+from holdfast.models.etcd import SQLITE_SCHEME, EtcdFacts, Member, MemberStatus
+from holdfast.models.node import EtcdLayout, NodeEtcd, NodeSurvey
+from holdfast.models.plan import Finding, warn
+from holdfast.planning.backups.node_findings import check_member_nodes
+from holdfast.planning.timeouts import ETCD_FACTS_S, snapshot_timeout_s
+
+FORMAT = "holdfast-k3s-sqlite-1"
+DB_SUBDIR = "/server/db"  # relative to the data directory
+TOOL_PROBLEM = "sqlite-problem"  # in NodeSurvey.own: why the node cannot run VACUUM INTO
+_FUNCTIONS = ("k3s/functions/k3s", "k3s/k3s_sqlite")
+_ID = "1"  # of the member and of its cluster
+
+
+def sqlite_layout(context: str, name: str, data: str) -> EtcdLayout:
+    """Return the layout. K3s creates etcd's certificates on SQLite too, but nothing uses them."""
+    folder, certificates = f"{data}{DB_SUBDIR}", f"{data}/server/tls/etcd"
+    return build_model(
+        context,
+        EtcdLayout,
+        name=name,
+        data_dir=folder,
+        host_data_dir=folder,
+        client_urls=(f"{SQLITE_SCHEME}{folder}/state.db",),
+        ca=f"{certificates}/server-ca.crt",
+        cert=f"{certificates}/client.crt",
+        key=f"{certificates}/client.key",
+        container=False,
+    )
+
+
+def facts_command(access: dict[str, str]) -> Command:
+    return Command(node.survey("k3s/k3s_sqlite_facts", *_FUNCTIONS), access, timeout_s=ETCD_FACTS_S)
+
+
+def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> NodeEtcd:
+    """Parse the output of `facts_command`. Raises PermanentError `sqlite_backup_failed` if there is no database.
+
+    The member is its own leader while K3s runs on a readable database. Its revision is 0 if that is unknown.
+    """
+    about = pairs(sections(f"{node_name}: sqlite_facts", FORMAT, result).get("about", ""))
+    if "size" not in about:
+        raise PermanentError(
+            "sqlite_backup_failed",
+            f"{node_name}: {layout.data_dir}/state.db does not exist",
+            hint="Restore it: holdfast restore plan ID latest",
+        )
+    size, error = _number(about["size"]), about.get("error", "")[:300]
+    status = MemberStatus(
+        endpoint=layout.client_urls[0],
+        member_id=_ID,
+        version="",
+        db_size=size,
+        db_size_in_use=size,
+        leader_id=_ID if about.get("open") and not error else "0",
+        is_learner=False,
+        raft_term=0,
+        raft_index=0,
+        raft_applied_index=0,
+        revision=_number(about.get("revision", "")),
+        errors=(error,) if error else (),
+    )
+    return NodeEtcd(node=node_name, cluster_id=_ID, status=status, members=(Member(member_id=_ID, name=layout.name),))
+
+
+def _number(text: str) -> int:
+    return int(text) if text.isdecimal() and len(text) < 20 else 0
+
+
+def backup_command(access: dict[str, str], expected_bytes: int, part_bytes: int) -> Command:
+    """Return the snapshot command. Copying and uploading each get the full timeout."""
+    values = access | {"expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes)}
+    script = node.program("k3s/k3s_sqlite_backup", *_FUNCTIONS, "k3s/k3s_token", "sending")
+    return Command(script, values, timeout_s=2 * snapshot_timeout_s(expected_bytes))
+
+
+def tool_problem(survey: NodeSurvey) -> str:
+    return survey.own.get(TOOL_PROBLEM, "")
+
+
+def check_sqlite(surveys: tuple[NodeSurvey, ...], facts: EtcdFacts) -> Iterator[Finding]:
+    yield from check_member_nodes(surveys, tool_problem, "node_tool_missing", "Install sqlite3 or python3 on the node.")
+    for status in facts.statuses if facts.is_sqlite else ():
+        if status.errors:
+            yield warn(
+                "sqlite_backup_failed",
+                f"cannot query the SQLite database: {status.errors[0]}",
+                "If the database is damaged, restore the newest verified backup.",
+            )
+        elif not status.is_leader:
+            yield warn(
+                "server_stopped",
+                "K3s is not running, so the backup has the state in which it stopped",
+                "Check `journalctl -u k3s` on the server.",
+            )
