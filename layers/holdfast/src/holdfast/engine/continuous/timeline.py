@@ -53,8 +53,8 @@ def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -
         snapshot, revision = manifest.snapshot, manifest.database.revision
         if revision < first and entry.taken_at < oldest:
             break
-        # A listing through the API is not the database of any revision.
-        if snapshot.size == entry.size and manifest.source.transport != "api":
+        # A listing through the API is not the database of any revision, and SQLite's revisions are not etcd's.
+        if snapshot.size == entry.size and manifest.source.transport != "api" and not snapshot.sqlite:
             times = {"taken_at": snapshot.started_at, "finished_at": snapshot.finished_at}
             bases.append(LogBase(backup_id=entry.backup_id, revision=revision, **times))
     return bases
