@@ -488,10 +488,10 @@ def test_each_kind_of_log_file_has_one_writer() -> None:
 
 
 @pytest.mark.parametrize("name", ["segment", "rollup", "rollup.sig"])
-def test_people_read_the_log_only_if_they_read_snapshots(name: str) -> None:
+def test_people_read_the_log_exactly_if_they_read_snapshots(name: str) -> None:
     people = {*PEOPLE, "DrillPolicy"}
     readers = owners_of("s3:GetObject", "prod/backup/snapshot.db.zst")
-    assert owners_of("s3:GetObject", f"prod/log/t/f.{name}") & people <= readers
+    assert owners_of("s3:GetObject", f"prod/log/t/f.{name}") & people == readers & people
 
 
 def test_roles_that_delete_cannot_write_backups() -> None:

@@ -9,6 +9,7 @@ import pytest
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
 from holdfast.engine.continuous.log import list_log, open_log, store_segment
 from holdfast.engine.continuous.rollup import roll_up
+from holdfast.engine.continuous.status import read_survey
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.errors import DamagedError, RefusedError, TransientError
 from holdfast.etcd.format.events import Event, put_event
@@ -101,6 +102,7 @@ def test_after_a_lost_table_only_the_unsigned_tail_needs_the_override() -> None:
     busy(cluster).services.captures.remove(CLUSTER)
     cluster.start_timeline()
     assert roll_up(cluster.services, CLUSTER).unsigned == 4
+    assert read_survey(cluster.services.reader, CLUSTER, cluster.services.clock()).unsigned_since is None
     assert read(cluster, signed) == written(cluster, signed)
     with pytest.raises(RefusedError, match="the table has no record") as refusal:
         read(cluster, signed + 1)

@@ -42,5 +42,5 @@ def with_log(cluster: ClusterRecovery, files: Collection[LogFile]) -> tuple[Clus
     cluster = cluster.model_copy(update={"log_files": len(files), "log_size": sum(file.size for file in files)})
     segments = sum(file.kind == "segment" for file in files)
     text = f"{cluster.cluster_id}: {plural(segments, 'segment')} of the log had not been signed yet"
-    hint = "To restore a point in them, pass --allow log_unsigned."
+    hint = "To restore a point after the last roll-up, pass --allow log_unsigned."
     return cluster, [warn("log_unsigned", text, hint)] if segments else []

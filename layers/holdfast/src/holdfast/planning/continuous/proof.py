@@ -61,7 +61,9 @@ def survey_log(timeline: Timeline, files: Sequence[LogFile], now: datetime) -> L
     for file in files:
         if file.kind == "rollup":
             signed[file.timeline] = max(file.last, signed.get(file.timeline, 0))
-    segments = (file for file in files if file.kind == "segment")
+    # After a lost table, an older timeline's tail is never signed. That must not keep the alarm on for days.
+    newest = max((file.timeline for file in files), default="")
+    segments = (file for file in files if file.kind == "segment" and file.timeline == newest)
     unsigned = (file.until for file in segments if file.last > max(file.after, signed.get(file.timeline, 0)))
     return LogSurvey(
         at=now,
