@@ -19,7 +19,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from builders.real_etcd import RealEtcd, running_etcd, two_free_ports
 from builders.waiting import wait_for
-from holdfast.models.credentials import KubernetesAccess
+from holdfast.etcd.client import GrpcEtcdCluster
+from holdfast.local.pki import issue_ca
+from holdfast.models.credentials import EtcdTls, KubernetesAccess
 from holdfast.transports.kubernetes.client import KubernetesApi
 
 type Object = dict[str, Any]
@@ -43,6 +45,7 @@ class ControlPlane:
     folder: Path
     etcd: RealEtcd
     server: str
+    etcd_client: GrpcEtcdCluster | None = None
 
     @cached_property
     def api(self) -> KubernetesApi:
@@ -98,16 +101,21 @@ class ControlPlane:
 
 
 @contextmanager
-def control_plane(folder: Path, *flags: str, controllers: Sequence[str] = ()) -> Iterator[ControlPlane]:
+def control_plane(
+    folder: Path, *flags: str, controllers: Sequence[str] = (), etcd_tls: bool = False
+) -> Iterator[ControlPlane]:
     """Run an API server with extra `flags`, and these controllers (`*` for all), until the block ends.
 
     etcd's data is in `folder`/etcd, which may already hold a restored snapshot. The programs' logs are in `folder`.
+    With `etcd_tls`, etcd also listens with TLS, for Holdfast's own client in `etcd_client`.
     """
     require_programs("kube-apiserver", "kube-controller-manager", "kubectl")
     folder.mkdir(parents=True, exist_ok=True)
-    with running_etcd(folder / "etcd") as etcd, ExitStack() as stack:
+    tls_flags, client = _etcd_over_tls(folder) if etcd_tls else ((), None)
+    also_at = client.endpoints[0] if client else ""
+    with running_etcd(folder / "etcd", *tls_flags, also_at=also_at) as etcd, ExitStack() as stack:
         port, _ = two_free_ports()
-        plane = ControlPlane(folder, etcd, f"https://127.0.0.1:{port}")
+        plane = ControlPlane(folder, etcd, f"https://127.0.0.1:{port}", client)
         _write_credentials(plane)
         server = _start(stack, folder, "kube-apiserver", *_server_flags(etcd, port), *flags)
         plane.wait_until(lambda: server.poll() is not None or plane.is_ready(), "the API server")
@@ -123,6 +131,16 @@ _CONTROLLER_FLAGS = (
     *("--service-account-private-key-file=accounts.key", "--root-ca-file=apiserver.crt"),
     *("--kube-api-qps=500", "--kube-api-burst=1000"),
 )
+
+
+def _etcd_over_tls(folder: Path) -> tuple[tuple[str, ...], GrpcEtcdCluster]:
+    ca = issue_ca()
+    member, client = ca.issue_member("etcd"), ca.issue_client()
+    (folder / "etcd.crt").write_text(member.certificate)
+    (folder / "etcd.key").write_text(member.key)
+    tls = EtcdTls.model_validate({"ca": ca.certificate, "cert": client.certificate, "key": client.key})
+    flags = (f"--cert-file={folder / 'etcd.crt'}", f"--key-file={folder / 'etcd.key'}")
+    return flags, GrpcEtcdCluster([f"https://127.0.0.1:{two_free_ports()[0]}"], tls)
 
 
 def _server_flags(etcd: RealEtcd, port: int) -> tuple[str, ...]:

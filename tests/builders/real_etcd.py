@@ -74,11 +74,15 @@ class RealEtcd:
 
 
 @contextlib.contextmanager
-def running_etcd(data_dir: Path, *flags: str) -> Iterator[RealEtcd]:
-    """Run an etcd on `data_dir`, which is new or comes from `restore`, until the block ends."""
+def running_etcd(data_dir: Path, *flags: str, also_at: str = "") -> Iterator[RealEtcd]:
+    """Run an etcd on `data_dir`, which is new or comes from `restore`, until the block ends.
+
+    `also_at` is a second URL to listen on.
+    """
     client, peer = (f"http://127.0.0.1:{port}" for port in two_free_ports())
     command = [str(etcd_binary("etcd")), f"--data-dir={data_dir}", "--unsafe-no-fsync", "--log-level=error", *flags]
-    command += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
+    urls = ",".join(filter(None, (client, also_at)))
+    command += [f"--listen-client-urls={urls}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
     command += [f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"]
     log = data_dir.parent / f"{data_dir.name}.log"
     with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:

@@ -2,7 +2,7 @@
 
 import json
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any
 
@@ -12,7 +12,9 @@ from builders.object_restores import ObjectScene
 from builders.services import MemoryServices, services_with
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
+from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.object_restore.source_access import record_source_access
+from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
@@ -93,6 +95,13 @@ class RealScene:
         if cluster == CLUSTER:
             self.scene.backup = outcome.backup_id
         return outcome.backup_id
+
+    def capture(self) -> None:
+        """Capture prod-1's events, which starts its continuous log if it has none."""
+        spec = self.services.clusters.get(CLUSTER)
+        self.services.clusters.put(spec.model_copy(update={"continuous": ContinuousSpec()}), replace=True)
+        services = replace(self.services, member=self.planes[CLUSTER].etcd_client)  # type: ignore[arg-type]
+        capture_once(services, CLUSTER, start_backup=False)
 
     def restore_into_second_cluster(self, **selection: Any) -> Outcome:
         objects = ObjectRequest(**selection, from_cluster=CLUSTER)

@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ from builders.command_line import holdfast
 from builders.control_plane import ControlPlane, Object, control_plane, require_programs
 from builders.real_object_scene import PROVISIONER, SECOND_CLUSTER, RealScene, real_scene
 from builders.single_backup import CLUSTER
+from holdfast.engine.restore.run_state import change_status
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.difference import changed_fields
@@ -136,7 +137,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
     require_programs("helm")
     folder = tmp_path_factory.mktemp("round-trip")
     with (
-        control_plane(folder / "a", controllers=["*"]) as plane,
+        control_plane(folder / "a", controllers=["*"], etcd_tls=True) as plane,
         control_plane(folder / "b", controllers=["*"]) as second,
     ):
         real = real_scene(plane, second)
@@ -307,3 +308,38 @@ def test_workloads_that_do_not_become_ready_fail_the_run_with_the_reasons_from_k
     resumed = scene.execute(ChangeRequest(cluster=CLUSTER, resume=outcome.run_id))
     assert resumed.status == "succeeded", resumed.error
     assert scene.results(resumed)["Deployment/web"].ready
+
+
+def test_a_namespace_that_no_backup_contains_comes_back_from_before_its_deletion(shop: Shop) -> None:
+    plane, real = shop.plane, replace(shop.real, scene=replace(shop.real.scene))
+    services = real.services
+    real.capture()
+    real.back_up()
+    plane.kubectl("create", "namespace", "late")
+    plane.kubectl("create", "secret", "generic", "login", "-n", "late", "--from-literal=password=swordfish")
+    plane.kubectl("create", "deployment", "web", "-n", "late", "--image=registry.example/web:1", "--replicas=2")
+    real.wait_until(lambda: len(images(plane, "late", "web")) == 2, "the pods")
+    real.capture()
+    delete_namespace(plane, "late")
+
+    def run_execution() -> None:
+        """The deletion is later than the last capture, so the run has to wait for the next one."""
+        name, payload = list(services.restore_executions.payloads.items())[-1]
+        real.scene.execute(ChangeRequest.model_validate_json(payload), name=name)
+        services.restore_executions.finish(name)
+
+    def wait() -> None:
+        real.capture()
+        shop.real.scene.on_wait()
+
+    real.scene.on_wait = wait
+    command = ("object", "restore", CLUSTER, "--before-deletion", "ns/late", "-n", "late")
+    result = holdfast(*command, "--wait", "-o", "json", services=services, while_waiting=[run_execution])
+
+    assert result.code == 0, result.stderr
+    assert images(plane, "late", "web") == ["web:1", "web:1"]
+    assert plane.get("/api/v1/namespaces/late/secrets/login")["data"] == {"password": "c3dvcmRmaXNo"}
+    plan = change_status(services, CLUSTER, result.value["run"]["run_id"]).plan
+    assert plan
+    assert plan.point
+    assert "late" in plan.point.next_changes[0].subject
