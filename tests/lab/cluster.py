@@ -57,11 +57,14 @@ class KubernetesCluster:
 
     def hashes(self, revision: int) -> set[int]:
         """Return the members' distinct HashKV values at this revision."""
+        outputs = [self.etcdctl("endpoint", "hashkv", f"--rev={revision}", node=node) for node in self.nodes]
+        return {int(each[0]["HashKV"]["hash"]) for each in outputs}
+
+    def etcdctl(self, *arguments: str, node: KubernetesNode | None = None) -> Any:
+        """Run etcdctl on a node (default: the first), and return its parsed output."""
         pki = "/etc/kubernetes/pki/etcd"
         tls = (f"--cacert={pki}/ca.crt", f"--cert={pki}/healthcheck-client.crt", f"--key={pki}/healthcheck-client.key")
-        command = ("endpoint", "hashkv", f"--rev={revision}", "-w", "json")
-        outputs = [node.run("/opt/etcd/etcdctl", *tls, *command) for node in self.nodes]
-        return {int(json.loads(each)[0]["HashKV"]["hash"]) for each in outputs}
+        return json.loads((node or self.nodes[0]).run("/opt/etcd/etcdctl", *tls, *arguments, "-w", "json"))
 
     def is_ready(self) -> bool:
         """Return whether every node is Ready."""

@@ -2,7 +2,8 @@
 
 import json
 import time
-from collections.abc import Iterator
+from base64 import b64decode
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -15,15 +16,19 @@ from builders.command_line import holdfast
 from builders.machine import BackupMachine
 from builders.node_services import CLUSTER, spec_over_ssh
 from builders.object_restores import outcomes, sample_scene
-from builders.restore_machine import ChangeMachine
+from builders.restore_machine import ChangeMachine, approve_plan
 from builders.restore_scene import RestoreServices
 from builders.s3_server import s3_server
 from holdfast.credentials.formats import parse_kubernetes_access
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.services import Services
 from holdfast.local.machines.waiting import wait_for
 from holdfast.models.cluster import SshTransport
-from holdfast.models.restore import ChangeRequest
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.models.run import Outcome
 from holdfast.planning.naming import RUNBOOK, backup_key
 from holdfast.transports.kubernetes.client import KubernetesApi
@@ -72,14 +77,33 @@ class Scene:
         assert outcome.backup_id
         return outcome.backup_id
 
-    def restore(self, backup: str, **more: Any) -> Outcome:
+    def capture(self) -> None:
+        capture_once(self.services, CLUSTER, start_backup=False)
+
+    def restore(
+        self, backup: str | None, review: Callable[[RestorePlan], None] = lambda _: None, **more: Any
+    ) -> Outcome:
+        def approve(services: Services, run: ChangeRun) -> None:
+            review(load_plan(services, run))
+            approve_plan(services, run)
+
         request = ChangeRequest.model_validate({"cluster": CLUSTER, "backup": backup, **more})
         name = f"restore-{datetime.now(UTC):%H%M%S%f}"
-        return ChangeMachine(self.services, on_wait=self.wait).execute(name, request)
+        return ChangeMachine(self.services, on_wait=self.wait, approve=approve).execute(name, request)
 
     def wait(self, seconds: int) -> None:
         """Stand in for a Wait state of Step Functions, taking at most a second."""
         time.sleep(min(seconds, 1))
+
+    def records(self, revision: int) -> list[dict[str, Any]]:
+        """Return every key at a revision, with its value, revisions, version and lease."""
+        return list(self.cluster.etcdctl("get", "", "--prefix", f"--rev={revision}")["kvs"])
+
+    def change(self) -> None:
+        """Make changes that a restore will undo."""
+        self.cluster.kubectl("delete", "configmap", "kept", "-n", "default")
+        self.cluster.kubectl("create", "configmap", "made-since", "-n", "default")
+        assert self.config_maps() == {"made-since"}
 
     def config_maps(self) -> set[str]:
         names = self.cluster.kubectl("get", "configmaps", "-n", "default", "-o", "name").split()
@@ -92,7 +116,8 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
         pytest.skip(why)
     with s3_server() as url, _cluster(tmp_path_factory.mktemp("kubernetes"), url) as cluster:
         services = RestoreServices().with_s3(url)
-        spec = spec_over_ssh("kubeadm", cluster.nodes)
+        # No schedule runs here: the tests capture, so a restore must not wait for the next capture.
+        spec = spec_over_ssh("kubeadm", cluster.nodes).model_copy(update={"continuous": ContinuousSpec(paused=True)})
         assert isinstance(spec.transport, SshTransport)
         services.connect(spec.transport)
         services.clusters.put(spec, replace=True)
@@ -120,10 +145,7 @@ def backup(scene: Scene, files: list[str]) -> str:
 
 @pytest.fixture
 def changed(scene: Scene, backup: str) -> None:
-    """Make changes that a restore will undo."""
-    scene.cluster.kubectl("delete", "configmap", "kept", "-n", "default")
-    scene.cluster.kubectl("create", "configmap", "made-since", "-n", "default")
-    assert scene.config_maps() == {"made-since"}
+    scene.change()
 
 
 def test_backup_matches_the_member_is_restorable_and_leaves_nothing_behind(
@@ -155,23 +177,29 @@ def test_a_deleted_namespace_is_restored_over_ssh_and_its_pod_runs_with_its_data
     def wait_for_pod() -> None:
         wait_for(lambda: kubectl("get", "deploy/web", "-o=jsonpath={.status.readyReplicas}") == "1", "the pod", 240)
 
+    scene.capture()
+    scene.backup()  # the last one, which does not contain the namespace
+    scene.capture()
     *first, resource = SHOP.read_text().replace("IMAGE", f"{REGISTRY}/{SHELL}").split("---\n")
     for text in ("---\n".join(first), resource):
         scene.node.write("/root/shop.yaml", text)
         kubectl("apply", "-f", "/root/shop.yaml")
         kubectl("wait", "--for=condition=Established", "crd/coupons.shop.example")
     wait_for_pod()
-    backup = scene.backup()
+    scene.capture()
     kubectl("delete", "namespace", "shop", "--wait=false")
     wait_for(lambda: not kubectl("get", "namespace", "shop", "--ignore-not-found"), "the deletion", 240)
+    scene.capture()
     # Authorize the key as `holdfast cluster init` does: without port forwarding.
     scene.node.run("sh", "-c", "sed -i 's/^/restrict /' ~core/.ssh/authorized_keys")
     scene.services.ssh_nodes.disconnect()
-    diff = holdfast("object", "diff", CLUSTER, backup, "live", "-o", "json", services=scene.services)
+    diff = holdfast(
+        "object", "diff", CLUSTER, "--before-deletion", "ns/shop", "live", "-o", "json", services=scene.services
+    )
     assert diff.value["unreadable"] == []
     assert {each["change"] for each in diff.value["changes"] if each["namespace"] == "shop"} == {"removed"}
 
-    outcome = scene.restore(backup, objects={"namespace": "shop"})
+    outcome = scene.restore(None, target={"before_deletion": "ns/shop"}, objects={"namespace": "shop"})
 
     assert (outcome.status, outcome.warnings) == ("succeeded", ()), outcome.error
     results = outcomes(scene.services, outcome)
@@ -191,7 +219,7 @@ def test_a_deleted_namespace_is_restored_over_ssh_and_its_pod_runs_with_its_data
 
     address = kubectl("get", "service/web", "-o=jsonpath={.spec.clusterIP}")
     kubectl("patch", "service/web", "-p", json.dumps({"spec": {"selector": {"track": "canary"}}}))
-    outcome = scene.restore(backup, objects={"namespace": "shop", "overwrite": True})
+    outcome = scene.restore(outcome.backup_id, objects={"namespace": "shop", "overwrite": True})
     results = outcomes(scene.services, outcome)
     assert [label for label, result in results.items() if result not in ("skipped", "unchanged")] == ["Service/web"]
     spec = json.loads(kubectl("get", "service/web", "-o=json"))["spec"]
@@ -228,10 +256,33 @@ def test_api_server_accepts_the_sample_kinds_and_a_quota_blocks_only_affected_ob
         assert results["Deployment/ticket-office"].result == "created"
 
 
-@pytest.mark.usefixtures("changed")
-def test_restore_reverts_the_cluster_and_backups_still_work(scene: Scene, backup: str) -> None:
-    outcome = scene.restore(backup, allow=["cluster_healthy"])
+def test_restore_to_a_time_gives_what_etcd_had_then_and_backups_still_work(scene: Scene, backup: str) -> None:
+    scene.capture()
+    scene.backup()
+    scene.cluster.kubectl("create", "configmap", "in-no-backup", "-n", "default")
+    scene.capture()
+    moment = datetime.now(UTC)
+    scene.capture()
+    scene.change()
+    scene.capture()
+    plans: list[RestorePlan] = []
+    live: list[dict[str, Any]] = []
+
+    def review(plan: RestorePlan) -> None:
+        plans.append(plan)
+        live.extend(scene.records(plan.revision))
+
+    outcome = scene.restore(None, review, target={"at": moment}, allow=["cluster_healthy"])
+
     assert outcome.status == "succeeded", outcome.error
+    (plan,) = plans
+    assert plan.raised
+    assert scene.records(plan.raised.revision) == live
+    # The API server's own lease is shorter than the restore, but the Events' leases last for an hour.
+    leases = {each["lease"] for each in live if b64decode(each["key"]).startswith(b"/registry/events/")}
+    assert leases
+    assert leases <= {each["id"] for each in scene.cluster.etcdctl("lease", "list")["leases"]}
+    assert scene.cluster.kubectl("get", "configmap", "in-no-backup", "-n", "default", "-o", "name")
     assert scene.config_maps() == {"kept"}
     scene.cluster.wait_until_ready()
     assert scene.backup() != backup

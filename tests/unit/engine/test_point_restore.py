@@ -12,8 +12,10 @@ from builders.fake_node_backups import attach_transport, with_advancing_clock
 from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import nodes_spec
 from builders.http_api import HttpApi
+from builders.live_cluster import live_cluster
 from builders.machine import BackupMachine, run_merges
 from builders.messages import mentions
+from builders.object_restores import stored_object
 from builders.services import MemoryServices, services_with
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest, load_runbook
@@ -254,6 +256,29 @@ def test_dry_runs_store_nothing_and_the_plan_of_latest_names_the_newer_writes() 
     assert mentions(latest.stdout, "newer writes", "--at latest")
     assert "late" in listed.stdout
     assert (set(services.bucket.objects), services.executions.payloads) == (objects, {})
+
+
+def test_objects_of_a_point_are_planned_and_extracted_without_storing_it(tmp_path: Path) -> None:
+    cluster = LoggedCluster(services_with())
+    services, namespace = cluster.services, stored_object("v1", "Namespace", "shop", namespace="")
+    settings = stored_object("v1", "ConfigMap", "settings")
+    cluster.put("/registry/namespaces/shop", json.dumps(namespace).encode())
+    cluster.start_timeline()
+    cluster.backup()
+    cluster.put("/registry/configmaps/shop/settings", json.dumps(settings).encode())
+    cluster.delete("/registry/configmaps/shop/settings")
+    cluster.capture()
+    live_cluster(services, (namespace, settings)).objects.pop(("ConfigMap", "shop", "settings"))
+    stored, point = set(services.bucket.objects), (CLUSTER, "--before-deletion", "cm/settings", "-n", "shop")
+
+    planned = holdfast("object", "restore", *point, "cm/settings", "--dry-run", services=services)
+    extracted = holdfast("object", "extract", *point, "cm/settings", "-o", str(tmp_path / "out"), services=services)
+
+    assert mentions(planned.stdout, "create", "ConfigMap/settings")
+    assert mentions(planned.stdout, "avoids", "delete", "settings")
+    assert mentions(planned.stdout, f"holdfast object restore {CLUSTER} --before-deletion cm/shop/settings")
+    assert mentions(extracted.stdout, "ConfigMap/settings", "configmaps_shop_settings.yaml")
+    assert set(services.bucket.objects) == stored
 
 
 def test_download_of_a_point_is_the_snapshot_of_that_revision(tmp_path: Path) -> None:

@@ -43,9 +43,12 @@ class PointBackup(NamedTuple):
 def is_capture_due(services: Services, cluster_id: str, target: RecoveryTarget, requested_at: datetime) -> bool:
     """Return whether to wait for the next capture before resolving the target."""
     spec = none_on("cluster_unknown", partial(services.clusters.get, cluster_id))
-    if spec is None or spec.continuous is None or (state := services.captures.get(cluster_id)) is None:
+    if spec is None or spec.continuous is None or spec.continuous.paused:
         return False
-    return awaits_capture(target, state, spec.continuous.interval, requested_at=requested_at, now=services.clock())
+    state, interval = services.captures.get(cluster_id), spec.continuous.interval
+    return state is not None and awaits_capture(
+        target, state, interval, requested_at=requested_at, now=services.clock()
+    )
 
 
 def await_point(
