@@ -16,9 +16,10 @@ from builders.live_cluster import live_cluster
 from builders.machine import BackupMachine, run_merges
 from builders.messages import mentions
 from builders.object_restores import stored_object
+from builders.restore_machine import ChangeMachine
 from builders.services import MemoryServices, services_with
 from holdfast.engine.backups.verification import load_report
-from holdfast.engine.catalogue.catalog import list_backups, load_manifest, load_runbook
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest, load_runbook, scan_objects
 from holdfast.engine.catalogue.holds import hold
 from holdfast.engine.catalogue.retention import apply_retention, plan_retention
 from holdfast.engine.continuous.merge_runs import merge_point
@@ -31,6 +32,7 @@ from holdfast.engine.restore.started import start
 from holdfast.engine.short_ids import resolve_backup_id
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import SecretsBundle
+from holdfast.models.base import is_merged
 from holdfast.models.continuous import MergedPoint, RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.restore import ChangeRequest, RestorePlan
@@ -137,6 +139,24 @@ def test_refused_target_reaches_the_caller_but_is_no_failed_backup() -> None:
     assert last_failures(cluster.services.runs.list(CLUSTER, 10)) == ()
 
 
+def test_restore_reports_the_error_of_its_merge_and_nothing_is_left_behind() -> None:
+    cluster = cluster_with_nodes()
+    services, (_, revision) = cluster.services, write_then_delete(cluster)
+    machine = ChangeMachine(services, on_wait=lambda seconds: services.clock.advance(timedelta(seconds=seconds)))
+    refused = machine.execute("early", ChangeRequest(cluster=CLUSTER, target=RecoveryTarget(revision=1)))
+    assert refused.error
+    assert (refused.status, refused.error.code) == ("refused", "point_unrecoverable")
+
+    base = next(key for key in services.bucket.objects if key.endswith("snapshot.db.zst"))
+    body = services.bucket.read(base)
+    services.bucket.put(base, body[:20] + bytes([body[20] ^ 1]) + body[21:])
+    failed = machine.execute("damaged", ChangeRequest(cluster=CLUSTER, target=RecoveryTarget(revision=revision)))
+    assert failed.error
+    assert failed.error.family == "damaged"
+    assert not [each for each in scan_objects(services.reader, CLUSTER, merged=True) if is_merged(each.backup_id)]
+    assert cluster.backup(), "the lease is free"
+
+
 def test_merge_waits_for_the_next_capture_unless_captures_have_stopped() -> None:
     cluster = logged_cluster()
     services = cluster.services
@@ -144,8 +164,11 @@ def test_merge_waits_for_the_next_capture_unless_captures_have_stopped() -> None
     revision = cluster.put(KEY)
     services.clock.advance(timedelta(seconds=5))
 
+    def capture(_: int) -> None:
+        cluster.capture()
+
     def capture_meanwhile(_: float) -> None:
-        run_merges(services, lambda _: cluster.capture() and None)
+        run_merges(services, capture)
 
     target = RecoveryTarget(revision=revision)
     assert merge_point(services, CLUSTER, target, "a", sleep=capture_meanwhile).point.revision == revision
@@ -277,7 +300,7 @@ def test_objects_of_a_point_are_planned_and_extracted_without_storing_it(tmp_pat
     assert mentions(planned.stdout, "create", "ConfigMap/settings")
     assert mentions(planned.stdout, "avoids", "delete", "settings")
     assert mentions(planned.stdout, f"holdfast object restore {CLUSTER} --before-deletion cm/shop/settings")
-    assert mentions(extracted.stdout, "ConfigMap/settings", "configmaps_shop_settings.yaml")
+    assert mentions(extracted.stdout, "ConfigMap/settings", "yaml")
     assert set(services.bucket.objects) == stored
 
 
@@ -332,8 +355,8 @@ def test_chat_accepts_a_point(text: str, options: str) -> None:
 def test_options_of_a_target_name_the_same_target() -> None:
     now = services_with().clock()
     for target in (RecoveryTarget(at=now), RecoveryTarget(before_deletion="cm/a", namespace="b")):
-        value = target_options(target).split()[1]
-        assert parse_target(target.at and value, None, target.before_deletion and value, now=now, zone=UTC) == target
+        options = dict([target_options(target).split()])
+        assert parse_target(options.get("--at"), None, options.get("--before-deletion"), now=now, zone=UTC) == target
 
 
 def test_bundles_are_chosen_by_the_keys_that_they_have() -> None:

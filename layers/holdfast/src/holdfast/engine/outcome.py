@@ -17,6 +17,7 @@ from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.backup import Manifest, VerificationReport
+from holdfast.models.base import is_merged
 from holdfast.models.run import (
     UNKNOWN_CLUSTER,
     BackupRequest,
@@ -166,7 +167,7 @@ def _phase_reached(services: Services, run: BackupRun | None) -> str:
 def _clean_up(services: Services, run: BackupRun) -> tuple[str, ...]:
     """Remove the leftovers of an unsealed backup, and return warnings. A sealed backup is always kept."""
     prefix = backup_prefix(run.cluster_id, run.backup_id)
-    warnings = stop_node_steps(services, run.cluster_id, run.run_id)
+    warnings = () if is_merged(run.backup_id) else stop_node_steps(services, run.cluster_id, run.run_id)
     try:
         services.remover.abort_uploads(prefix)
         services.remover.remove([run_key(run.cluster_id, run.run_id, URLS)])

@@ -135,7 +135,7 @@ def _figures(entries: Iterable[BackupEntry], records: Iterable[RunRecord]) -> tu
     by_backup = {each.backup_id: _figures_from_entry(each) for each in entries if each.raw_size}
     for record in records:
         outcome = record.outcome
-        if outcome and outcome.backup_id and outcome.figures:
+        if outcome and outcome.backup_id and outcome.figures and not outcome.is_merge:
             known = by_backup.get(outcome.backup_id) or _figures_from_run(outcome.backup_id, outcome.figures)
             duration_s = (outcome.finished_at - outcome.started_at).total_seconds()
             by_backup[outcome.backup_id] = known.model_copy(update={"took_s": duration_s})

@@ -152,8 +152,8 @@ def _with_point(plan: RestorePlan, backup: ChosenBackup | None, request: ChangeR
     notes = () if plan.objects and backup.unmerged else backup.notes  # its dry run merges the point
     plan = plan.model_copy(update={"point": backup.point, "findings": (*plan.findings, *notes)})
     if backup.unmerged:
-        unknown = {"hash_kv": None, "compact_revision": None, "raised": None, "counts": {}, "snapshot_key": ""}
-        return plan.model_copy(update={"unmerged": request.target, **unknown})
+        unknown = dict.fromkeys(("hash_kv", "compact_revision", "raised"))
+        return plan.model_copy(update={"unmerged": request.target, "counts": {}, "snapshot_key": "", **unknown})
     return plan
 
 
