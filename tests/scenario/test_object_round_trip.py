@@ -2,7 +2,9 @@
 
 import json
 import re
+import time
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -11,8 +13,20 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.control_plane import ControlPlane, Object, control_plane, require_programs
-from builders.real_object_scene import PROVISIONER, SECOND_CLUSTER, RealScene, real_scene
+from builders.eks import TokenWebhook, webhook_flag
+from builders.listed_cluster import back_up
+from builders.managed_cluster import (
+    ConnectedServices,
+    eks_connection,
+    plugin_kubeconfig,
+    register_as_eks,
+    run_with_kubectl,
+)
+from builders.messages import mentions
+from builders.object_restores import ObjectScene
+from builders.real_object_scene import PROVISIONER, SECOND_CLUSTER, RealScene, act_as_nodes, real_scene
 from builders.single_backup import CLUSTER
+from holdfast.engine.object_restore.source_access import record_source_access
 from holdfast.engine.restore.run_state import change_status
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
@@ -46,6 +60,7 @@ class Shop:
     real: RealScene
     plane: ControlPlane
     original: dict[str, Object]
+    listed: ObjectScene  # the same cluster with driver kubernetes, and a backup of `original`
 
     def assert_equals_original(self, now: dict[str, Object], *more_differences: str) -> None:
         allowed = re.compile("|".join((*NEW_AFTER_ANY_RESTORE, *more_differences)))
@@ -156,7 +171,24 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         original = objects(plane, "shop")
         real.back_up()
         real.back_up(SECOND_CLUSTER)
-        yield Shop(real, plane, original)
+        yield Shop(real, plane, original, back_up_through_the_api(plane))
+
+
+def back_up_through_the_api(plane: ControlPlane) -> ObjectScene:
+    plane.kubectl("create", "clusterrole", "add-on", "--verb=get", "--resource=pods", "--field-manager=eks")
+    plane.create(
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "aws-auth", "namespace": "kube-system"}},
+        {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "unused"}, "handler": "runsc"},
+    )
+    services = ConnectedServices()
+    init = ("cluster", "init", CLUSTER, "--kubeconfig", str(plugin_kubeconfig(plane)), "--write", str(plane.folder))
+    run_with_kubectl(services, *init, "--dry-run")
+    assert not plane.get("/api/v1/namespaces/holdfast-system")
+    run_with_kubectl(services, *init)
+    assert holdfast("cluster", "apply", "-f", str(plane.folder / f"{CLUSTER}.yaml"), services=services).code == 0
+    outcome = back_up(services)
+    assert outcome.backup_id, outcome.error
+    return ObjectScene(services, None, outcome.backup_id)  # type: ignore[arg-type]
 
 
 def is_rolled_out(plane: ControlPlane) -> bool:
@@ -226,6 +258,66 @@ def test_a_copy_in_a_second_cluster_works_with_that_clusters_storage(shop: Shop)
     assert not volumes(copy) & volumes(shop.original)
     assert_works(shop, second, "shop")
     assert (can(shop.plane, "auditor", "list", "nodes"), can(second, "auditor", "list", "nodes")) == (True, False)
+
+
+def test_the_token_for_backups_can_only_list_and_restores_need_another(shop: Shop) -> None:
+    services, secrets = shop.listed.services, "/api/v1/namespaces/shop/secrets"
+    with closing(services.cluster_api(services.credentials.kubernetes(f"holdfast/{CLUSTER}/backup"))) as api:
+        review = {"spec": {"namespace": "shop"}}
+        rules = api.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", review).body["status"]
+        granted = [each for each in rules["resourceRules"] if not each["resources"][0].startswith("selfsubject")]
+        assert granted == [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["list"]}]
+        assert api.request("GET", secrets).ok
+        assert api.request("GET", f"{secrets}/vault-token-admin").status == 403
+        assert api.request("POST", secrets, {"metadata": {"name": "new"}}).status == 403
+
+    preview = ("object", "restore", CLUSTER, "latest", "-n", "kube-system", "--dry-run")
+    assert mentions(holdfast(*preview, services=services).stderr, f"holdfast credentials kubeconfig {CLUSTER} --admin")
+    run_with_kubectl(services, "credentials", "kubeconfig", CLUSTER, "--admin", str(plugin_kubeconfig(shop.plane)))
+    assert shop.listed.plan(namespace="kube-system")["ConfigMap/aws-auth"].state == "unchanged"
+    stored = shop.plane.get("/api/v1/namespaces/holdfast-system/secrets")["items"]
+    assert [each["metadata"]["name"] for each in stored] == ["holdfast-backup"]
+
+
+def test_a_backup_through_the_api_reproduces_the_applications_in_an_empty_eks_cluster(
+    shop: Shop, tmp_path: Path
+) -> None:
+    scene, keys = shop.listed, ("AKIDEXAMPLE", "secret")
+    with (
+        webhook_flag(tmp_path, TokenWebhook("new", dict([keys]))) as flag,
+        control_plane(tmp_path / "new", flag, controllers=["*"]) as new,
+    ):
+        for name, signer in (("another", keys), ("new", (keys[0], "wrong"))):
+            with closing(eks_connection(new, name, signer)) as api:
+                assert api.request("GET", "/api/v1/namespaces").status == 401
+        new.wait_until(lambda: new.get("/api/v1/namespaces/default/serviceaccounts/default"), "the controllers")
+        register_as_eks(scene.services, "new", eks_connection(new, "new", keys))
+
+        def on_wait() -> None:
+            time.sleep(0.5)
+            act_as_nodes(new)
+
+        scene.on_wait = on_wait
+        selection = ObjectRequest(all_namespaces=True, decrypt=True, from_cluster=CLUSTER, ready_timeout_s=3600)
+        request = ChangeRequest(cluster="new", backup=scene.backup, objects=selection, requested_by="anna")
+        record_source_access(scene.services, request, "whole")
+        outcome = scene.execute(request, name="whole")
+
+        assert outcome.status == "succeeded", outcome.error
+        shop.assert_equals_original(objects(new, "shop"), *NEW_IN_A_COPY)
+        assert [images(new, "shop", each) for each in ("web", "db")] == [["web:2", "web:2"], ["db:1", "db:2"]]
+        assert can(new, "auditor", "list", "nodes")
+        assert new.get("/apis/node.k8s.io/v1/runtimeclasses/unused")
+        assert not new.get("/api/v1/namespaces/holdfast-system")
+        assert not new.get("/api/v1/namespaces/kube-system/configmaps/aws-auth")
+    results = scene.results(outcome)
+    assert {results[each].reason for each in ("ClusterRole/add-on", "ConfigMap/aws-auth")} == {"managed by EKS"}
+    assert mentions("\n".join(outcome.warnings), "2 managed by EKS")
+    written = {label for label, each in results.items() if each.written and each.namespace != "shop"}
+    assert written == {
+        *("CustomResourceDefinition/coupons.shop.example", "Namespace/shop", "PriorityClass/gold", "StorageClass/fast"),
+        *("ClusterRole/node-reader", "ClusterRoleBinding/node-readers", "RuntimeClass/unused"),
+    }
 
 
 def test_a_deleted_namespace_comes_back_with_its_volumes_and_all_that_it_needs(shop: Shop) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from builders.messages import mentions
 from holdfast.errors import HoldfastError
+from holdfast.transports.cluster_api import encode_body
 from holdfast.transports.kubernetes.failures import connection_error, response_error
 from holdfast.transports.kubernetes.node_pod import is_overdue, node_pod, pod_name, state_of
 from holdfast.transports.kubernetes.pods import control_plane_nodes, etcd_pods
@@ -204,3 +205,7 @@ def test_each_pod_failure_has_an_error_code(pod: dict[str, Any], code: str) -> N
     with pytest.raises(HoldfastError) as caught:
         state_of(pod, NOW)
     assert caught.value.code == code
+
+
+def test_a_body_is_encoded_as_go_encodes_it() -> None:
+    assert encode_body({"run": ["a && b > é", None]}) == r'{"run":["a \u0026\u0026 b \u003e é",null]}'.encode()

@@ -73,6 +73,20 @@ class DirectApi(ClusterApi, Protocol):
         """
 
 
+def encode_body(body: Body | None) -> bytes | None:
+    """Return a request body, with JSON as Go writes it.
+
+    The API server keeps embedded JSON, such as a ControllerRevision's data, byte for byte. In any other form, that
+    immutable field would seem changed in every later patch.
+    """
+    if not isinstance(body, dict):
+        return body
+    text = json.dumps(body, separators=(",", ":"), ensure_ascii=False)
+    for character in "<>&\u2028\u2029":
+        text = text.replace(character, f"\\u{ord(character):04x}")
+    return text.encode(errors="backslashreplace")
+
+
 def content_type(method: Method, body: Body | None) -> str:
     """Return the media type of a request body. Patches are JSON merge patches, which every kind accepts."""
     if isinstance(body, bytes):

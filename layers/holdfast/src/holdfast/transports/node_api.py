@@ -3,13 +3,12 @@
 This needs neither a route to the API server nor SSH port forwarding, and the admin key never leaves the node.
 """
 
-import json
 from dataclasses import dataclass
 from typing import Protocol
 
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.node import script
-from holdfast.transports.cluster_api import ApiResponse, Body, Method, content_type
+from holdfast.transports.cluster_api import ApiResponse, Body, Method, content_type, encode_body
 from holdfast.transports.remote_files import stderr_tail
 
 _MAX_RESPONSE_BYTES = 128 << 20
@@ -33,7 +32,7 @@ class NodeApi:
 
     def request(self, method: Method, path: str, body: Body | None = None) -> ApiResponse:
         argv = ("/bin/sh", "-c", script("api_request"), "sh", self.kubeconfig, method, path, content_type(method, body))
-        data = json.dumps(body).encode() if isinstance(body, dict) else body or b""
+        data = encode_body(body) or b""
         exit_code, stdout, stderr = self.runner.communicate(self.node, argv, data, limit=_MAX_RESPONSE_BYTES)
         if exit_code:
             raise self._error(exit_code, stderr)

@@ -19,7 +19,7 @@ from pydantic import SecretStr
 
 from holdfast.errors import PermanentError
 from holdfast.models.credentials import KubernetesAccess
-from holdfast.transports.cluster_api import ApiResponse, ApiStream, Body, Method, content_type
+from holdfast.transports.cluster_api import ApiResponse, ApiStream, Body, Method, content_type, encode_body
 from holdfast.transports.kubernetes import websocket
 from holdfast.transports.kubernetes.failures import connection_error, is_proxy_error, response_error
 from holdfast.transports.kubernetes.tls import tls_context
@@ -145,6 +145,12 @@ class KubernetesApi:
     def _send(self, method: str, path: str, body: Body | None, media_type: str) -> tuple[int, bytes]:
         headers = dict(self._headers) | ({"Content-Type": media_type} if body is not None else {})
         try:
+            if body:  # the official client would encode it in its own way
+                timeout = urllib3.Timeout(connect=TIMEOUTS_S[0], read=TIMEOUTS_S[1])
+                sent = self._pool.request(
+                    method, self._server + path, body=encode_body(body), headers=headers, timeout=timeout
+                )
+                return sent.status, sent.data
             response = self._client.call_api(
                 method, self._server + path, header_params=headers, body=body, _request_timeout=TIMEOUTS_S
             )
