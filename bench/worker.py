@@ -28,6 +28,7 @@ from holdfast.executions.memory import MemoryExecutions, MemoryFunction
 from holdfast.identity.memory import MemoryIdentity
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
+from holdfast.models.node import EtcdLayout
 from holdfast.models.run import BackupRequest
 from holdfast.models.storage import StorageSpec
 from holdfast.notify.memory import MemoryNotifier, MemoryWebhookSender
@@ -164,6 +165,14 @@ class BenchServices:
     @property
     def nodes(self) -> Callable[[NodeTransport], Transport]:
         raise BenchError("this benchmark connects to etcd directly; bench.node_path measures backups through nodes")
+
+    @property
+    def capture_nodes(self) -> Callable[[NodeTransport], Transport]:
+        return self.nodes
+
+    @property
+    def etcd_tunnel(self) -> Callable[[Transport, str, EtcdLayout], EtcdCluster]:
+        raise BenchError("no benchmark captures through nodes")
 
 
 def bucket_of(target: Target) -> S3Bucket:

@@ -19,10 +19,10 @@ import boto3
 from botocore.config import Config
 
 from builders.embedded import home
-from builders.node import Node
 from builders.waiting import wait_for
 from holdfast.local import nodes
 from holdfast.local.home import Home
+from holdfast.local.machines.machine import Machine
 from holdfast.local.plugin.ssm_commands import RunCommands, SsmApiError
 from holdfast.models.cluster import SsmTransport
 from holdfast.models.command import Command, CommandResult
@@ -140,7 +140,7 @@ class SsmScene:
     """One real node, reached through Run Command."""
 
     home: Home
-    node: Node
+    node: Machine
     server: RunCommandServer
     clock: ManualClock = field(default_factory=ManualClock)
     instance: str = INSTANCE
@@ -170,7 +170,7 @@ class SsmScene:
 
 
 @contextmanager
-def over_ssm(folder: Path, node: Node, *, speed: float = 1.0) -> Iterator[SsmScene]:
+def over_ssm(folder: Path, node: Machine, *, speed: float = 1.0) -> Iterator[SsmScene]:
     stack_home = home(folder / "stack")
     with run_command_server(stack_home, speed=speed) as server:
         ssm = SsmScene(stack_home, node, server)

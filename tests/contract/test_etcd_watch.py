@@ -34,7 +34,7 @@ from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.tls import load_key_pair
 
 CLUSTER = "prod-1"
-ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
+ALL_KEYS: dict[str, Any] = {"key": "AA==", "range_end": "AA=="}
 
 
 def now() -> datetime:

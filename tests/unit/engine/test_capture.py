@@ -13,7 +13,7 @@ from builders.machine import BackupMachine
 from builders.services import services_with
 from builders.specs import cluster_spec
 from holdfast.engine.continuous.capture import capture_once
-from holdfast.engine.continuous.log import Log, list_log, store_segment
+from holdfast.engine.continuous.log import Log, list_log, open_log, store_segment
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.scheduled_capture import ScheduledCaptures
 from holdfast.engine.continuous.timeline import read_timeline
@@ -26,6 +26,7 @@ from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 
 MINUTE = timedelta(minutes=1)
+LAST_KEY = "/registry/configmaps/default/b"
 OUTAGE = TransientError("state_unavailable", "the table is unavailable")
 
 
@@ -68,7 +69,7 @@ def cluster(new: LoggedCluster) -> LoggedCluster:
     """A cluster with a timeline, the backup that it started, and one more revision in the log."""
     capture(new)
     new.backup()
-    new.put("/registry/configmaps/default/b")
+    new.put(LAST_KEY)
     assert capture(new).due_backup is None
     return new
 
@@ -168,6 +169,8 @@ def test_break_starts_a_timeline_and_a_backup(
     assert_logged(cluster, following)
     ranges = read_timeline(cluster.services.reader, CLUSTER).ranges
     assert [each.last_revision for each in ranges] == [before.revision, cluster.revision]
+    earlier = open_log(cluster.services, CLUSTER, before.timeline)
+    assert [each.key for each in earlier.events(before.revision - 1, before.revision)] == [LAST_KEY.encode()]
 
 
 def test_writes_before_an_upgrade_stay_in_the_old_timeline(cluster: LoggedCluster) -> None:
@@ -265,7 +268,7 @@ def test_planted_segment_is_never_vouched_for(cluster: LoggedCluster, table_is_l
         cluster.services.captures.remove(CLUSTER)
     state = capture(cluster)
     assert state.revision == planted.last
-    assert planted.chain not in [head.chain for head in (state, *state.ended)]
+    assert planted.chain not in [state.chain, *(head.chain for head in state.ended)]
     assert (state.timeline != before.timeline) == table_is_lost
 
 
@@ -318,7 +321,7 @@ def test_snapshot_from_before_the_timeline_does_not_count_as_its_backup(new: Log
 
 
 def test_failed_backup_is_retried_less_and_less_often(new: LoggedCluster) -> None:
-    minutes = []
+    minutes: list[int] = []
     new.services.member.snapshot_file = b"not a snapshot"
     for minute in range(16):
         capture(new)

@@ -67,10 +67,11 @@ def _store_and_advance(
     state = none_on("object_exists", lambda: _store(services, source, stored))
     if state is None:
         return None
+    scheduled = [each for each in (scheduled_at, stored.scheduled_at if stored else None) if each]
     update = {
         "serial": stored.serial + 1 if stored else 1,
         "route": source.route,
-        "scheduled_at": max(filter(None, (scheduled_at, stored and stored.scheduled_at)), default=None),
+        "scheduled_at": max(scheduled, default=None),
         "error_code": "",
         "error_message": "",
     }

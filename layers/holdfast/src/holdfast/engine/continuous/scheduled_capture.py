@@ -38,10 +38,12 @@ class ScheduledCaptures:
         if spec.continuous is None or spec.continuous.paused:
             return None
         services.pin_storage(spec)
+        # A time in the future, as in an event that was typed, would make every later invocation look outdated.
+        scheduled_at = min(event.scheduled_time, services.clock())
         with closing(self._source(services, spec)) as source:
             if spec.continuous.interval < _MINUTE:
-                return self._repeat(services, source, event.scheduled_time, spec.continuous.interval)
-            return ensure_backup(services, capture(services, source, event.scheduled_time))
+                return self._repeat(services, source, scheduled_at, spec.continuous.interval)
+            return ensure_backup(services, capture(services, source, scheduled_at))
 
     def _repeat(self, services: Services, source: Source, scheduled_at: datetime, interval: timedelta) -> CaptureState:
         """Capture once per interval. A failure ends the invocation only after its own minute."""
