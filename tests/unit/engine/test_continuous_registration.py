@@ -6,15 +6,19 @@ from typing import Any
 import pytest
 
 from builders.command_line import holdfast
+from builders.machine import BackupMachine
 from builders.services import services_with
 from builders.specs import cluster_spec
 from holdfast.cli.files.spec_file import load_cluster_spec
+from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
-from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.models.continuous import CaptureRoute
 from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.database import SqliteDatabase
 from holdfast.planning.continuous.cost import estimated_dollars, expected_usage, monthly_dollars
+from holdfast.planning.naming import MANIFEST, backup_key
 
 ETCD = "{kind: etcd, endpoints: ['https://192.0.2.1:2379'], credentials: holdfast/prod-1/etcd}"
 SSM = "{kind: ssm, nodes: [{name: n1, instance: i-0123456789abcdef0}]}"
@@ -98,3 +102,15 @@ def test_apply_states_the_cost(tmp_path: Path) -> None:
         "cluster", "apply", "--replace", "-f", str(cluster_file(tmp_path, "continuous: on")), services=services_with()
     )
     assert f"continuous backup: every 1m, kept for 7d; about ${dollars:.2f} a month" in result.stdout
+
+
+def test_cluster_whose_backup_is_of_sqlite_is_refused() -> None:
+    services = services_with()
+    backup = BackupMachine(services).execute("prod-1", services.clock()).backup_id
+    assert backup
+    manifest, _ = load_manifest(services.reader, "prod-1", backup)
+    snapshot = manifest.snapshot.model_copy(update={"sqlite": SqliteDatabase(revision=9, compact_revision=0)})
+    of_sqlite = manifest.model_copy(update={"snapshot": snapshot})
+    services.bucket.put(backup_key("prod-1", backup, MANIFEST), of_sqlite.model_dump_json().encode())
+    with pytest.raises(RefusedError, match="continuous_needs_etcd"):
+        apply_cluster(services, cluster_spec(continuous=True))

@@ -117,8 +117,8 @@ class _Nodes:
 
     def routes(self, member: str) -> Iterator[CaptureRoute]:
         survey = self._commands(member).survey()
-        if survey.etcd is None or not survey.etcd.client_urls[0].startswith("https://"):
-            reason = survey.etcd.client_urls[0] if survey.etcd else survey.etcd_problem or survey.topology
+        if survey.etcd is None or survey.uses_sqlite:
+            reason = "it uses SQLite" if survey.etcd else survey.etcd_problem or survey.topology
             raise PermanentError(
                 "no_etcd_here",
                 f"{member} has no etcd member to watch ({reason})",

@@ -6,6 +6,7 @@ from typing import Literal
 
 from pydantic import Field
 
+from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
 from holdfast.engine.evidence.recording import expected_subjects, record_configuration
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -93,6 +94,8 @@ def _check_spec(
     if before is not None and not replace:
         _refuse_different_cluster(before, spec)
         _refuse_moved_storage(before, spec)
+    if before is not None and before.continuous is None and spec.continuous is not None:
+        _refuse_sqlite(services, spec.id)
     # Another cluster's unreadable spec must not block this one.
     others, _ = services.clusters.readable()
     _refuse_overlap(others, spec)
@@ -107,6 +110,18 @@ def _check_spec(
         monthly_cost=estimated_dollars(spec),
     )
     return before, spec, result
+
+
+def _refuse_sqlite(services: Services, cluster_id: str) -> None:
+    """Refuse continuous backup if the newest backup shows that the cluster has no etcd."""
+    backup = newest_verified(services.reader, cluster_id)
+    if backup is not None and load_manifest(services.reader, cluster_id, backup)[0].snapshot.sqlite is not None:
+        raise RefusedError(
+            "continuous_needs_etcd",
+            f"continuous backup watches etcd, but the newest backup of {cluster_id} is of an SQLite database",
+            hint="Use a more frequent schedule. If the server now runs etcd, first take a backup: "
+            f"holdfast backup run {cluster_id} --wait",
+        )
 
 
 def _refuse_overlap(others: Sequence[ClusterSpec], spec: ClusterSpec) -> None:
