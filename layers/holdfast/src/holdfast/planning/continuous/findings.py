@@ -10,6 +10,7 @@ from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.freshness import Freshness
 from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
 from holdfast.models.plan import Finding, refuse, warn
+from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
 from holdfast.planning.continuous.timeline_text import GAP_REASONS
@@ -41,7 +42,8 @@ def extend_survey(survey: LogSurvey | None, capture: CaptureState | None, now: d
     if survey is None or capture is None or not survey.ranges or _open_gap(survey.gaps):
         return survey or LogSurvey(at=now)
     *earlier, last = survey.ranges
-    until = next((each.until for each in (capture, *capture.ended) if each.timeline == last.timeline), last.end)
+    head = head_of(capture, last.timeline)
+    until = head.until if head else last.end
     return survey.model_copy(update={"ranges": (*earlier, last.model_copy(update={"end": max(last.end, until)}))})
 
 
