@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench import api, backup, catalogue, chat, drill, node_path
+from bench import api, api_backup, backup, catalogue, chat, drill, node_path
 from bench.stores import store
 from rich.console import Console
 
@@ -55,6 +55,12 @@ def test_a_call_of_the_api_is_measured_beside_a_bare_handler() -> None:
     figures = api.measure(rounds=1, times=3)
     assert figures["clusters"] == api.CLUSTERS
     assert isinstance(figures["ratio"], float)
+
+
+def test_a_backup_through_the_kubernetes_api_is_measured_against_kubectl() -> None:
+    figures = api_backup.measure(100)
+    assert figures["objects"] > 100
+    assert figures["ratio"] > 0 < figures["peak_rss_mb"]
 
 
 def test_restore_benchmark_names_the_settings_it_needs() -> None:

@@ -268,7 +268,11 @@ def test_such_a_backup_is_refused_after_the_driver_has_changed(scene: Scene) -> 
 
 @pytest.mark.parametrize(
     ("fields", "message"),
-    [({"continuous": True}, "continuous backup watches etcd"), ({"driver": "kubeadm"}, "require each other")],
+    [
+        ({"continuous": True}, "continuous backup watches etcd"),
+        ({"driver": "kubeadm"}, "require each other"),
+        ({"driver": "EKS"}, "use driver kubernetes"),
+    ],
 )
 def test_the_cluster_file_refuses_what_needs_etcd(fields: dict[str, Any], message: str) -> None:
     valid = {"driver": "kubernetes", "transport": {"kind": "api", "credentials": "holdfast/a"}}

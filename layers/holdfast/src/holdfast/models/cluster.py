@@ -36,6 +36,12 @@ Driver = Literal[
 ]
 
 
+def _not_a_provider(driver: object) -> object:
+    if str(driver).lower() in ("eks", "aks", "gke", "microk8s", "k0s", "talos", "vcluster"):
+        raise ValueError(f"for {driver}, use driver kubernetes with transport api, which backs up the objects")
+    return driver
+
+
 def _secret_name(name: str) -> str:
     if "-----BEGIN" in name or "\n" in name:
         raise ValueError("credentials must be the name of a secret in Secrets Manager, never the value itself")
@@ -458,7 +464,7 @@ class ClusterSpec(Model):
     """
 
     id: ClusterId
-    driver: Driver
+    driver: Annotated[Driver, BeforeValidator(_not_a_provider)]
     description: Annotated[str, StringConstraints(max_length=200)] = ""
     group: ClusterId | None = None
     transport: Transport
