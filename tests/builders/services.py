@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
+from typing import cast
 
 from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts
@@ -49,7 +50,7 @@ from holdfast.storage.probing import MemoryProbe
 from holdfast.testbed.base import Testbed
 from holdfast.testbed.local import LocalTestbed
 from holdfast.transports.base import Transport
-from holdfast.transports.cluster_api import DirectApi
+from holdfast.transports.cluster_api import ClusterApi, DirectApi
 
 START = datetime(2026, 11, 20, 15, 43, 0, tzinfo=UTC)
 
@@ -115,8 +116,8 @@ class MemoryServices:
     store_probe: MemoryProbe = field(default_factory=MemoryProbe)
     default_storage: StorageSpec = field(default_factory=StorageSpec)
     transport: Transport | None = None
-    api_server: DirectApi | None = None
-    other_api_servers: dict[str, DirectApi] = field(default_factory=dict)  # by URL
+    api_server: ClusterApi | None = None  # a backup through the API needs a DirectApi
+    other_api_servers: dict[str, ClusterApi] = field(default_factory=dict)  # by URL
     pinned_specs: dict[str, ClusterSpec] = field(default_factory=dict)
 
     def pin_storage(self, spec: ClusterSpec) -> None:
@@ -183,14 +184,14 @@ class MemoryServices:
 
     @property
     def eks_api(self) -> Callable[[EksCluster], DirectApi]:
-        return lambda cluster: self.other_api_servers[cluster.endpoint]
+        return lambda cluster: cast("DirectApi", self.other_api_servers[cluster.endpoint])
 
     @property
     def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         def connect(access: KubernetesAccess) -> DirectApi:
             server = self.other_api_servers.get(access.server, self.api_server)
             assert server, "the test has no API server"
-            return server
+            return cast("DirectApi", server)
 
         return connect
 

@@ -189,13 +189,15 @@ def test_a_new_key_does_not_make_a_secret_look_changed(scene: Scene) -> None:
 
 def test_a_gap_is_visible_until_a_backup_is_complete(scene: Scene, tmp_path: Path) -> None:
     gap = "carts.shop.example (permission denied)"
+    scene.back_up()
     scene.server.intercept = lambda name, _: reply(403) if name == "carts" else None
     assert gap in json.dumps(scene.json("cluster check prod-1"))
     outcome = back_up(scene.services)
     assert (outcome.status, outcome.unlisted, gap in outcome.warnings[0]) == ("succeeded", gap, True)
     for command in ("backup show prod-1 latest", "status", "runbook prod-1 latest", "object list prod-1 latest"):
         assert mentions(scene.run(command).stdout, "carts.shop.example", "permission denied"), command
-    assert scene.run("status").code == 1
+    status = scene.run("status")
+    assert (status.code, "are gone" in status.stdout) == (1, False)
     scene.run(f"report --html {tmp_path}/page.html")
     page = re.sub("<[^>]*>", "", (tmp_path / "page.html").read_text())
     assert mentions(page, gap, "object restore prod-1 latest -A", "objects only")

@@ -141,6 +141,8 @@ class VerificationReport(StoredModel):
     database: DatabaseSummary
     signature: SignatureState = "unchecked"  # the manifest's signature state at verification time
     taken_back: DamageReport | None = None  # a damage report that this verification withdrew
+    # The resources in the manifest's `listing.gaps`.
+    unlisted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
 class Hold(StoredModel):

@@ -4,6 +4,9 @@ An object is stored as JSON, under the key that kube-apiserver uses for it. Each
 leaves a marker, so that the snapshot and its indexes can tell a gap from a deletion without the manifest.
 """
 
+from collections.abc import Collection
+
+from holdfast.objects.etcd_key import parse_etcd_key
 from holdfast.objects.kinds import KUBERNETES_GROUPS
 
 # Markers are a snapshot's newest records. They sort before the objects in an index, and never parse as one.
@@ -55,3 +58,9 @@ def gap_of(key: bytes) -> str | None:
 def covering_gaps(resource: str) -> tuple[str, str]:
     """Return the names of the gaps that would include a resource."""
     return resource, f"*.{resource.partition('.')[2]}"
+
+
+def is_in_gaps(path: str, gaps: Collection[str]) -> bool:
+    """Return whether the gaps include the resource that is stored under `path`, such as services/specs."""
+    key = parse_etcd_key(f"/registry/{path}/name".encode())
+    return key is not None and any(each in gaps for each in covering_gaps(key.resource))

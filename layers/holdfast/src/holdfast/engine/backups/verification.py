@@ -159,6 +159,7 @@ def _read_and_check(
             seconds=round((finished - started).total_seconds(), 3),
             database=summary,
             signature=signature,
+            unlisted=tuple(manifest.listing.reasons) if manifest.listing else (),
         )
         yield manifest, report, source
 

@@ -37,6 +37,7 @@ def _check_vanished_resources(
     """
     # Imported here, since most checks read no report and `holdfast status` must start quickly.
     from holdfast.engine.backups.verification import load_report
+    from holdfast.objects.listed import is_in_gaps
 
     reports: list[VerificationReport] = []
     for entry in (before, after):
@@ -49,7 +50,10 @@ def _check_vanished_resources(
                 raise
             return (warn(error.code, error.message, error.hint),)
     reported = {(finding.level, finding.code) for finding in findings}
-    candidates = vanished_findings(before, after, vanished_resources(reports[0].database, reports[1].database))
+    vanished = vanished_resources(reports[0].database, reports[1].database)
+    candidates = vanished_findings(
+        before, after, [each for each in vanished if not is_in_gaps(each, reports[1].unlisted)]
+    )
     return tuple(finding for finding in candidates if (finding.level, finding.code) not in reported)
 
 
