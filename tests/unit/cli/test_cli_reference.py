@@ -124,7 +124,7 @@ KEYS = {
         "missing_namespaces",
         "damaged_backups",
     },
-    "object find": {"objects", "truncated", "searched", "unindexed", "future_dated", "other_keys"},
+    "object find": {"objects", "truncated", "searched", "unindexed", "future_dated", "other_keys", "unlisted"},
     "object list": {
         "objects",
         "counts",
