@@ -21,6 +21,7 @@ NEEDS = {
     "run": "view",
     "backup": "backup",
     "restore": "restore",
+    "timeline": "view",
     "drills": "view",
     "drill": "backup",
 }

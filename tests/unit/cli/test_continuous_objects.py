@@ -16,9 +16,13 @@ from builders.http_api import ANNA, HttpApi
 from builders.logged_objects import TERMINATING, LoggedObjects, logged_objects
 from builders.object_backups import RestrictedBucket, backups_of, reveal_records
 from builders.stored_objects import api_objects, live_objects
+from holdfast.chat.plain_text import as_text
+from holdfast.engine.chat.queries import run_query
 from holdfast.engine.continuous.log import list_log
 from holdfast.models.access import AccessSpec
+from holdfast.planning.access import parse_caller
 from holdfast.planning.continuous.keys import log_key
+from holdfast.planning.text.chat_command import parse_command
 
 WEB = "deployments/shop/web"
 
@@ -201,6 +205,9 @@ def test_the_timeline_shows_ranges_and_gaps_without_reading_the_log_and_its_time
         [],
     )
     assert HttpApi(services).get("/clusters/other/timeline").status == 404
+    services.access.put(AccessSpec.model_validate({"people": [{"name": "anna", "roles": ["viewer"], "iam": [ANNA]}]}))
+    answer = run_query(services, parse_caller(ANNA), parse_command("timeline prod"))
+    assert "2 recoverable periods, 1 gap" in as_text(answer)
     RestrictedBucket.install(services)
     for time in (*rows[0][:2], *rows[2][:2]):
         assert run(objects, "object get", "ns/shop", "--at", time).code == 0

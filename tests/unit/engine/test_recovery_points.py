@@ -10,7 +10,7 @@ import pytest
 from builders.continuous_log import CLUSTER
 from builders.logged_objects import ENCRYPTED, TERMINATING, LoggedObjects, logged_objects
 from builders.object_backups import RestrictedBucket
-from holdfast.engine.continuous.log import list_log
+from holdfast.engine.continuous.log import list_log, store_segment
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.planning.continuous.targets import describe_point
@@ -71,6 +71,21 @@ def test_with_encrypted_leases_a_time_is_matched_to_the_capture_before_it() -> N
     assert "captures alone. Writes in the last 40 s" in point.notes[0]
     idle = objects.point(at=start + 90 * SECOND)
     assert (idle.revision, idle.at, idle.notes) == (before + 1, start + 90 * SECOND, ())
+
+
+def test_a_capture_that_fell_behind_dates_none_of_its_writes() -> None:
+    objects = logged_objects()
+    cluster = objects.cluster
+    caught_up = cluster.capture()
+    objects.wait(30)
+    objects.put("configmaps/shop/a", "ConfigMap")
+    behind = caught_up.model_copy(update={"polls": ()})
+    store_segment(cluster.services.bucket, behind, cluster.history[-1:])
+    objects.wait(30)
+    cluster.capture()
+
+    for seconds in (0, 10):
+        assert objects.point(at=caught_up.until + seconds * SECOND).revision == caught_up.last
 
 
 def _delete_shop(objects: LoggedObjects) -> int:

@@ -1,23 +1,25 @@
 """Replies to read-only commands, each short enough for a phone's screen."""
 
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import UTC, datetime
 
 from holdfast.chat.blocks import Markup, Message, format_markup, message
 from holdfast.engine.catalogue.listing import Listing
 from holdfast.errors import HoldfastError
 from holdfast.models.access import Caller
 from holdfast.models.status import ClusterStatus, FleetStatus
+from holdfast.models.timeline import TimelineReport
+from holdfast.planning.continuous.timeline_text import timeline_rows
 from holdfast.planning.text.figures import age, human_bytes, minute, plural
 from holdfast.planning.text.log_text import log_summary
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.text.status_text import last_restored
 
-_MAX_BACKUPS = 10
+_MAX_BACKUPS = _MAX_PERIODS = 10
 _HELP = (
     Markup("*/holdfast* shows problems and running restores"),
     Markup("*/holdfast status* shows all clusters; *status CLUSTER* shows one"),
-    Markup("*/holdfast backups CLUSTER* lists the newest backups"),
+    Markup("*/holdfast backups CLUSTER* lists the newest backups; *timeline CLUSTER* shows the recoverable periods"),
     Markup("*/holdfast backup CLUSTER* takes a backup now"),
     Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),
     Markup("*/holdfast restore CLUSTER* plans a restore of the newest verified backup and requests approval"),
@@ -117,3 +119,17 @@ def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
         "{}: newest backup {} ago, {}", cluster, age((now - newest.taken_at).total_seconds()), newest.state
     )
     return message(text, lines, command=command)
+
+
+def timeline_message(report: TimelineReport) -> Message:
+    """List the newest ranges and gaps of a continuous log, and its problems."""
+    rows = timeline_rows(report, UTC)
+    summary = f"{plural(len(report.ranges), 'recoverable period')}, {plural(len(report.gaps), 'gap')}"
+    if report.lag_s is not None:
+        summary += f", last capture {age(report.lag_s)} ago"
+    lines = [format_markup("*{}*: {}", report.cluster_id, summary)]
+    lines += [format_markup("{} to {}: {}, {}", *row) for row in rows[-_MAX_PERIODS:]]
+    for finding in report.findings:
+        lines += [format_markup("{} (`{}`)", finding.text, finding.code), format_markup("*To do:* {}", finding.hint)]
+    text = format_markup("{}: {}", report.cluster_id, summary)
+    return message(text, lines, command=f"holdfast timeline {report.cluster_id}")

@@ -5,9 +5,10 @@ from difflib import get_close_matches
 
 from holdfast.chat.blocks import Message
 from holdfast.engine.catalogue.listing import backups_of
-from holdfast.engine.chat.answers import backups_message, fleet_message
+from holdfast.engine.chat.answers import backups_message, fleet_message, timeline_message
 from holdfast.engine.chat.drills import drills_message
 from holdfast.engine.chat.run_message import run_message
+from holdfast.engine.continuous.timeline import report_timeline
 from holdfast.engine.overview.status import fleet_status
 from holdfast.engine.permission import authorize
 from holdfast.engine.services import Services
@@ -37,6 +38,10 @@ def _drills(services: Services, command: ChatCommand) -> Message:
     return drills_message(services, resolve_cluster_id(services, command.args[0]))
 
 
+def _timeline(services: Services, command: ChatCommand) -> Message:
+    return timeline_message(report_timeline(services, resolve_cluster_id(services, command.args[0])))
+
+
 def _run(services: Services, command: ChatCommand) -> Message:
     """Show a run by its full or partial id, or the newest run of a cluster."""
     typed, *cluster = command.args
@@ -49,6 +54,7 @@ QUERIES: dict[str, Callable[[Services, ChatCommand], Message]] = {
     "": _status,
     "status": _status,
     "backups": _backups,
+    "timeline": _timeline,
     "drills": _drills,
     "run": _run,
 }

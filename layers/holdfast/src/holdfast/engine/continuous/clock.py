@@ -1,8 +1,8 @@
 """Read the polls and Leases that date a timeline's revisions."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
-from datetime import datetime
+from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime, timedelta
 from functools import cached_property
 
 from holdfast.engine.continuous.log import Log
@@ -11,9 +11,12 @@ from holdfast.etcd.format.events import Event
 from holdfast.models.continuous import LogFile, Poll
 from holdfast.objects.stored import StoredObject, encryption_of
 from holdfast.planning.continuous.clock import Interval, Renewal, interval_between
+from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.ranges import Span
 
 _CONTROL_PLANE_LEASES = b"/leases/kube-system/"
+_KEY_PRECISION = timedelta(milliseconds=1)
+_MAX_CATCH_UP = timedelta(hours=1)
 
 
 class LogClock:
@@ -24,16 +27,17 @@ class LogClock:
         self._intervals: dict[tuple[Poll, Poll], Interval] = {}
 
     def interval_at(self, moment: datetime) -> Interval:
-        """Return the interval between the polls before and after a time."""
-        polls = self._polls(bisect_left(self._files, moment, key=lambda file: file.until))
-        opening = next((poll for poll in reversed(polls) if poll.finished_at <= moment), polls[0])
-        return self._interval(opening, next((poll for poll in polls if poll.started_at >= moment), polls[-1]))
+        """Return the interval between the polls before and after a time. A range's end names its last poll."""
+        return self._between(
+            bisect_left(self._files, moment, key=lambda file: file.until),
+            lambda poll: poll.finished_at <= moment or timedelta() <= poll.started_at - moment < _KEY_PRECISION,
+            lambda poll: poll.started_at >= moment,
+        )
 
     def interval_of(self, revision: int) -> Interval:
         """Return the interval in which a revision was written."""
-        polls = self._polls(bisect_left(self._files, revision, key=lambda file: file.last))
-        opening = next((poll for poll in reversed(polls) if poll.revision < revision), polls[0])
-        return self._interval(opening, next((poll for poll in polls if poll.revision >= revision), polls[-1]))
+        index = bisect_left(self._files, revision, key=lambda file: file.last)
+        return self._between(index, lambda poll: poll.revision < revision, lambda poll: poll.revision >= revision)
 
     def time_of(self, revision: int) -> datetime:
         """Return when a revision was written, or a slightly earlier time."""
@@ -60,14 +64,19 @@ class LogClock:
 
         return sorted((file for file in inside if not is_replaced(file)), key=lambda file: (file.last, file.until))
 
-    def _polls(self, index: int) -> list[Poll]:
-        """Return the polls of a file and the two before it, oldest first. A poll may span the end of its file."""
-        index = min(index, len(self._files) - 1)
-        polls: set[Poll] = set()
-        for file in self._files[max(index - 2, 0) : index + 1]:
-            header = self._log.open(file).header
-            polls.update(header.polls or [Poll(revision=file.last, started_at=file.until, finished_at=file.until)])
-        return sorted(polls, key=lambda poll: (poll.revision, poll.started_at))
+    def _between(self, index: int, opens: Callable[[Poll], bool], closes: Callable[[Poll], bool]) -> Interval:
+        """Search from a file in both directions for the nearest polls. A capture that fell behind records none."""
+        span, files = self._span, self._files
+        earlier = (poll for file in reversed(files[: index + 1]) for poll in reversed(self._polls(file)))
+        later = (poll for file in files[index:] for poll in self._polls(file))
+        start, end = parse_timeline_id(span.timeline)[0], span.until + _MAX_CATCH_UP
+        return self._interval(
+            next(filter(opens, earlier), Poll(revision=span.after, started_at=start, finished_at=start)),
+            next(filter(closes, later), Poll(revision=span.last, started_at=end, finished_at=end)),
+        )
+
+    def _polls(self, file: LogFile) -> list[Poll]:
+        return sorted(self._log.open(file).header.polls, key=lambda poll: (poll.revision, poll.started_at))
 
     def _interval(self, opening: Poll, closing: Poll) -> Interval:
         if (opening, closing) not in self._intervals:

@@ -125,7 +125,7 @@ class _Search:
     def _versions(self, found: LogRange, events: list[Event], count: int) -> Iterator[LoggedVersion]:
         for number, event in enumerate(events[:count]):
             self._log.on_progress()
-            at = self._log.time_of(found.timeline, event.revision)
+            at = max(self._log.time_of(found.timeline, event.revision), found.base_for(event.revision - 1).taken_at)
             self._note_precision(found, event.revision)
             version = LoggedVersion(
                 timeline=found.timeline, revision=event.revision, at=at.astimezone(UTC), change="removed"

@@ -79,8 +79,6 @@ def _at_time(log: ClusterLog, moment: datetime, command: str) -> _Choice:
     found = next((each for each in reversed(log.timeline.ranges) if each.start <= moment <= each.end), None)
     if found is None:
         raise time_outside(log.timeline, moment, command)
-    if moment == found.end:
-        return _Choice(found, found.last_revision, moment)
     interval = log.clock(found.timeline, found.first_revision).interval_at(moment)
     revision, until = interval.revision_at(moment)
     # A backup that had finished by then dates its revision too.

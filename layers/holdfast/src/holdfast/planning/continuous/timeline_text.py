@@ -47,6 +47,9 @@ def _capture_findings(timeline: Timeline, lag: timedelta | None, spec: Continuou
     if spec is None:
         hint = "To turn it on, add `continuous: true` to the cluster file, and run holdfast cluster apply."
         yield info("continuous_off", f"continuous backup is off for {cluster}", hint)
+    elif spec.paused:
+        hint = "To resume it, remove `paused` from the cluster file, and run holdfast cluster apply."
+        yield warn("log_paused", "capture is paused, so newer writes cannot be recovered", hint)
     elif lag is None:
         yield warn("log_not_started", "nothing has been captured yet", check)
     elif lag > max(_MISSED_CAPTURES * spec.interval, _MIN_LAG):
