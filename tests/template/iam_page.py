@@ -39,7 +39,7 @@ Attach these managed policies to users, groups or permission sets. Outputs such 
 | `ReviewerPolicy` | signing off [evidence](evidence.md) and accepting gaps in it |
 | `DrillPolicy` | `holdfast drill run --here` |
 | `ApiCallerPolicy` | calling the [HTTP API](#the-http-api) |
-| `ObjectReaderPolicy` | reading [objects in backups](objects.md#permissions), and downloading snapshots |
+| `ObjectReaderPolicy` | reading [objects in backups](objects.md#permissions) and logs, and downloading snapshots |
 | `SecretRevealPolicy` | `--reveal` and `--encryption-config` of the `object` commands |
 
 Only `ObjectReaderPolicy` and `DrillPolicy` allow reading snapshots, which contain the cluster's Secrets. None of the

@@ -38,7 +38,8 @@ def eventful() -> LoggedObjects:
     objects = logged_objects()
     objects.put(WEB, "Deployment", by="kubectl-scale", spec={"replicas": 2})
     objects.cluster.capture()
-    objects.put(WEB, "Deployment", by="controller", spec={"replicas": 2}, status={"ready": 2})
+    for ready in (1, 2):
+        objects.put(WEB, "Deployment", by="controller", spec={"replicas": 2}, status={"ready": ready})
     objects.put(WEB, "Deployment", TERMINATING, spec={"replicas": 2}, status={"ready": 2})
     objects.delete(WEB)
     objects.put(WEB, "Deployment", by="helm", spec={"replicas": 3})
@@ -62,6 +63,7 @@ def test_a_history_has_every_version_with_its_manager_and_fields_and_names_the_g
         ("added", ["helm"], []),
         ("removed", [], []),
         ("terminating", [], ["metadata.deletionTimestamp"]),
+        ("status", ["controller"], ["status.ready"]),
         ("status", ["controller"], ["status"]),
         ("changed", ["kubectl-scale"], ["spec.replicas"]),
         ("present", [], []),
@@ -75,7 +77,7 @@ def test_a_history_has_every_version_with_its_manager_and_fields_and_names_the_g
         for each in history["versions"]
     ]
     assert [each.error["code"] if each.code else each.value["spec"]["replicas"] for each in replicas] == [
-        *(4, 4, 3, "object_unknown", 2, 2, 2, 1)
+        *(4, 4, 3, "object_unknown", 2, 2, 2, 2, 1)
     ]
 
 
@@ -222,6 +224,6 @@ def test_the_timeline_reports_what_makes_the_log_unusable() -> None:
     bucket.put(f"{last.key}.v2", b"?")
     bucket.put(log_key(CLUSTER, last.timeline, "mismatch", last.after, last.last, last.until), b"{}")
 
-    assert findings(objects) == ["log_lagging", "log_no_range", "log_mismatch", "log_file_unknown"]
+    assert findings(objects) == ["log_lagging", "log_interrupted", "log_mismatch", "log_file_unknown"]
     assert run(objects, "object get", "deploy/web", "--revision", str(last.last)).code == 3
     assert "continuous: true" in holdfast("timeline", CLUSTER, services=backups_of("a")[0]).stdout

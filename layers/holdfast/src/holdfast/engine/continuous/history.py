@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from holdfast.engine.continuous.next_changes import describe_key, is_creation
+from holdfast.engine.continuous.next_changes import describe_key, is_creation, recent_manager
 from holdfast.engine.continuous.past_objects import ObjectName, PastObjects
 from holdfast.engine.objects.diff import change_between
 from holdfast.engine.objects.snapshot import Filter
@@ -13,6 +13,7 @@ from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.events import Event
 from holdfast.models.continuous import LogRange
 from holdfast.models.timeline import LoggedVersion, ObjectHistory, VersionChange
+from holdfast.objects.difference import managers
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KindName, kind_of
 from holdfast.objects.masking import masked_name
@@ -152,8 +153,13 @@ class _Search:
         name = _CHANGES.get(change.change, "changed")
         if new["metadata"].get("deletionTimestamp") and not (old and old["metadata"].get("deletionTimestamp")):
             name = "terminating"
-        managers = tuple(dict.fromkeys(each.name for each in change.by))
-        return version.model_copy(update={"change": name, "fields": change.fields, "managers": managers})
+        # Controllers also change metadata through the status subresource.
+        by = change.by or (managers(old, new, status=True) if old else ())
+        # A manager's entry does not change if it writes twice in one second.
+        if not by and name == "status" and (recent := recent_manager(new["metadata"], version.at, status=True)):
+            by = (recent,)
+        names = tuple(dict.fromkeys(each.name for each in by))
+        return version.model_copy(update={"change": name, "fields": change.fields, "managers": names})
 
     def _stored(self, found: LogRange, event: Event) -> StoredObject:
         """Wrap a value. The range's newest backup is the most likely to have its encryption key."""

@@ -39,8 +39,8 @@ def next_changes(objects: PastObjects, found: LogRange, revision: int) -> Iterat
         if (event.key, action) in seen:
             continue
         at = objects.log.time_of(found.timeline, event.revision)
-        writer = _writer(metadata, at, status=False)
-        if action == "update" and writer is None and _writer(metadata, at, status=True):
+        writer = recent_manager(metadata, at, status=False)
+        if action == "update" and writer is None and recent_manager(metadata, at, status=True):
             continue
         seen.add((event.key, action))
         parsed = objects.parse_key(event.key)
@@ -72,7 +72,7 @@ def _action(event: Event, metadata: dict[str, Any]) -> Literal["create", "update
     return "create" if is_creation(event) else "update"
 
 
-def _writer(metadata: dict[str, Any], at: datetime, *, status: bool) -> Manager | None:
+def recent_manager(metadata: dict[str, Any], at: datetime, *, status: bool) -> Manager | None:
     """Return the newest field manager, unless its entry is too old to stem from a write at this time."""
     newest = next(iter(managers({}, {"metadata": metadata}, status=status)), None)
     return newest if newest and (newest.time or "") >= f"{at - _MAX_ENTRY_AGE:%Y-%m-%dT%H:%M:%SZ}" else None

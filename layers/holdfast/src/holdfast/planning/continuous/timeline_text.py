@@ -8,6 +8,7 @@ from holdfast.models.continuous import GapReason, LogFile, LogRange, Timeline
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.plan import Finding, info, warn
 from holdfast.models.timeline import TimelineReport
+from holdfast.planning.continuous.proof import MAX_LAG
 from holdfast.planning.continuous.times import format_time
 from holdfast.planning.text.figures import age, plural
 from holdfast.planning.text.name_lists import join_first
@@ -21,8 +22,6 @@ GAP_REASONS: dict[GapReason, str] = {
     "missing": "a file of the log is missing",
     "mismatch": "the log contradicts a backup",
 }
-_MISSED_CAPTURES = 3
-_MIN_LAG = timedelta(minutes=3)  # EventBridge Scheduler may be a minute late
 
 
 def timeline_report(
@@ -52,12 +51,13 @@ def _capture_findings(timeline: Timeline, lag: timedelta | None, spec: Continuou
         yield warn("log_paused", "capture is paused, so newer writes cannot be recovered", hint)
     elif lag is None:
         yield warn("log_not_started", "nothing has been captured yet", check)
-    elif lag > max(_MISSED_CAPTURES * spec.interval, _MIN_LAG):
+    elif lag > MAX_LAG:
         text = f"nothing was captured for {age(round(lag.total_seconds()))}, so newer writes cannot be recovered"
         yield warn("log_lagging", text, check)
     if spec and lag is not None and (not timeline.ranges or any(gap.end is None for gap in timeline.gaps)):
         text = "the newest part of the log cannot be recovered, because it has no verified backup to start from"
-        yield warn("log_no_range", text, f"Take one: holdfast backup run {cluster} --wait")
+        code = "log_interrupted" if timeline.ranges else "log_no_range"
+        yield warn(code, text, f"Take one: holdfast backup run {cluster} --wait")
 
 
 def _file_findings(cluster: str, files: Sequence[LogFile], unknown: Sequence[str]) -> Iterator[Finding]:
@@ -138,9 +138,8 @@ def _outside(
         hints.append(f"Use the nearest earlier point ({format_time(before.end, UTC)}): {command} {option}")
     if after:
         option = _option(timeline, after, after.first_revision, after.start)
-        hints.append(
-            f"{'Or' if before else 'Use'} the nearest later point ({format_time(after.start, UTC)}): {command} {option}"
-        )
+        when = format_time(_rounded_up(after.start), UTC)
+        hints.append(f"{'Or' if before else 'Use'} the nearest later point ({when}): {command} {option}")
     if before is None:
         where = f"before the first range of {cluster}"
         hints.append(f"Or choose an older backup: holdfast backup list {cluster}")
