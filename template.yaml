@@ -3385,7 +3385,6 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource:
-                  - !Sub ${SnapshotsBucket.Arn}/*/manifest.json
                   - !Sub ${SnapshotsBucket.Arn}/*/verified.json
                   - !Sub ${SnapshotsBucket.Arn}/*/damaged.json
                   - !Sub ${SnapshotsBucket.Arn}/*/drills/*.json

@@ -20,8 +20,10 @@ from holdfast.chat.plain_text import as_text
 from holdfast.engine.chat.queries import run_query
 from holdfast.engine.continuous.log import list_log
 from holdfast.models.access import AccessSpec
+from holdfast.models.log_status import LogProof
 from holdfast.planning.access import parse_caller
 from holdfast.planning.continuous.keys import log_key
+from holdfast.planning.continuous.proof import proof_key
 from holdfast.planning.text.chat_command import parse_command
 
 WEB = "deployments/shop/web"
@@ -227,3 +229,21 @@ def test_the_timeline_reports_what_makes_the_log_unusable() -> None:
     assert findings(objects) == ["log_lagging", "log_interrupted", "log_mismatch", "log_file_unknown"]
     assert run(objects, "object get", "deploy/web", "--revision", str(last.last)).code == 3
     assert "continuous: true" in holdfast("timeline", CLUSTER, services=backups_of("a")[0]).stdout
+
+
+def test_the_timeline_leaves_out_the_part_in_which_a_proof_found_damage() -> None:
+    objects = logged_objects()
+    cluster = objects.cluster
+    objects.put(WEB, "Deployment")
+    cluster.capture()
+    backup = cluster.backup()
+    cluster.capture()
+    proof = LogProof(
+        cluster_id=CLUSTER, backup_id=backup, taken_at=objects.now, revision=cluster.revision, result="damaged"
+    )
+    cluster.services.bucket.put(proof_key(CLUSTER, backup), proof.model_dump_json().encode())
+
+    report = run(objects, "timeline", "-o", "json").value
+
+    assert [each["first_revision"] - each["last_revision"] for each in report["ranges"]] == [0, 0]
+    assert ([gap["reason"] for gap in report["gaps"]], findings(objects)) == (["damaged"], ["log_damaged"])

@@ -1,7 +1,7 @@
 """Times and targets, as people type and paste them."""
 
 import random
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -9,7 +9,7 @@ import pytest
 from holdfast.errors import InvalidInputError
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.planning.continuous.targets import parse_target
-from holdfast.planning.continuous.times import format_time, parse_time, parse_zone
+from holdfast.planning.continuous.times import format_time, parse_time
 
 NOW = datetime(2026, 12, 26, 19, 0, tzinfo=UTC)
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -87,9 +87,9 @@ def test_a_time_that_names_no_single_past_moment_is_refused_with_the_cause(text:
 
 def test_formatted_times_are_read_back_in_any_zone_and_season() -> None:
     chance = random.Random(1)
-    names = ("Europe/Dublin", "America/Chicago", "America/Sao_Paulo", "Asia/Kathmandu", "Australia/Lord_Howe", "-3:30")
+    names = ("Europe/Dublin", "America/Chicago", "America/Sao_Paulo", "Asia/Kathmandu", "Australia/Lord_Howe")
     for _ in range(300):
-        zone = chance.choice([None, *map(parse_zone, names)])
+        zone = chance.choice([None, *map(ZoneInfo, names), timezone(timedelta(hours=-3.5))])
         moment = NOW - timedelta(seconds=chance.randrange(366 * 86_400))
         local = moment.astimezone(zone)
         for text in (format_time(moment, zone), local.isoformat(), f"{local:%a, %d %b %Y %I:%M:%S %p %z}"):

@@ -12,7 +12,7 @@ from holdfast.models.base import BackupId, ClusterId, Model, Sha256Hex, StoredMo
 from holdfast.models.node import EtcdLayout
 
 TimelineReason = Literal["start", "gap", "backlog", "restore", "upgrade"]
-GapReason = Literal["start", "gap", "backlog", "restore", "upgrade", "missing", "mismatch"]
+GapReason = Literal["start", "gap", "backlog", "restore", "upgrade", "missing", "mismatch", "damaged"]
 LogFileKind = Literal["segment", "rollup", "mismatch"]
 TimelineId = Annotated[
     str, StringConstraints(pattern=r"^\d{8}T\d{6}Z-(?:start|gap|backlog|restore|upgrade)-[0-9a-f]{6}$")

@@ -39,7 +39,7 @@ def answer(services: Services, text: str) -> str:
 
 def _dispatch(services: Services, text: str) -> Message:
     command = _parse(text)
-    if command.name in QUERIES and command.name != "timeline":  # it has no alias, and needs access to manifests
+    if command.name in QUERIES:
         return run_query(services, CHANNEL, command)
     if command.name == "backup":
         return _backup(services, command)

@@ -7,11 +7,8 @@ survey that the newest backup stored with its proof, which takes one request, an
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from pydantic import ValidationError
-
-from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.timeline import log_bases
+from holdfast.engine.continuous.timeline import load_proof, log_bases
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -20,7 +17,7 @@ from holdfast.models.continuous import CaptureState
 from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.continuous.findings import LogFacts, assess_log, extend_survey
-from holdfast.planning.continuous.proof import proof_key, survey_log
+from holdfast.planning.continuous.proof import survey_log
 from holdfast.planning.continuous.ranges import build_timeline
 from holdfast.storage.base import ObjectReader
 
@@ -78,16 +75,10 @@ def _newest_proofs(reader: ObjectReader, backups: Iterable[BackupEntry]) -> list
     """Return the proofs down to the newest one that finished. An invalid record counts as a missing one."""
     proofs: list[LogProof] = []
     for backup in backups:
-        try:
-            proofs.append(
-                LogProof.model_validate_json(
-                    read_or_none(reader, proof_key(backup.cluster_id, backup.backup_id)) or b""
-                )
-            )
-        except ValidationError:
-            continue
-        if proofs[-1].survey:
-            break
+        if proof := load_proof(reader, backup.cluster_id, backup.backup_id):
+            proofs.append(proof)
+            if proof.survey:
+                break
     return proofs
 
 

@@ -2,15 +2,19 @@
 
 from collections.abc import Sequence
 
-from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, scan_objects
+from pydantic import ValidationError
+
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, read_or_none, scan_objects
 from holdfast.engine.continuous.log import list_log
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, none_on
 from holdfast.models.continuous import LogBase, LogFile, Timeline
+from holdfast.models.log_status import LogProof
 from holdfast.models.timeline import TimelineReport
 from holdfast.planning.continuous.keys import log_prefix, parse_log_key
-from holdfast.planning.continuous.ranges import build_timeline
-from holdfast.planning.continuous.timeline_text import timeline_report
+from holdfast.planning.continuous.proof import proof_key
+from holdfast.planning.continuous.ranges import build_timeline, without_damage
+from holdfast.planning.continuous.timeline_text import damage_finding, timeline_report
 from holdfast.storage.base import ObjectReader
 
 
@@ -29,7 +33,21 @@ def report_timeline(services: Services, cluster_id: str) -> TimelineReport:
     files = [file for info in objects if (file := parse_log_key(info.key, info.size))]
     unknown = [info.key for info in objects if parse_log_key(info.key.removesuffix(".sig"), info.size) is None]
     timeline = build_timeline(cluster_id, files, log_bases(services.reader, cluster_id, files))
-    return timeline_report(timeline, files, unknown, spec.continuous if spec else None, services.clock())
+    proofs = (
+        load_proof(services.reader, cluster_id, base.backup_id) for each in timeline.ranges for base in each.bases[1:]
+    )
+    damaged = {proof.backup_id: proof for proof in proofs if proof and proof.result == "damaged"}
+    timeline = without_damage(timeline, files, damaged)
+    report = timeline_report(timeline, files, unknown, spec.continuous if spec else None, services.clock())
+    return report.model_copy(update={"findings": (*report.findings, *map(damage_finding, damaged.values()))})
+
+
+def load_proof(reader: ObjectReader, cluster_id: str, backup: str) -> LogProof | None:
+    """Return a backup's proof of the log. An invalid record counts as a missing one."""
+    try:
+        return LogProof.model_validate_json(read_or_none(reader, proof_key(cluster_id, backup)) or b"")
+    except ValidationError:
+        return None
 
 
 def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -> list[LogBase]:

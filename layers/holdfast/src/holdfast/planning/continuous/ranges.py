@@ -1,10 +1,10 @@
 """Work out which revisions a log can recover, and which files hold them."""
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import groupby
+from itertools import groupby, pairwise
 
 from holdfast.models.continuous import GapReason, LogBase, LogFile, LogGap, LogRange, Timeline
 from holdfast.planning.continuous.keys import parse_timeline_id
@@ -39,6 +39,24 @@ def build_timeline(cluster_id: str, files: Iterable[LogFile], bases: Sequence[Lo
     if reason is not None:
         gaps.append(LogGap(start=ranges[-1].end, end=None, reason=reason))
     return Timeline(cluster_id=cluster_id, ranges=tuple(ranges), gaps=tuple(gaps))
+
+
+def without_damage(timeline: Timeline, files: Iterable[LogFile], damaged: Collection[str]) -> Timeline:
+    """Cut out the revisions that lead up to these backups, whose proofs found a damaged file somewhere among them."""
+    markers = [
+        LogFile(
+            key="", size=0, timeline=each.timeline, kind="mismatch", after=a.revision, last=b.revision, until=b.taken_at
+        )
+        for each in timeline.ranges
+        for a, b in pairwise(each.bases)
+        if b.backup_id in damaged
+    ]
+    cut = build_timeline(
+        timeline.cluster_id, (*files, *markers), [base for each in timeline.ranges for base in each.bases]
+    )
+    resumed = {each.start for each in cut.ranges if each.bases[0].backup_id in damaged}
+    gaps = (gap.model_copy(update={"reason": "damaged"}) if gap.end in resumed else gap for gap in cut.gaps)
+    return cut.model_copy(update={"gaps": tuple(gaps)})
 
 
 def log_spans(files: Iterable[LogFile]) -> list[Span]:

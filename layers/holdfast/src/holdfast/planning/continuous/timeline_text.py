@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from holdfast.errors import RefusedError
 from holdfast.models.continuous import GapReason, LogFile, LogRange, Timeline
 from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.log_status import LogProof
 from holdfast.models.plan import Finding, info, warn
 from holdfast.models.timeline import TimelineReport
 from holdfast.planning.continuous.proof import MAX_LAG
@@ -21,6 +22,7 @@ GAP_REASONS: dict[GapReason, str] = {
     "upgrade": "etcd's version changed",
     "missing": "a file of the log is missing",
     "mismatch": "the log contradicts a backup",
+    "damaged": "a file of the log is damaged",
 }
 
 
@@ -67,6 +69,11 @@ def _file_findings(cluster: str, files: Sequence[LogFile], unknown: Sequence[str
     if unknown:
         text = f"ignored {plural(len(unknown), 'unknown file')} in the log, so the ranges may be wrong: {unknown[0]}"
         yield warn("log_file_unknown", text, "Upgrade Holdfast, or find out who wrote to the bucket.")
+
+
+def damage_finding(proof: LogProof) -> Finding:
+    text = f"the log between the backups {proof.base} and {proof.backup_id} is damaged: {proof.reason}"
+    return warn("log_damaged", text, "Use one of those backups. Points before the damaged file may still work.")
 
 
 def timeline_rows(timeline: Timeline, zone: tzinfo | None) -> list[tuple[str, str, str, str]]:

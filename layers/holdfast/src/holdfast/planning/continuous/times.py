@@ -97,15 +97,6 @@ def parse_time(text: str, *, now: datetime, zone: tzinfo | None) -> datetime:
     return moment
 
 
-def parse_zone(text: str) -> tzinfo:
-    """Return the zone with this name or offset. Raises InvalidInputError `time_invalid`."""
-    zone = _named_zone(_normalized(text[:_MAX_LENGTH]))
-    if zone is None:
-        hint = "Use a name such as Europe/Berlin or UTC, or an offset such as +01:00."
-        raise InvalidInputError("time_invalid", f"{text[:_MAX_LENGTH]!r} is not a time zone", hint=hint)
-    return zone
-
-
 def format_time(moment: datetime, zone: tzinfo | None) -> str:
     """Return a time such as `2026-11-20 15:09:30 CET`, which `parse_time` accepts with the same zone."""
     return f"{moment.astimezone(zone):%Y-%m-%d %H:%M:%S %Z}"

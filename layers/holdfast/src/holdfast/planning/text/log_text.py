@@ -8,7 +8,6 @@ from holdfast.planning.text.figures import age, plural
 GAP_CAUSES: dict[str, str] = {
     **{str(reason): text for reason, text in GAP_REASONS.items()},
     "first": "the log had no backup to start from yet",
-    "damaged": "a file of the log is damaged",
     "unknown": "no capture is recorded",
 }
 _PROOFS: dict[ProofResult | None, str] = {"mismatch": "mismatch", "damaged": "damaged", "unproved": "not proved"}
