@@ -70,9 +70,13 @@ def apply(
     print_result({"applied": applied}, lambda: _applied_lines(spec, applied, applied.change), as_json=session.as_json)
 
 
-def _applied_lines(spec: "ClusterSpec", applied: "ApplyResult", change: str) -> list[str]:
+def _applied_line(applied: "ApplyResult", change: str) -> str:
     watch = f"; version watch: {schedule_text(applied.watch)}" if applied.watch else ""
-    lines = [f"cluster {applied.cluster_id} {change}; schedule: {schedule_text(applied.schedule)}{watch}"]
+    return f"cluster {applied.cluster_id} {change}; schedule: {schedule_text(applied.schedule)}{watch}"
+
+
+def _applied_lines(spec: "ClusterSpec", applied: "ApplyResult", change: str) -> list[str]:
+    lines = [_applied_line(applied, change)]
     if applied.monthly_cost is not None:
         lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month")
     return lines
