@@ -95,7 +95,7 @@ def test_check_reports_that_continuous_backup_needs_etcd(k3s: SqliteScene) -> No
     assert "continuous_needs_etcd" in {each.code for each in found.findings}
 
 
-def test_restore_resumes_moves_all_old_files_aside_and_is_undone_by_its_emergency_backup(k3s: SqliteScene) -> None:
+def test_restore_moves_all_old_files_aside_and_resumes_after_a_failure(k3s: SqliteScene) -> None:
     """The keys were rotated after the backup, and K3s does not start with key files newer than its database."""
     server = k3s.cluster
     k3s.change()
@@ -113,6 +113,12 @@ def test_restore_resumes_moves_all_old_files_aside_and_is_undone_by_its_emergenc
     assert {each.name for each in old.iterdir()} == {"state.db", "state.db-wal", "state.db-shm", "etcd"}
     assert server.path(f"{DATA}/server/cred.holdfast-{outcome.run_id}/encryption-config.json").exists()
 
+
+@pytest.mark.exhaustive
+def test_emergency_backup_undoes_a_restore(k3s: SqliteScene) -> None:
+    k3s.change()
+    outcome = k3s.restore()
+    assert k3s.state() == "backed up"
     emergency = load_plan(k3s.services, run_of(k3s.services.runs.get(CLUSTER, outcome.run_id))).emergency
     request = k3s.request(backup=emergency, allow=("cluster_healthy", "backup_not_verified"))
     undone = k3s.machine().execute(k3s.next_run_name(), request)
