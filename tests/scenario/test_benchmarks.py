@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench import api, api_backup, backup, catalogue, chat, drill, node_path
+from bench import api, api_backup, backup, catalogue, chat, continuous, drill, node_path
 from bench.stores import store
 from rich.console import Console
 
@@ -49,6 +49,13 @@ def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: P
     assert one["list_calls"] == {"ListObjectsV2": 2}  # the catalogue and the drills
     assert one["retention_sees"] == 120
     assert 4 <= float(str(many["freshness_calls_per_cluster"])) <= 5
+
+
+def test_continuous_backup_is_measured_and_priced() -> None:
+    figures = continuous.measure(MB, 0.01, QUIET, scale=0.02)
+    assert figures["merge_ten_times"]["events"] == 10 * figures["merge"]["events"]
+    assert figures["capture_busy"]["s3_writes"] == 1
+    assert 0.1 < figures["fleet"]["dollars_per_cluster_month"] < 10
 
 
 def test_a_call_of_the_api_is_measured_beside_a_bare_handler() -> None:

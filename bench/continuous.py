@@ -1,0 +1,85 @@
+"""Measure continuous backup: the merge, the load on etcd, the writes that a lost cluster loses, and the cost.
+
+python -m bench.continuous -o json
+
+`replay_ratio` divides the events that the merge handles per CPU second, including its work on the base, by those that
+etcd handles when they are replayed as transactions. `growth` is the CPU time per event at ten times the log, relative
+to the first merge, without the base's share.
+"""
+
+import argparse
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+from rich.console import Console
+from rich.table import Table
+
+from bench.command import describe_machine
+from bench.continuous_capture import measure_loss, measure_poll, measure_rollup, simulate_fleet
+from bench.continuous_merge import BUSY_EVENTS_PER_MINUTE, Figures, measure_merge, measure_replay
+from bench.problem import BenchError
+from holdfast.local.etcd_cluster import LocalEtcd
+
+
+def measure(megabytes: int, hours: float, console: Console, *, scale: float = 1) -> dict[str, Figures]:
+    """Return the figures by operation. A `scale` below 1 shortens everything but the merge, for tests."""
+    with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name:
+        folder = Path(name)
+        console.print(f"merging {megabytes} MB with {hours} and {10 * hours} busy hours")
+        figures = measure_merge(folder, megabytes, hours)
+        console.print("replaying and capturing")
+        with LocalEtcd.start(folder / "etcd", members=1) as etcd:
+            figures["replay"] = measure_replay(etcd, round(5000 * scale))
+            figures["capture_busy"] = measure_poll(etcd, round(BUSY_EVENTS_PER_MINUTE * scale))
+            figures["capture_10000"] = measure_poll(etcd, round(10_000 * scale))
+            figures["loss"] = measure_loss(etcd, round(70 * scale))
+    figures["rollup"] = measure_rollup(round(BUSY_EVENTS_PER_MINUTE * scale))
+    figures["fleet"] = simulate_fleet(round(10_000 * scale), figures["capture_busy"], figures["rollup"])
+    return figures
+
+
+def _ratios(figures: dict[str, Figures]) -> Figures:
+    base, merge, longer, replay = (figures[name] for name in ("base_alone", "merge", "merge_ten_times", "replay"))
+    added, added_by_longer = (each["cpu_seconds"] - base["cpu_seconds"] for each in (merge, longer))
+    return {
+        "replay_ratio": round(merge["events"] / merge["cpu_seconds"] / (replay["events"] / replay["cpu_seconds"]), 1),
+        "growth": round(added_by_longer / 10 / added, 2),
+    }
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description="measure continuous backup")
+    parser.add_argument("--mb", type=int, default=1000, help="size of the base (default 1000)")
+    parser.add_argument("--hours", type=float, default=6, help="busy hours; also measures ten times that (default 6)")
+    parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
+    arguments = parser.parse_args()
+    console = Console(stderr=True)
+    try:
+        figures = measure(arguments.mb, arguments.hours, console)
+    except BenchError as error:
+        console.print(f"error: {error}", style="red", markup=False)
+        return 1
+    ratios, merge = _ratios(figures), figures["merge"]
+    met = {
+        "merge_30_times_as_fast_as_replay": ratios["replay_ratio"] >= 30,
+        "merge_within_60_s_and_512_mb": merge["cpu_seconds"] <= 60 and merge["peak_mb"] <= 512,
+        "linear_at_ten_times_the_log": ratios["growth"] <= 1.2,
+        "loss_within_15_s": figures["loss"]["lost_seconds"] <= 15,
+        "etcd_under_1_percent": figures["capture_10000"]["etcd_percent_of_a_core"] < 1,
+        "cost_within_1_10_dollars": figures["fleet"]["dollars_per_cluster_month"] <= 1.1,
+    }
+    if arguments.output == "json":
+        print(json.dumps({**ratios, **figures, "targets": met, "machine": describe_machine()}, indent=2))
+        return 0
+    table = Table("operation", "figures", title=f"continuous backup: {describe_machine()}")
+    for operation, values in (figures | {"ratios": ratios}).items():
+        table.add_row(operation, ", ".join(f"{figure} {value}" for figure, value in values.items()))
+    table.add_row("targets missed", ", ".join(name for name in met if not met[name]) or "none")
+    Console().print(table)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
