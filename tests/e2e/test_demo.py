@@ -25,8 +25,8 @@ PROJECT = Path(__file__).resolve().parents[2]
 PROGRAM = (sys.executable, "-c", "from holdfast.cli.main import run; run()", "demo", "-o", "json")
 PHASES = ["Started", "Snapshot", "Secrets", "Seal", "Verify", "Retain", "Finished"]
 NODES = {"n1", "n2", "n3"}
-# The demo takes about 90 s, and longer on a busy machine.
-DEADLINE_S = 500
+# The demo takes about two minutes, and longer on a busy machine.
+DEADLINE_S = 1100
 HAS_MAINTAINED_ETCD = (PROJECT / ".tools" / "etcd" / "etcd").exists()
 
 
@@ -65,6 +65,7 @@ def files_of(folder: Path) -> set[str]:
     return {path.name for path in folder.iterdir()} if folder.exists() else set()
 
 
+@pytest.mark.timeout(1200)
 def test_demo_restores_a_lost_cluster_and_cleans_up(home: Path) -> None:
     result = subprocess.run(
         PROGRAM, cwd=PROJECT, env=environment(home), capture_output=True, text=True, timeout=DEADLINE_S
@@ -94,6 +95,8 @@ def test_demo_restores_a_lost_cluster_and_cleans_up(home: Path) -> None:
     assert [each["phase"] for each in restore["phases"]] == ["Shutdown", "Restore", "RestartCluster", "Finished"]
     assert restore["approved_by"]
     assert "ConfigMap/kubeadm-config created" in result.stderr
+    assert demo["point"]["revision"] > demo["point"]["base_revision"]
+    assert "ConfigMap default/in-no-backup is back with its data" in result.stderr
     after, drill = demo["backup_after"], demo["drill"]
     assert (drill["result"], drill["level"], drill["restore_seconds"] > 0) == ("passed", "restored", True)
     assert after["backup_id"] != demo["backup_id"]

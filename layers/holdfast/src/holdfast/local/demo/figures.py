@@ -3,6 +3,7 @@
 from typing import Literal
 
 from holdfast.models.base import Model
+from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.drill import DrillRecord
 from holdfast.models.etcd import HashKV
 from holdfast.models.restore import ChangePhase
@@ -160,3 +161,4 @@ class DemoFigures(Model):
     not_shown: str = ""
     distribution: str = "kubeadm"
     stand_in: str = ""
+    point: RecoveryPoint | None = None  # from which an object that no backup contains was restored

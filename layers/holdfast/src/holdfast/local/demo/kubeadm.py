@@ -64,6 +64,9 @@ class KubeadmScene(Scene):
     def kubeconfig(self) -> str:
         return self.nodes[0].path("/etc/kubernetes/admin.conf").read_text()
 
+    def config_maps(self) -> ConfigMaps:
+        return ConfigMaps(self.nodes[0])
+
     def destroy(self, view: DemoView) -> None:
         """Delete one member's data and corrupt the others'."""
         first, *others = self.nodes

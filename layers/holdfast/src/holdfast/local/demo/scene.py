@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import ClassVar, NamedTuple
 
 from holdfast.etcd.base import EtcdCluster
+from holdfast.local.demo.objects import ConfigMaps
 from holdfast.local.demo.view import DemoView
 from holdfast.local.machines.machine import Machine
 from holdfast.models.cluster import Driver
@@ -66,6 +67,10 @@ class Scene(ABC):
     def kubeconfig(self) -> str:
         """Return the admin kubeconfig, or "" if the cluster has no API server."""
         return ""
+
+    def config_maps(self) -> ConfigMaps | None:
+        """Return a client of the API server, or None if the cluster has none."""
+        return None
 
     @abstractmethod
     def destroy(self, view: DemoView) -> None:

@@ -20,6 +20,7 @@ from holdfast.engine.services import Services
 from holdfast.local import stack
 from holdfast.local.demo import user_namespace, workspace
 from holdfast.local.demo.backups import back_up, back_up_again
+from holdfast.local.demo.continuous import restore_from_log
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution, scene_of
 from holdfast.local.demo.drill import drill_newest
 from holdfast.local.demo.figures import DemoFigures
@@ -89,10 +90,11 @@ def run_demo(
 
             register()
             backup = back_up(view, services, folder, source)
-            recovery = backup_after = None
+            recovery = backup_after = point = None
             if isinstance(source, Scene):
                 recovery = destroy_and_restore(view, services, folder, source, backup, register)
                 backup_after = back_up_again(view, services, folder, source, recovery.followed_by)
+                point = restore_from_log(view, services, folder, stack_info, source)
             else:
                 _warn_no_nodes(view, no_nodes_reason)
             drill = drill_newest(view, services)
@@ -103,7 +105,7 @@ def run_demo(
                 _pause_schedule(services)
                 keep_stack.enabled = True
     figures = figures_of(scene, backup, recovery, backup_after, drill, no_nodes_reason, time.monotonic() - started)
-    return DemoResult(figures, page, folder, stack_info if keep else None)
+    return DemoResult(figures.model_copy(update={"point": point}), page, folder, stack_info if keep else None)
 
 
 def _write_evidence(view: DemoView, services: Services, folder: Folder) -> None:
@@ -174,8 +176,8 @@ def _register(
 
 
 def _pause_schedule(services: Services) -> None:
-    """Pause the schedule, which would otherwise fail every five minutes once the demo's etcd is gone."""
+    """Pause the backups and captures, which would otherwise keep failing once the demo's etcd is gone."""
     spec = services.clusters.get(CLUSTER_ID)
-    if spec.schedule is not None:
-        paused = spec.schedule.model_copy(update={"paused": True})
-        apply_cluster(services, spec.model_copy(update={"schedule": paused}))
+    scheduled = {"schedule": spec.schedule, "continuous": spec.continuous}
+    paused = {name: each.model_copy(update={"paused": True}) for name, each in scheduled.items() if each}
+    apply_cluster(services, spec.model_copy(update=paused))

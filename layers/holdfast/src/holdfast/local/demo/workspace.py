@@ -18,6 +18,7 @@ from holdfast.local.demo.source import Source
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.local.home import Home, find
+from holdfast.local.machines.kubeadm_files import PKI
 from holdfast.local.stack import StackInfo
 
 CLUSTER_ID = "demo"
@@ -32,7 +33,7 @@ description: three {what} on this machine
 transport:
 {transport}
 schedule:
-  rate: 5 minutes
+  rate: 6 hours
 retention:
   keep_last: 3
 """
@@ -117,6 +118,13 @@ def _store_credentials(stack: StackInfo, source: LocalEtcd) -> None:
         "cert": source.tls.cert.get_secret_value(),
         "key": source.tls.key.get_secret_value(),
     }
+    _store_secret(stack, SECRET, json.dumps(secret))
+
+
+def store_node_certificate(stack: StackInfo, scene: Scene) -> None:
+    """Store the client certificate that kubeadm keeps on a node for etcd."""
+    files = {"ca": "ca.crt", "cert": "healthcheck-client.crt", "key": "healthcheck-client.key"}
+    secret = {field: scene.nodes[0].path(f"{PKI}/etcd/{name}").read_text() for field, name in files.items()}
     _store_secret(stack, SECRET, json.dumps(secret))
 
 
