@@ -51,6 +51,7 @@ GROUPS = (
         "e2e/test_chat_on_stack",
         "e2e/test_product_on_stack",
         "e2e/test_evidence_on_stack",
+        "e2e/test_continuous_on_stack",
         "e2e/test_roles_on_stack",
         "e2e/test_iam_on_stack",
     ),

@@ -68,6 +68,7 @@ RECORDED = {
     "test_restore_on_stack.py": RECORD,
     "test_product_on_stack.py": "product",
     "test_evidence_on_stack.py": "product",
+    "test_continuous_on_stack.py": "product",
 }
 
 

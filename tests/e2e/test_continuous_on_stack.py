@@ -1,0 +1,103 @@
+"""Continuous backup on the embedded stack, where every function's role is enforced."""
+
+import json
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+
+from builders.http_client import HttpClient
+from builders.product import Product
+from builders.stack_roles import make_role, physical_id, services_as, session_as
+from builders.waiting import wait_for
+from holdfast.engine.continuous.log import list_log
+from holdfast.engine.continuous.merge_runs import merge_point
+from holdfast.engine.continuous.points import resolve_point
+from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
+from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.wiring import AwsServices
+
+CLUSTER = "logged"
+KEY = b"/registry/configmaps/default/short-lived"
+CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "short-lived", "namespace": "default"}}
+DEADLINE_S = 400
+
+
+@dataclass(frozen=True)
+class Logged:
+    """A cluster whose log has a ConfigMap that exists at `revision`, and in no backup."""
+
+    product: Product
+    revision: int
+
+    def invoke(self, function: str, event: dict[str, Any]) -> Any:
+        response = self.product.client("lambda").invoke(FunctionName=f"holdfast-{function}", Payload=json.dumps(event))
+        result = json.loads(response["Payload"].read())
+        assert "FunctionError" not in response, result
+        return result
+
+    def person(self, *policies: str) -> AwsServices:
+        product, role = self.product, f"logged-{'-'.join(policies)}"
+        make_role(product.client("iam"), role, *(physical_id(product, f"{each}Policy") for each in policies))
+        return services_as(product, session_as(product, role, "anna"))
+
+
+@pytest.fixture(scope="module")
+def logged(product: Product) -> Iterator[Logged]:
+    """Let the schedule start the log and its first backup."""
+    services, writer = product.services, product.etcd.writer()
+    spec = product.apply(CLUSTER, continuous={"every": "10s"}, lock={"mode": "governance", "days": 1})
+
+    def is_idle() -> bool:
+        return all(run.outcome for run in services.runs.list(CLUSTER, 5))
+
+    def end_of_log() -> int:
+        return max((each.last_revision for each in read_timeline(services.reader, CLUSTER).ranges), default=0)
+
+    try:
+        wait_for(lambda: end_of_log() and is_idle(), "the first range", DEADLINE_S)
+        revision = writer.put(KEY, json.dumps(CONFIG_MAP | {"data": {"colour": "blue"}}).encode())
+        writer.delete_prefix(KEY)
+        wait_for(lambda: end_of_log() > revision, "the capture of the deletion", DEADLINE_S)
+        yield Logged(product, revision)
+    finally:
+        apply_cluster(services, spec.model_copy(update={"continuous": ContinuousSpec(paused=True)}))
+        wait_for(is_idle, "the end of the last run", DEADLINE_S)
+        remove_cluster(services, CLUSTER)
+
+
+def test_the_log_is_rolled_up_signed_and_locked(logged: Logged) -> None:
+    services = logged.product.services
+
+    (key,) = logged.invoke("rollup", {"cluster": CLUSTER})["written"]
+    logged.invoke("rollup", {"cluster": CLUSTER})
+
+    assert key in [file.key for file in list_log(services.reader, CLUSTER)]
+    assert {services.locks.lock_state(each).mode for each in (key, f"{key}.sig")} == {"governance"}
+    point = resolve_point(logged.person("Auditor", "ObjectReader"), CLUSTER, RecoveryTarget(revision=logged.revision))
+    assert [(each.action, each.revision) for each in point.next_changes] == [("delete", logged.revision + 1)]
+
+
+def test_an_operator_merges_the_point_before_a_deletion(logged: Logged) -> None:
+    target = RecoveryTarget(before_deletion="cm/short-lived", namespace="default")
+
+    merged = merge_point(logged.person("Auditor", "Operator"), CLUSTER, target, "seed", sleep=time.sleep)
+
+    assert merged.point.revision == logged.revision
+    with open_backup(logged.product.services, CLUSTER, merged.backup_id) as snapshot:
+        assert json.loads(snapshot.get("configmap", "short-lived", "default").value)["data"] == {"colour": "blue"}
+
+
+def test_the_api_shows_the_timeline_and_an_objects_history(logged: Logged) -> None:
+    api = HttpClient(logged.product.info.api, logged.product.session)
+
+    timeline = api.get(f"/clusters/{CLUSTER}/timeline").value
+    history = api.get(f"/clusters/{CLUSTER}/object-history?kind=configmap&name=short-lived&namespace=default").value
+
+    assert (len(timeline["ranges"]), timeline["gaps"]) == (1, []), timeline
+    assert [each["revision"] for each in history["versions"]] == [logged.revision + 1, logged.revision], history
