@@ -4,6 +4,7 @@ import json
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -15,11 +16,15 @@ from builders.waiting import wait_for
 from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.merge_runs import merge_point
 from holdfast.engine.continuous.points import resolve_point
-from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.continuous.timeline import load_proof, read_timeline
+from holdfast.engine.drills.lookup import wait_for_drill
+from holdfast.engine.drills.start import start_drill
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.models.drill import DrillRequest
+from holdfast.planning.drills.record_key import new_drill_id
 from holdfast.wiring import AwsServices
 
 CLUSTER = "logged"
@@ -101,3 +106,24 @@ def test_the_api_shows_the_timeline_and_an_objects_history(logged: Logged) -> No
 
     assert (len(timeline["ranges"]), timeline["gaps"]) == (1, []), timeline
     assert [each["revision"] for each in history["versions"]] == [logged.revision + 1, logged.revision], history
+
+
+def test_the_next_backup_proves_the_log(logged: Logged) -> None:
+    result = logged.product.run(CLUSTER)
+    assert result["status"] == "SUCCEEDED", result.get("cause")
+
+    proof = load_proof(logged.product.services.reader, CLUSTER, json.loads(result["output"])["backup_id"])
+
+    assert proof is not None
+    assert proof.result == "proved", proof.reason
+    assert logged.invoke("check-freshness", {"check": "freshness"})["unknown"] == 0
+
+
+def test_a_point_is_drilled(logged: Logged) -> None:
+    services, drill_id = logged.product.services, new_drill_id(datetime.now(UTC), "point")
+    target = RecoveryTarget(before_deletion="cm/short-lived", namespace="default")
+
+    start_drill(services, DrillRequest(cluster=CLUSTER, target=target), drill_id)
+
+    record = wait_for_drill(services, CLUSTER, drill_id, time.sleep)
+    assert (record.error, record.point and record.point.revision) == (None, logged.revision)
