@@ -2318,6 +2318,7 @@ Resources:
       CodeUri: functions/restore_approval
       Role: !GetAtt RestoreApprovalRole.Arn
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
+      MemorySize: 1024 # for the plan and results of the largest object restore
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
@@ -2365,7 +2366,7 @@ Resources:
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
       # An object restore decodes its objects, and checks the whole snapshot against its signed manifest.
-      MemorySize: 1024
+      MemorySize: 1769
       EphemeralStorage: {Size: 10240}
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
@@ -2453,6 +2454,7 @@ Resources:
       CodeUri: functions/restore_report
       Role: !GetAtt RestoreReportRole.Arn
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
+      MemorySize: 1024 # for the plan and results of the largest object restore
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
@@ -2517,6 +2519,7 @@ Resources:
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
+      MemorySize: 1024 # for the plan and results of the largest object restore
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
 
@@ -2557,6 +2560,7 @@ Resources:
       CodeUri: functions/restore_ended
       Role: !GetAtt RestoreEndedRole.Arn
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
+      MemorySize: 1024 # for the plan and results of the largest object restore
       VpcConfig:
         !If [HasStoreInVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
@@ -2611,6 +2615,7 @@ Resources:
       ReservedConcurrentExecutions: !If [ReservesForRestores, !Ref RestoreConcurrency, !Ref AWS::NoValue]
       # Allows 45 to 60 seconds for unreachable nodes, plus nearly two minutes if the last node hangs.
       Timeout: 300
+      MemorySize: 1024 # for the plan and results of the largest object restore
       VpcConfig:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:

@@ -28,6 +28,7 @@ from holdfast.executions.memory import MemoryExecutions, MemoryFunction
 from holdfast.identity.memory import MemoryIdentity
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
+from holdfast.models.eks import EksCluster
 from holdfast.models.node import EtcdLayout
 from holdfast.models.run import BackupRequest
 from holdfast.models.storage import StorageSpec
@@ -157,6 +158,10 @@ class BenchServices:
     @property
     def cluster_api(self) -> Callable[[KubernetesAccess], DirectApi]:
         raise BenchError("no benchmark calls the Kubernetes API")
+
+    @property
+    def eks_api(self) -> Callable[[EksCluster], DirectApi]:
+        raise BenchError("no benchmark calls EKS")
 
     @property
     def chat(self) -> Chat:

@@ -74,7 +74,7 @@ def stored_in(cluster_id: str, **storage: Any) -> ClusterSpec:
 
 
 def refusal_code(services: MemoryServices, spec: ClusterSpec, replace: bool = False) -> str:
-    services.credentials.put(spec.transport.credentials, client_secret())  # type: ignore[union-attr]
+    services.credentials.put(str(spec.transport.etcd_secret), client_secret())
     with pytest.raises(RefusedError) as raised:
         apply_cluster(services, spec, replace=replace)
     assert spec.id not in {each.id for each in services.clusters.list()} or services.clusters.get(spec.id) != spec

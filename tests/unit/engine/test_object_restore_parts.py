@@ -17,6 +17,8 @@ from holdfast.engine.object_restore.results import abridged, results_of
 from holdfast.engine.object_restore.selection import MAX_OBJECTS, select
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.run_state import change_status
+from holdfast.engine.restore.started import preview
+from holdfast.errors import RefusedError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.etcd_key import ParsedKey
@@ -79,6 +81,7 @@ class TimedApi(MemoryApiServer):
         return {"items": items, "metadata": {"continue": str(end)} if end < len(names) else {}}
 
 
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("total", [MAX_OBJECTS + 100, pytest.param(100_000, marks=pytest.mark.exhaustive)])
 def test_a_large_restore_survives_kills_and_writes_each_object_once(total: int) -> None:
     objects = [each for number in range(total // 100) for each in application(f"team-{number}", 94)]
@@ -92,6 +95,9 @@ def test_a_large_restore_survives_kills_and_writes_each_object_once(total: int) 
         if fault := faults.pop(len(api.writes), None):
             raise fault
 
+    spec, request = scene.services.clusters.get(CLUSTER), scene.request(all_namespaces=True)
+    with pytest.raises(RefusedError, match="too_many_objects"):
+        preview(scene.services, spec, request, "over-http", wait=lambda _: None, allow_parts=False)
     api.after_write = fail
     stopped = scene.restore(all_namespaces=True, ready_timeout_s=0)
     assert (stopped.status, len(api.writes)) == ("failed", total // 2)
