@@ -205,6 +205,16 @@ def test_a_reader_that_listed_the_segments_can_finish() -> None:
     assert list(log.events(FIRST, cluster.revision)) == written(cluster, cluster.revision)
 
 
+@pytest.mark.parametrize("rolled_up", [False, True])
+def test_captures_may_continue_while_a_reader_downloads_its_base(rolled_up: bool) -> None:
+    cluster = busy(logged_cluster())
+    log, listed = open_log(cluster.services, CLUSTER, files(cluster, "segment")[0].timeline), cluster.revision
+    busy(cluster, 2)
+    if rolled_up:
+        roll_up(cluster.services, CLUSTER)
+    assert list(log.events(FIRST, listed)) == written(cluster, listed)
+
+
 def test_a_rollup_that_cannot_be_read_back_is_written_again_from_its_segments() -> None:
     cluster = busy(logged_cluster())
     roll_up(cluster.services, CLUSTER)

@@ -211,6 +211,15 @@ class AuthenticLog(Log):
         """The head is read after the listing, so it is behind the files only if a capture has yet to advance it."""
         return self._read_head()
 
+    @cached_property
+    def _files_up_to_head(self) -> Sequence[LogFile]:
+        """The files, and those that were stored between the listing and the reading of the head."""
+        listed = max(file.last for file in self.files if file.kind != "mismatch")
+        if self._head is None or self._head.revision <= listed:
+            return self.files
+        current = list_log(self._reader, self._cluster_id, self._head.timeline)
+        return [*self.files, *(file for file in current if file.last > listed)]
+
     def open(self, file: LogFile) -> OpenLogFile:
         opened = super().open(file)
         if file.kind == "rollup" and file.key not in self._signed:
@@ -249,7 +258,7 @@ class AuthenticLog(Log):
 
     def _vouch(self, file: LogFile, after: int, last: int) -> None:
         """Follow the chain from the revisions (`after`, `last`] of a file to a link that is known to be authentic."""
-        path = [(file, after, file.last), *covering_files(self.files, file.last, _LAST_REVISION)]
+        path = [(file, after, file.last), *covering_files(self._files_up_to_head, file.last, _LAST_REVISION)]
         head = self._head if self._head and self._head.revision >= last else None
         walked: dict[str, tuple[int, int]] = {}
         link: bytes | None = None
