@@ -127,7 +127,8 @@ from functools import cached_property
 from holdfast.settings import Settings
 from holdfast.wiring import AwsServices
 text_fields = set(Settings.model_fields) - {"storage", "four_eyes", "scheduled_drills", "trusted_keys"}
-services = AwsServices(Settings(**dict.fromkeys(text_fields, "x")))
+role = {"eks_role_arn": "arn:aws:iam::123456789012:role/eks"}
+services = AwsServices(Settings(**dict.fromkeys(text_fields, "x") | role))
 names = [name for name, value in vars(AwsServices).items() if isinstance(value, cached_property | property)]
 for name in names:
     assert getattr(services, name) is not None
