@@ -28,6 +28,7 @@ from holdfast.errors import TransientError
 from holdfast.local.etcd_binaries import etcd_binary
 from holdfast.models.evidence import Period
 from holdfast.models.listing import ApiListing
+from holdfast.models.retention import RetentionSpec
 from holdfast.planning.text.evidence import summary
 from holdfast.transports.cluster_api import ApiStream
 
@@ -205,6 +206,34 @@ def test_a_gap_is_visible_until_a_backup_is_complete(scene: Scene, tmp_path: Pat
     scene.back_up()
     status = scene.run("status")
     assert (status.code, "Objects only: 1 cluster" in status.stdout) == (0, True)
+
+
+def test_incomplete_backups_do_not_displace_complete_ones(scene: Scene) -> None:
+    def kept() -> list[str]:
+        return sorted(each.backup_id for each in list_backups(scene.services.reader, CLUSTER))
+
+    spec = scene.services.clusters.get(CLUSTER)
+    rule = RetentionSpec(keep_last=1, keep_at_least=1)
+    scene.services.clusters.put(spec.model_copy(update={"retention": rule}), replace=True)
+    complete, _, incomplete = scene.back_up(), scene.back_up("carts"), scene.back_up("carts")
+    assert kept() == [complete, incomplete]
+    for option in ("", "--objects"):
+        assert scene.run(f"backup list prod-1 {option}").stdout.count("verified, incomplete") == 1
+    assert [scene.back_up()] == kept()
+    scene.back_up("secrets")
+    assert mentions(scene.run("status").stdout, "all secrets are gone or could not be listed")
+
+
+def test_custom_resources_are_found_although_some_definitions_are_not(scene: Scene) -> None:
+    spec = {"group": "shop.example", "scope": "Namespaced", "versions": [{"name": "v1", "served": 1, "storage": 1}]}
+    status = {
+        "acceptedNames": {"plural": "bags", "kind": "Bag"},
+        "conditions": [{"type": "Established", "status": "True"}],
+    }
+    bags = {"metadata": {"name": "bags.shop.example"}, "spec": spec, "status": status}
+    pages = [reply(403), reply(200, {"kind": "List", "metadata": {"continue": "more"}, "items": [bags]})]
+    scene.server.intercept = lambda name, _: pages.pop() if name == "customresourcedefinitions" else None
+    assert scene.listing().consistent["shop.example/v1"] == ("bags", "carts")
 
 
 def test_drills_evidence_and_extracts_name_a_gap(scene: Scene, tmp_path: Path) -> None:

@@ -123,6 +123,8 @@ def _state(entry: "BackupEntry") -> str:
         return f"{entry.state}, merged"
     if entry.failed_drill and entry.state != "damaged":
         return f"{entry.state}, drill failed"
+    if entry.incomplete:
+        return f"{entry.state}, incomplete"
     return f"{entry.state}, possibly dirty" if entry.possibly_dirty else entry.state
 
 

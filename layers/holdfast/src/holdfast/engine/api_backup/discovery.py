@@ -64,7 +64,8 @@ class Discovery:
         """Yield each group's versions, the preferred one first. The retired group `extensions` comes last."""
         yield "v1"
         groups = self._client.require("/apis", "discover the API groups").get("groups") or ()
-        custom = {each.group for each in self._defined.values()}
+        # If only some of the definitions could be listed, their groups may have more kinds.
+        custom = {each.group for each in self._defined.values() if name_of(DEFINITIONS) not in self.gaps}
         for group in sorted(groups, key=lambda each: each["name"] == "extensions"):
             versions = [group.get("preferredVersion") or {}, *(group.get("versions") or ())]
             for api_version in dict.fromkeys(filter(None, (each.get("groupVersion") for each in versions))):

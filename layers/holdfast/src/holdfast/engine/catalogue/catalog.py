@@ -164,6 +164,7 @@ def _entry(
         held=backup in catalog.held,
         accepted=backup in catalog.accepted,
         possibly_dirty=indexed.possibly_dirty if indexed else False,
+        incomplete=indexed.incomplete if indexed else False,
         undone=indexed.undone if indexed else False,
     )
 

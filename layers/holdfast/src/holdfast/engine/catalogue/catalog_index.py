@@ -143,6 +143,7 @@ def _sealed_entry(manifest: Manifest) -> BackupEntry:
         state="sealed",
         raw_size=manifest.snapshot.raw_size,
         possibly_dirty=manifest.possibly_dirty,
+        incomplete=bool(manifest.listing and manifest.listing.gaps),
     )
 
 

@@ -107,7 +107,7 @@ def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
                 "{}, {} ago: {}{}, {}, `{}`",
                 minute(entry.taken_at),
                 age((now - entry.taken_at).total_seconds()),
-                f"{entry.state}, drill failed" if entry.failed_drill else entry.state,
+                entry.state + ", drill failed" * bool(entry.failed_drill) + ", incomplete" * entry.incomplete,
                 held,
                 human_bytes(entry.size),
                 entry.backup_id,

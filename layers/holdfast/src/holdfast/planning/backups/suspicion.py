@@ -204,7 +204,8 @@ def _vanished_finding(
 ) -> Finding | None:
     if not names:
         return None
-    text = f"all {', '.join(names)} are gone; backup {before.backup_id} still has some"
+    gone = "are gone or could not be listed" if newest.incomplete else "are gone"
+    text = f"all {', '.join(names)} {gone}; backup {before.backup_id} still has some"
     return _finding(newest, "resources_vanished", text, level=level)
 
 

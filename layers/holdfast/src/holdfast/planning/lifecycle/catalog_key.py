@@ -6,9 +6,10 @@
     <cluster>/catalog/<time>.restored.<backup>                                     the cluster was restored from it
 
 Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
-backup was forced while the cluster was changing; such a backup is never verified. A backup that was sealed and later
-verified has two keys until the Retain phase removes the outdated one: damaged overrides verified, which overrides
-sealed. A damaged key stays even if a later verification succeeds, so readers also check that backup's objects.
+backup was forced while the cluster was changing; such a backup is never verified. It is followed by "-gaps" if a backup
+through the Kubernetes API could not list every kind. A backup that was sealed and later verified has two keys until the
+Retain phase removes the outdated one: damaged overrides verified, which overrides sealed. A damaged key stays even if a
+later verification succeeds, so readers also check that backup's objects.
 
 A key is written after the backup's objects and removed before them. After a crash, the catalogue may omit a backup, but
 it never lists one that is gone. Nothing is rewritten, so there are no conflicts and writers need no read permission.
@@ -34,10 +35,10 @@ from holdfast.planning.naming import parse_backup_id
 # If a backup has several keys, the state listed last here wins. "damaged" is final unless the damage report was
 # withdrawn, which catalog.py checks.
 _STATE_BY_LETTER: dict[str, State] = {"s": "sealed", "v": "verified", "d": "damaged"}
-_DIRTY = "dirty"
+_DIRTY, _GAPS = "dirty", "-gaps"
 _RANKS = {state: rank for rank, state in enumerate(_STATE_BY_LETTER.values())}
 _NUMBER = r"(0|[1-9][0-9]{0,14})"
-_NAME = re.compile(rf"([0-9A-Za-z-]+)\.([svd])\.{_NUMBER}\.{_NUMBER}\.{_NUMBER}\.(-|dirty|[0-9a-f]{{6}})")
+_NAME = re.compile(rf"([0-9A-Za-z-]+)\.([svd])\.{_NUMBER}\.{_NUMBER}\.{_NUMBER}\.(-|dirty|[0-9a-f]{{6}})({_GAPS})?")
 _RESTORE = re.compile(r"([0-9]{8}T[0-9]{6}Z)\.restored\.([0-9A-Za-z-]+)")
 _HOLD, _ACCEPT = "hold", "accept"
 
@@ -98,7 +99,7 @@ def catalog_key(entry: BackupEntry) -> str:
     """Return an entry's key. Holds and acceptances have separate keys, and unsealed backups have no key."""
     letter = next(letter for letter, state in _STATE_BY_LETTER.items() if state == entry.state)
     resources = _DIRTY if entry.possibly_dirty else entry.resources or "-"
-    statistics = f"{entry.size}.{entry.raw_size}.{entry.live_keys}.{resources}"
+    statistics = f"{entry.size}.{entry.raw_size}.{entry.live_keys}.{resources}{_GAPS if entry.incomplete else ''}"
     return f"{backup_keys_prefix(entry.cluster_id, entry.backup_id)}{letter}.{statistics}"
 
 
@@ -172,6 +173,7 @@ def _parse_entry(cluster_id: str, name: str) -> BackupEntry | None:
         size=int(match[3]),
         state=_STATE_BY_LETTER[match[2]],
         possibly_dirty=match[6] == _DIRTY,
+        incomplete=bool(match[7]),
         raw_size=int(match[4]),
         live_keys=int(match[5]),
         resources="" if match[6] in ("-", _DIRTY) else match[6],

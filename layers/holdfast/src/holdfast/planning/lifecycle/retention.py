@@ -3,9 +3,9 @@
 Only verified backups count, and the newest are never removed. Ages are relative to the newest verified backup, so
 nothing expires while a schedule is stopped. The current time is used only to check whether a lock has expired.
 
-A backup that failed its drill or is dated in the future never displaces another: a backup is removed only if the rules
-would also remove it without them. After a long gap, old backups stay until several new ones exist, so that one wrong
-date cannot expire them all.
+A backup that failed its drill, is incomplete or is dated in the future never displaces a good one, which is removed
+only if the rules would also remove it without them. After a long gap, old backups stay until several new ones exist, so
+that one wrong date cannot expire them all.
 
 Scheduled and manual backups count separately, or manual ones would displace the others while a schedule is paused. Each
 period keeps its last backup, so that running retention again gives the same result.
@@ -79,7 +79,7 @@ def decide(
     trusted = [
         each
         for each in ordered
-        if each.state != "verified" or not (each.failed_drill or each.backup_id in future_dated)
+        if each.state != "verified" or not (each.failed_drill or each.incomplete or each.backup_id in future_dated)
     ]
     without_suspects = _build_policy(trusted, spec, current, pause_reason, last_drilled)
     trusted_ids = {entry.backup_id for entry in trusted}
