@@ -12,7 +12,7 @@ import pytest
 import zstandard
 from rich.console import Console
 
-from builders.k3s_restore_scene import ServerRunbookReader, ServerScene, server_scene
+from builders.k3s_restore_scene import ADDED_PREFIX, ServerRunbookReader, ServerScene, server_scene
 from builders.node_services import CLUSTER
 from builders.restore_faults import Fault
 from holdfast.cli.learn.demo_view import ConsoleView
@@ -61,6 +61,20 @@ def test_restore_of_an_etcd_only_backup_resumes_after_a_failed_reset(
     assert refused.error
     assert refused.error.code == "bundle_missing"
     k3s.backup = server_backup
+
+
+@pytest.mark.exhaustive
+def test_emergency_backup_undoes_a_restore(k3s: ServerScene) -> None:
+    k3s.change()
+    changed = k3s.counts(ADDED_PREFIX)
+    outcome = k3s.restore()
+    k3s.assert_restored()
+    emergency = load_plan(k3s.services, run_of(k3s.services.runs.get(CLUSTER, outcome.run_id))).emergency
+    request = k3s.request(backup=emergency, allow=("cluster_healthy", "backup_not_verified"))
+    undone = k3s.machine().execute(k3s.next_run_name(), request)
+    assert undone.status == "succeeded", undone.error
+    k3s.cluster.wait_until_healthy()
+    assert k3s.counts(ADDED_PREFIX) == changed != {0}
 
 
 def test_cluster_is_restored_on_new_machines_from_the_bucket_alone(

@@ -181,12 +181,17 @@ def test_joining_server_is_never_restored_first() -> None:
     assert refusals(seen(server(1), server(2, own=alone), server(3))) == {"server_joins"}
 
 
-def test_backup_without_bundle_is_refused() -> None:
-    assert refusals(seen(), backup(bundles=())) == {"bundle_missing"}
-    with pytest.raises(RefusedError):
-        planner_of("k3s").plan(
-            spec(), seen(), backup(bundles=()), request(), run_id=RUN, emergency=None, findings=(), now=NOW
+def test_backup_without_bundle_needs_the_token_of_the_original_servers() -> None:
+    def plan(mode: str) -> RestorePlan:
+        return planner_of("k3s").plan(
+            spec(), seen(), backup(bundles=()), request(mode=mode), run_id=RUN, emergency=None, findings=(), now=NOW
         )
+
+    assert refusals(seen(), backup(bundles=())) == set()
+    assert [each.node for each in plan("etcd").step("check-server").commands if "own_token" in each.values] == ["n1"]
+    assert refusals(seen(), backup(bundles=()), mode="new-hosts") == {"bundle_missing"}
+    with pytest.raises(RefusedError):
+        plan("new-hosts")
 
 
 def test_empty_servers_need_mode_new_hosts() -> None:

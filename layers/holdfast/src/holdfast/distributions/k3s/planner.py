@@ -159,9 +159,8 @@ def _bundle(backup: ChosenBackup, server: NodeSurvey, request: ChangeRequest) ->
 
 
 def _lacks_bundle(backup: ChosenBackup, server: NodeSurvey, request: ChangeRequest) -> bool:
-    """An emergency backup has no bundle. On SQLite, the original server restores it with its own token."""
-    is_optional = backup.manifest.snapshot.sqlite is not None and request.mode == "etcd"
-    return _bundle(backup, server, request) is None and not is_optional
+    """An emergency backup has no bundle, so only the original servers can restore it, with their own token."""
+    return request.mode == "new-hosts" and _bundle(backup, server, request) is None
 
 
 def _with_layout_to_restore(observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest) -> ObservedCluster:
@@ -280,9 +279,7 @@ def _check_bundles(
     backup: ChosenBackup,
     request: ChangeRequest,
 ) -> Iterator[Finding]:
-    first = Roles.of(servers, backup, request).first
-    needed = (*servers, *without_etcd) if request.mode == "new-hosts" else (first,) if first else ()
-    missing = [each.node for each in needed if _lacks_bundle(backup, each, request)]
+    missing = [each.node for each in (*servers, *without_etcd) if _lacks_bundle(backup, each, request)]
     if missing and backup.bundle_of(TOKEN_BUNDLE):
         yield refuse(
             "bundle_missing",

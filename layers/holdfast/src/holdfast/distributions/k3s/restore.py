@@ -69,17 +69,17 @@ def restore_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
 
 
 def check_servers(task: ServerTask, **more: str) -> RestoreStep:
+    def role(node: TaskNode) -> dict[str, str]:
+        if node == task.first:
+            return {} if node.bundle else {"own_token": "1"}
+        return {"joins": "1"} if task.new_hosts else {}
+
     return RestoreStep(
         name="check-server",
         phase="Shutdown",
         title="Check the installed release, etcd's data directory, and that the server token matches the snapshot",
         script="k3s/check_server",
-        commands=tuple(
-            task.command(
-                node, release=task.release, **more, **({"joins": "1"} if task.new_hosts and node != task.first else {})
-            )
-            for node in task.servers
-        ),
+        commands=tuple(task.command(node, release=task.release, **more, **role(node)) for node in task.servers),
         timeout_s=TIMEOUT_MARGIN_S + snapshot_timeout_s(task.restore.raw_size),
         done_when="every server passes the checks",
     )

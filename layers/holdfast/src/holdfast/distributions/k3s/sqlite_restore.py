@@ -72,7 +72,7 @@ def sqlite_steps(task: ServerTask) -> tuple[RestoreStep, ...]:
     steps = (
         data_steps.fetch(task.restore, (server,), phase="Shutdown"),
         data_steps.fetch_bundle(run_id, (server,), phase="Shutdown"),
-        check_servers(task, sqlite="1", **({} if server.bundle else {"own_token": "1"})).model_copy(
+        check_servers(task, sqlite="1").model_copy(
             update={"title": "Check the installed release, and that the server token matches the database"}
         ),
         # The rollback of `fetch` also removes this step's file.
