@@ -24,6 +24,7 @@ from holdfast.models.continuous import CaptureEvent, CaptureState
 from holdfast.models.run import RunRecord
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
 
 MINUTE = timedelta(minutes=1)
 LAST_KEY = "/registry/configmaps/default/b"
@@ -136,6 +137,11 @@ def reuse_revisions(cluster: LoggedCluster) -> None:
     cluster.put("/b")
 
 
+def bump_the_revision(cluster: LoggedCluster) -> None:
+    cluster.revision += MIN_REVISION_BUMP
+    compact(cluster)
+
+
 def upgrade(cluster: LoggedCluster) -> None:
     cluster.services.member.facts_result = etcd_facts(status(1, version="3.6.6"), status(2), status(3))
 
@@ -149,6 +155,7 @@ def upgrade(cluster: LoggedCluster) -> None:
         (change_the_cluster_id, "restore"),
         (go_back, "restore"),
         (reuse_revisions, "restore"),
+        (bump_the_revision, "restore"),
         (upgrade, "upgrade"),
     ],
 )
@@ -329,6 +336,19 @@ def test_failed_backup_is_retried_less_and_less_often(new: LoggedCluster) -> Non
             minutes.append(minute)
             assert BackupMachine(new.services).execute(CLUSTER, new.services.clock()).status != "succeeded"
     assert minutes == [0, 2, 6, 14]
+
+
+def test_log_that_keeps_breaking_does_not_crowd_out_the_scheduled_backups(new: LoggedCluster) -> None:
+    services, minutes = new.services, list[int]()
+    for minute in range(0, 90, 2):
+        compact(new)
+        capture(new, 2 * MINUTE)
+        for name in started(new)[len(minutes) :]:
+            minutes.append(minute)
+            services.member.snapshot_file = new.snapshot()
+            BackupMachine(services).output(CLUSTER, services.clock(), name)
+    assert minutes[:3] == [0, 2, 4]
+    assert len(minutes) == 5
 
 
 def invoke(cluster: LoggedCluster, every: str, sleep: Callable[[float], None]) -> CaptureState | None:

@@ -3,8 +3,7 @@
 from holdfast.engine.services import Services
 from holdfast.models.continuous import CaptureState
 from holdfast.models.run import BackupRequest
-from holdfast.planning.continuous.capturing import next_backup
-from holdfast.planning.naming import scheduled_run_id
+from holdfast.planning.continuous.capturing import due_run_id, next_backup
 
 _RECENT_RUNS = 10
 
@@ -22,7 +21,7 @@ def ensure_backup(services: Services, state: CaptureState) -> CaptureState:
         state = following
     if due is not None and due.tried_at is not None:
         # The attempt is stored first, so that the next capture starts the same run if this one is killed here.
-        name = scheduled_run_id(state.cluster_id, due.tried_at, "continuous")
+        name = due_run_id(state.cluster_id, due.tried_at)
         if not any(run.run_id == name or run.started_at >= due.tried_at for run in runs):
             request = BackupRequest(cluster=state.cluster_id, kind="recurring")
             services.executions.start_once(name, request.model_dump_json(exclude_unset=True))

@@ -8,8 +8,12 @@ from holdfast.models.continuous import CaptureState, DueBackup, Overlap, Timelin
 from holdfast.models.etcd import EtcdHead
 from holdfast.models.run import RunRecord
 from holdfast.planning.etcd_versions import is_newer
+from holdfast.planning.naming import parse_backup_id, scheduled_run_id
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
 
 _FIRST_RETRY, _MAX_DOUBLINGS = timedelta(minutes=2), 7
+# How many backups in a day start without a pause.
+_PROMPT_BACKUPS = 3
 # The record of a run that died may say "running" for good.
 _RUNS_LAST_AT_MOST = timedelta(hours=2)
 
@@ -21,7 +25,9 @@ def break_reason(
 
     `overlap` describes the state's revision as etcd has it now. `complete` is false if etcd was too far ahead to read.
     """
-    if head.cluster_id != (state.etcd_cluster_id or head.cluster_id) or head.revision < state.revision:
+    # A restore bumps the revision of its backup, which is behind the log's.
+    is_bumped = head.revision - state.revision >= MIN_REVISION_BUMP // 2
+    if head.cluster_id != (state.etcd_cluster_id or head.cluster_id) or head.revision < state.revision or is_bumped:
         return "restore"
     if compacted:
         return "gap"
@@ -53,14 +59,35 @@ def next_backup(due: DueBackup, runs: Sequence[RunRecord], now: datetime) -> Due
         return None
     if any(run.status == "running" and now - run.started_at < _RUNS_LAST_AT_MOST for run in runs):
         return due
-    if due.tried_at and now < due.tried_at + _FIRST_RETRY * 2 ** min(due.attempts - 1, _MAX_DOUBLINGS):
+    if due.tried_at and now < due.tried_at + _pause(due.attempts - 1):
+        return due
+    # Each of these backups pushes an older one out of retention, so a log that keeps breaking has to wait longer too.
+    taken = [run.started_at for run in runs if _was_due(run) and now - run.started_at < timedelta(days=1)]
+    if len(taken) >= _PROMPT_BACKUPS and now < max(taken) + _pause(len(taken)):
         return due
     return due.model_copy(update={"attempts": due.attempts + 1, "tried_at": now})
 
 
+def due_run_id(cluster_id: str, tried_at: datetime) -> str:
+    return scheduled_run_id(cluster_id, tried_at.replace(microsecond=0), "continuous")
+
+
+def _pause(doublings: int) -> timedelta:
+    return _FIRST_RETRY * (1 << min(doublings, _MAX_DOUBLINGS))
+
+
+def _was_due(run: RunRecord) -> bool:
+    """Return whether a capture started this run, and it succeeded."""
+    if run.status != "succeeded" or run.backup_id is None:
+        return False
+    return run.run_id == due_run_id(run.cluster_id, parse_backup_id(run.backup_id)[0])
+
+
 def _satisfies(run: RunRecord, due: DueBackup) -> bool:
-    """The revision rules out a snapshot that was adopted, or that came from a member that was behind."""
+    """The id's time rules out an older snapshot that was adopted, and the revision a member that was behind."""
     if run.job != "backup" or run.read_again or is_merged(run.backup_id) or run.status != "succeeded":
+        return False
+    if run.backup_id and parse_backup_id(run.backup_id)[0] < due.since.replace(microsecond=0):
         return False
     figures = run.outcome.figures if run.outcome else None
     return run.started_at >= due.since and (figures is None or figures.revision >= due.revision)
