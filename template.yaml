@@ -1951,6 +1951,10 @@ Resources:
               - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub ${SnapshotsBucket.Arn}/*/manifest.json
+              # A backup whose proof failed stays, because the log may not lead past it.
+              - Effect: Allow
+                Action: s3:GetObject
+                Resource: !Sub ${SnapshotsBucket.Arn}/*/proofs/*.json
               # Retention keeps a locked backup and reports when the lock expires.
               - Effect: Allow
                 Action: [s3:GetObjectLegalHold, s3:GetObjectRetention]
@@ -2017,6 +2021,11 @@ Resources:
               - Effect: Allow
                 Action: dynamodb:GetItem
                 Resource: !GetAtt Table.Arn
+              # To give up the cluster's lease before the proof of a continuous log.
+              - Effect: Allow
+                Action: dynamodb:UpdateItem
+                Resource: !GetAtt Table.Arn
+                Condition: {"ForAllValues:StringLike": {dynamodb:LeadingKeys: ["CLUSTER#*"]}}
               - Effect: Allow
                 Action: s3:GetObject
                 Resource:

@@ -39,6 +39,9 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "BackupRetainRole", "s3:GetObject", r".*/drills/.*", "for a backup after a passed drill", timing_dependent=True
     ),
     UnusedGrant(
+        "BackupRetainRole", "s3:GetObject", r".*/proofs/.*", "for two bases within six hours", timing_dependent=True
+    ),
+    UnusedGrant(
         "ApiRole", "s3:PutObject", r".*/reveals/.*", "for a restore into a second cluster, which has no nodes here"
     ),
     UnusedGrant("ObjectReaderPolicy", "s3:GetObject", r".*/overwritten/.*", "for holdfast object undo --dry-run"),

@@ -121,7 +121,7 @@ GRANTED: dict[str, set[str]] = {
         "s3:ListBucket",
         "s3:PutObjectRetention",
     },
-    "BackupCompareRole": {"dynamodb:GetItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"},
+    "BackupCompareRole": {"dynamodb:GetItem", "dynamodb:UpdateItem", "s3:GetObject", "s3:ListBucket", "s3:PutObject"},
     "EvidenceRole": {
         "dynamodb:GetItem",
         "dynamodb:Query",

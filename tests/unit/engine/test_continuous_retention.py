@@ -6,20 +6,24 @@ from datetime import timedelta
 import pytest
 
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
+from builders.log_proofs import proved_backup
 from builders.services import MemoryServices
+from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.engine.continuous.log import list_log, open_log
 from holdfast.engine.continuous.rollup import roll_up
-from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.continuous.timeline import read_timeline, report_timeline
 from holdfast.engine.evidence.recording import reconcile
 from holdfast.engine.recovery.execution import recover
 from holdfast.engine.recovery.plan import plan_recovery
 from holdfast.engine.recovery.source import Source
 from holdfast.errors import RefusedError
+from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import LockSpec
 from holdfast.models.evidence import InstallationFacts
 from holdfast.models.retention import RetentionSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES
+from holdfast.planning.naming import MANIFEST, backup_key
 
 
 def configure(cluster: LoggedCluster, **changes: object) -> LoggedCluster:
@@ -68,6 +72,45 @@ def test_a_base_whose_snapshot_is_gone_replaces_no_older_one() -> None:
     cluster.services.bucket.remove([f"{CLUSTER}/{backups[1]}/snapshot.db.zst"])
     live(cluster, 1)
     assert read_timeline(cluster.services.reader, CLUSTER).ranges[0].bases[0].backup_id == backups[0]
+
+
+def back_up_hourly(cluster: LoggedCluster, hours: int) -> list[str]:
+    """The first backup is at 15:43, so the next two are in the same period of six hours."""
+    backups = []
+    for _ in range(hours):
+        backups.append(proved_backup(cluster).backup_id)
+        cluster.put("/registry/configmaps/default/a")
+        cluster.capture(timedelta(hours=1))
+    return backups
+
+
+def test_the_backup_after_a_damaged_file_stays_because_no_older_one_reaches_its_points() -> None:
+    cluster = sparing_cluster()
+    bucket = cluster.services.bucket
+    back_up_hourly(cluster, 1)
+    damaged = list_log(bucket, CLUSTER)[-1].key
+    bucket.put(damaged, bucket.read(damaged)[:-5] + b"12345")
+    cluster.put("/registry/configmaps/default/b")
+    after, *_ = back_up_hourly(cluster, 3)
+
+    timeline = report_timeline(cluster.services, CLUSTER)
+    assert timeline.ranges[-1].bases[0].backup_id == after
+    assert [gap.reason for gap in timeline.gaps] == ["damaged"]
+
+
+def test_the_backup_with_both_keys_of_a_rotation_stays() -> None:
+    cluster = sparing_cluster()
+    bucket, backups = cluster.services.bucket, []
+    for keys in (["aescbc:old"], ["aescbc:old", "aescbc:new"], ["aescbc:old", "aescbc:new"], ["aescbc:new"]):
+        backups += back_up_hourly(cluster, 1)
+        manifest, _ = load_manifest(bucket, CLUSTER, backups[-1])
+        sizes = {"size": 1, "files": 1, "object_sha256": "0" * 64, "compression": "zstd"}
+        bundle = SecretsBundle.model_validate({"node": "n1", "key": "n1", "encryption_keys": keys, **sizes})
+        body = manifest.model_copy(update={"bundles": (bundle,)}).model_dump_json().encode()
+        bucket.put(backup_key(CLUSTER, backups[-1], MANIFEST), body)
+
+    (found,) = read_timeline(bucket, CLUSTER).ranges
+    assert [base.backup_id for base in found.bases] == [backups[0], backups[1], backups[3]]
 
 
 def test_a_locked_log_stays_with_its_base() -> None:

@@ -15,6 +15,7 @@ from holdfast.engine.backups.comparison import compare_members
 from holdfast.engine.backups.verification import load_report
 from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.leases import take_lease
 from holdfast.errors import TransientError
 from holdfast.etcd.format.events import revision_key
 from holdfast.etcd.format.inventory import read_summary
@@ -65,6 +66,18 @@ def test_the_log_is_proved_once_a_capture_has_reached_the_backup(cluster: Logged
     assert proof.base == read_timeline(cluster.services.reader, CLUSTER).ranges[0].bases[0].backup_id
     (wait,) = waits
     assert timedelta(seconds=60) <= wait <= timedelta(seconds=70)
+
+
+def test_a_restore_can_take_the_lease_while_the_proof_waits(cluster: LoggedCluster) -> None:
+    services, backup = cluster.services, cluster.backup()
+    take_lease(services, CLUSTER, first_state(services, backup).run.run_id, timedelta(hours=1))
+
+    def restore(wait: timedelta) -> None:
+        cluster.capture(wait)
+        take_lease(services, CLUSTER, "a-restore", timedelta(hours=1))
+
+    compare(cluster, backup, restore)
+    assert stored_proof(cluster, backup).result == "proved"
 
 
 def test_a_log_that_differs_from_the_backup_closes_the_range(cluster: LoggedCluster) -> None:

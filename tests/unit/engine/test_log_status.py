@@ -11,9 +11,10 @@ from builders.log_proofs import lose_last_write, proved_backup
 from builders.messages import mentions
 from builders.single_backup import one_backup
 from builders.specs import cluster_spec
-from holdfast.engine.continuous.log import list_log
+from holdfast.engine.continuous.log import list_log, store_segment
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.status import MAX_LISTED_LOGS
+from holdfast.engine.continuous.timeline import report_timeline
 from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.evidence.report import build_report
 from holdfast.engine.overview.freshness import check_freshness, cluster_freshness, log_check, report_changes
@@ -23,6 +24,7 @@ from holdfast.models.evidence import EvidenceReport, LogEvidence, Period
 from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.pages.evidence import evidence_page
 from holdfast.pages.fleet import fleet_page
+from holdfast.planning.continuous.keys import timeline_id, upload_key
 from holdfast.planning.continuous.proof import proof_key
 from holdfast.planning.text.evidence import summary
 from holdfast.planning.text.metrics import freshness_metrics
@@ -173,6 +175,34 @@ def test_a_missing_segment_is_a_gap(cluster: LoggedCluster) -> None:
     cluster.services.bucket.remove([list_log(cluster.services.bucket, CLUSTER)[-2].key])
     (finding,) = checked(cluster).findings
     assert (finding.code, mentions(finding.text, "missing")) == ("log_interrupted", True)
+
+
+def test_a_damaged_file_stays_a_gap_after_the_next_backup_is_proved(cluster: LoggedCluster) -> None:
+    bucket = cluster.services.bucket
+    cluster.put(KEY)
+    cluster.capture()
+    damaged = list_log(bucket, CLUSTER)[-1].key
+    bucket.put(damaged, bucket.read(damaged)[:-5] + b"12345")
+    for result in ("damaged", "proved"):
+        cluster.put(KEY)
+        cluster.capture()
+        assert proved_backup(cluster).result == result
+    log = checked(cluster).log
+    assert log
+    assert [gap.reason for gap in log.gaps] == ["damaged"]
+
+
+def test_the_stray_timeline_of_a_slower_capture_hides_no_overdue_rollup(cluster: LoggedCluster) -> None:
+    services, header = cluster.services, cluster.capture()
+    stray = timeline_id(services.clock(), "start", header.last)
+    store_segment(services.bucket, header.model_copy(update={"timeline": stray}), ())
+    cluster.capture(4 * HOUR)
+    assert findings(cluster) == {"log_rollup_overdue": "refuse"}
+
+
+def test_a_node_s_upload_is_no_unknown_file(cluster: LoggedCluster) -> None:
+    cluster.services.bucket.put(upload_key(CLUSTER, 15), b"")
+    assert report_timeline(cluster.services, CLUSTER).findings == ()
 
 
 def test_a_new_log_needs_a_capture_and_then_a_backup() -> None:

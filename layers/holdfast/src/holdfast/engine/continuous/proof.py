@@ -4,7 +4,7 @@ The comparison has polls of its own, after the members'. Before them, the backup
 is not proved, so that this is what remains if the function is killed.
 """
 
-from collections.abc import Sequence
+from collections import deque
 from datetime import timedelta
 from pathlib import Path
 
@@ -14,10 +14,11 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.log import list_log, open_log
 from holdfast.engine.continuous.merging import read_after
 from holdfast.engine.continuous.timeline import log_bases
+from holdfast.engine.leases import expire_lease
 from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
-from holdfast.errors import PermanentError
+from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.etcd.format.live_checksum import LiveChecksum, live_checksum
 from holdfast.etcd.format.merge import merged_records
 from holdfast.models.backup import Manifest
@@ -31,7 +32,6 @@ from holdfast.planning.continuous.proof import (
     describe_proof,
     find_base,
     has_reached,
-    may_predate,
     proof_key,
     survey_log,
     wait_for_capture,
@@ -64,6 +64,8 @@ def _poll(services: Services, state: CompareState, interval: timedelta, work_dir
     wait_s = 0 if is_reached else wait_for_capture(capture, interval, since, now)
     pending = Pending(stage=_STAGE, wait_s=max(wait_s, 1), since=since)
     if state.proof is None:
+        # The proof can take minutes, and does not touch the cluster. A restore must not have to wait for it.
+        none_on("lease_lost", lambda: expire_lease(services, run.cluster_id, run.run_id))
         proof = LogProof(
             cluster_id=run.cluster_id,
             backup_id=run.backup_id,
@@ -125,13 +127,16 @@ def _compare(
     revision = manifest.database.revision
     try:
         previous, _ = load_manifest(services.reader, manifest.cluster_id, base.backup_id)
-        if adopted := _adopted_earlier((manifest, previous), timeline):
-            return "unproved", f"{adopted} was adopted from before this timeline, so a restore may lie in between"
         expected = _checksum_of(services, manifest, work_dir)
         log = open_log(services, manifest.cluster_id, timeline)
         with download_snapshot(services.reader, previous.snapshot, work_dir) as source:
-            events = log.newest_first(read_after(source, log), revision)
-            found = live_checksum(merged_records(source, events, revision))
+            after = read_after(source, log)
+            try:
+                found = live_checksum(merged_records(source, log.newest_first(after, revision), revision))
+            except RefusedError:
+                # A damaged segment leaves those before it unsigned. Report the cause.
+                deque(open_log(services, manifest.cluster_id, timeline, ["log_unsigned"]).events(after, revision), 0)
+                raise
     except PermanentError as error:
         result = _RESULTS.get(error.code, "unproved")
         return result, f"{error.code}: {error.message}" if result == "unproved" else error.message
@@ -140,10 +145,6 @@ def _compare(
     if found != expected:
         return "mismatch", f"at revision {revision}, both have {found.keys:,} keys, but their checksums differ"
     return "proved", ""
-
-
-def _adopted_earlier(manifests: Sequence[Manifest], timeline: str) -> str:
-    return next((each.backup_id for each in manifests if may_predate(each, timeline)), "")
 
 
 def _checksum_of(services: Services, manifest: Manifest, work_dir: Path) -> LiveChecksum:

@@ -2,9 +2,11 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
+from itertools import pairwise
 
+from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.timeline import log_bases
+from holdfast.engine.continuous.timeline import load_proof, log_bases
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.backup import BackupEntry
@@ -37,7 +39,29 @@ def plan_log_retention(
     counted = {entry.backup_id for entry in verified}
     bases = [base for base in log_bases(reader, spec.id, files) if base.backup_id in counted]
     failed_drills = {entry.backup_id for entry in verified if entry.failed_drill}
-    return retain_log(files, build_timeline(spec.id, files, bases).ranges, cutoff, failed_drills)
+    ranges = build_timeline(spec.id, files, bases).ranges
+    plan = retain_log(files, ranges, cutoff, failed_drills)
+    irreplaceable = {
+        base.backup_id: reason
+        for each in ranges
+        for previous, base in pairwise(each.bases)
+        if base.backup_id not in plan.bases and base.taken_at > cutoff
+        if (reason := _why_irreplaceable(reader, spec.id, previous.backup_id, base.backup_id))
+    }
+    return LogRetention({**plan.bases, **irreplaceable}, plan.expired)
+
+
+def _why_irreplaceable(reader: ObjectReader, cluster_id: str, previous: str, backup: str) -> str:
+    """Return why the previous base and the log cannot stand in for a backup, or "" if they can."""
+    proof = load_proof(reader, cluster_id, backup)
+    if proof and proof.result in ("damaged", "unproved"):
+        return "continuous: the log before it is not proved"
+    old, new = (_encryption_keys(reader, cluster_id, each) for each in (previous, backup))
+    return "continuous: the first backup with a new encryption key" if new - old else ""
+
+
+def _encryption_keys(reader: ObjectReader, cluster_id: str, backup: str) -> set[str]:
+    return {key for bundle in load_manifest(reader, cluster_id, backup)[0].bundles for key in bundle.encryption_keys}
 
 
 def remove_log_files(services: Services, files: Iterable[LogFile], until: datetime | None) -> int:

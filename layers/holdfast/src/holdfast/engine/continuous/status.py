@@ -1,14 +1,15 @@
 """Check the continuous logs of many clusters, for `status` and the freshness check.
 
-Listing a log and reading its bases takes about 30 requests, too many for a large fleet. There, the check relies on the
-survey that the newest backup stored with its proof, which takes one request, and on one query for all capture states.
+Listing a log and reading its bases and proofs takes about 60 requests, too many for a large fleet. There, the check
+relies on the survey that the newest backup stored with its proof, which takes one request, and on one query for all
+capture states.
 """
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from holdfast.engine.continuous.log import list_log
-from holdfast.engine.continuous.timeline import load_proof, log_bases
+from holdfast.engine.continuous.timeline import intact_timeline, load_proof
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
@@ -18,7 +19,6 @@ from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
 from holdfast.models.plan import Finding, warn
 from holdfast.planning.continuous.findings import LogFacts, assess_log, extend_survey
 from holdfast.planning.continuous.proof import survey_log
-from holdfast.planning.continuous.ranges import build_timeline
 from holdfast.storage.base import ObjectReader
 
 # Up to this many logs are listed in every check.
@@ -62,7 +62,7 @@ class LogChecker:
 
 def read_survey(reader: ObjectReader, cluster_id: str, now: datetime) -> LogSurvey:
     files = list_log(reader, cluster_id)
-    return survey_log(build_timeline(cluster_id, files, log_bases(reader, cluster_id, files)), files, now)
+    return survey_log(intact_timeline(reader, cluster_id, files)[0], files, now)
 
 
 def _read_captures(services: Services, cluster_ids: Sequence[str]) -> dict[str, CaptureState]:

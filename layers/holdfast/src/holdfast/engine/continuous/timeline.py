@@ -11,7 +11,7 @@ from holdfast.errors import PermanentError, none_on
 from holdfast.models.continuous import LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof
 from holdfast.models.timeline import TimelineReport
-from holdfast.planning.continuous.keys import log_prefix, parse_log_key
+from holdfast.planning.continuous.keys import is_log_key, log_prefix, parse_log_key
 from holdfast.planning.continuous.proof import proof_key
 from holdfast.planning.continuous.ranges import build_timeline, without_damage
 from holdfast.planning.continuous.timeline_text import damage_finding, timeline_report
@@ -31,15 +31,18 @@ def report_timeline(services: Services, cluster_id: str) -> TimelineReport:
     if spec is None and not objects:
         spec = services.clusters.get(cluster_id)
     files = [file for info in objects if (file := parse_log_key(info.key, info.size))]
-    unknown = [info.key for info in objects if parse_log_key(info.key.removesuffix(".sig"), info.size) is None]
-    timeline = build_timeline(cluster_id, files, log_bases(services.reader, cluster_id, files))
-    proofs = (
-        load_proof(services.reader, cluster_id, base.backup_id) for each in timeline.ranges for base in each.bases[1:]
-    )
-    damaged = {proof.backup_id: proof for proof in proofs if proof and proof.result == "damaged"}
-    timeline = without_damage(timeline, files, damaged)
+    unknown = [info.key for info in objects if not is_log_key(info.key)]
+    timeline, damaged = intact_timeline(services.reader, cluster_id, files)
     report = timeline_report(timeline, files, unknown, spec.continuous if spec else None, services.clock())
-    return report.model_copy(update={"findings": (*report.findings, *map(damage_finding, damaged.values()))})
+    return report.model_copy(update={"findings": (*report.findings, *map(damage_finding, damaged))})
+
+
+def intact_timeline(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -> tuple[Timeline, list[LogProof]]:
+    """Return the timeline without the parts in which a proof found a damaged file, and those proofs."""
+    timeline = build_timeline(cluster_id, files, log_bases(reader, cluster_id, files))
+    proofs = (load_proof(reader, cluster_id, base.backup_id) for each in timeline.ranges for base in each.bases[1:])
+    damaged = [proof for proof in proofs if proof and proof.result == "damaged"]
+    return without_damage(timeline, files, {proof.backup_id for proof in damaged}), damaged
 
 
 def load_proof(reader: ObjectReader, cluster_id: str, backup: str) -> LogProof | None:
@@ -73,6 +76,8 @@ def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -
             break
         # A listing through the API is not the database of any revision, and SQLite's revisions are not etcd's.
         if snapshot.size == entry.size and manifest.source.transport != "api" and not snapshot.sqlite:
-            times = {"taken_at": snapshot.started_at, "finished_at": snapshot.finished_at}
+            # An adopted snapshot is older than its upload, and a restore may lie in between.
+            taken_at = entry.taken_at if manifest.source.own_snapshot else snapshot.started_at
+            times = {"taken_at": taken_at, "finished_at": snapshot.finished_at}
             bases.append(LogBase(backup_id=entry.backup_id, revision=revision, **times))
     return bases

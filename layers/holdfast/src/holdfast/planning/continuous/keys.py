@@ -11,7 +11,7 @@ from typing import cast
 
 from holdfast.models.continuous import LogFile, LogFileKind, TimelineReason
 
-_SIGNATURE = ".sig"
+_SIGNATURE, _UPLOAD = ".sig", ".upload"
 _KEY = re.compile(
     r"[^/]+/log/([0-9]{8}T[0-9]{6}Z-(?:start|gap|backlog|restore|upgrade)-[0-9a-f]{6})/"
     r"([0-9]{19})-([0-9]{19})-([0-9]{8}T[0-9]{6}\.[0-9]{3}Z)\.(segment|rollup|mismatch)"
@@ -42,14 +42,14 @@ def signature_key(rollup_key: str) -> str:
     return rollup_key + _SIGNATURE
 
 
-def signed_key(key: str) -> str:
-    """Return the key of the roll-up that a signature belongs to. Any other key is returned unchanged."""
-    return key.removesuffix(_SIGNATURE)
-
-
 def upload_key(cluster_id: str, slot: int) -> str:
     """Return where a node uploads events. The few slots are reused, because a capture cannot delete anything."""
-    return f"{log_prefix(cluster_id)}{slot:x}.upload"
+    return f"{log_prefix(cluster_id)}{slot:x}{_UPLOAD}"
+
+
+def is_log_key(key: str) -> bool:
+    """Return whether a key in the log's folder is that of a log file, a signature or a node's upload."""
+    return key.endswith(_UPLOAD) or parse_log_key(key.removesuffix(_SIGNATURE), 0) is not None
 
 
 def parse_log_key(key: str, size: int) -> LogFile | None:

@@ -7,8 +7,6 @@ from math import ceil
 from holdfast.models.backup import Manifest
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof, LogSurvey, RecoverablePeriod
-from holdfast.planning.continuous.keys import parse_timeline_id
-from holdfast.planning.naming import parse_backup_id
 
 # kube-apiserver keeps five minutes of history. A log that is further behind is about to lose writes.
 MAX_LAG = timedelta(minutes=5)
@@ -49,20 +47,13 @@ def find_base(timeline: Timeline, backup_id: str) -> tuple[str, LogBase | None] 
     return None
 
 
-def may_predate(manifest: Manifest, timeline: str) -> bool:
-    """Return whether a snapshot was adopted from before the timeline, when its revision may have meant other data."""
-    return (
-        bool(manifest.source.own_snapshot) and parse_backup_id(manifest.backup_id)[0] < parse_timeline_id(timeline)[0]
-    )
-
-
 def survey_log(timeline: Timeline, files: Sequence[LogFile], now: datetime) -> LogSurvey:
     signed: dict[str, int] = {}
     for file in files:
         if file.kind == "rollup":
             signed[file.timeline] = max(file.last, signed.get(file.timeline, 0))
     # After a lost table, an older timeline's tail is never signed. That must not keep the alarm on for days.
-    newest = max((file.timeline for file in files), default="")
+    _, newest = max(((file.until, file.timeline) for file in files), default=(now, ""))
     segments = (file for file in files if file.kind == "segment" and file.timeline == newest)
     unsigned = (file.until for file in segments if file.last > max(file.after, signed.get(file.timeline, 0)))
     return LogSurvey(
