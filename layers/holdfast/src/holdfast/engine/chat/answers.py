@@ -7,6 +7,7 @@ from holdfast.chat.blocks import Markup, Message, format_markup, message
 from holdfast.engine.catalogue.listing import Listing
 from holdfast.errors import HoldfastError
 from holdfast.models.access import Caller
+from holdfast.models.base import is_merged
 from holdfast.models.status import ClusterStatus, FleetStatus
 from holdfast.models.timeline import TimelineReport
 from holdfast.planning.continuous.timeline_text import timeline_rows
@@ -101,20 +102,20 @@ def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
     count = len(listing.entries)
     lines = [format_markup("*{}* {} of *{}*, newest first", count, "backup" if count == 1 else "backups", cluster)]
     for entry in listing.entries[:_MAX_BACKUPS]:
-        held = ", held" if entry.held else ""
+        marks = (", merged" if is_merged(entry.backup_id) else "") + (", held" if entry.held else "")
         lines.append(
             format_markup(
                 "{}, {} ago: {}{}, {}, `{}`",
                 minute(entry.taken_at),
                 age((now - entry.taken_at).total_seconds()),
                 entry.state + ", drill failed" * bool(entry.failed_drill) + ", incomplete" * entry.incomplete,
-                held,
+                marks,
                 human_bytes(entry.size),
                 entry.backup_id,
             )
         )
     lines += [format_markup("{}", note) for note in listing.notes]
-    newest = listing.entries[0]
+    newest = next((entry for entry in listing.entries if not is_merged(entry.backup_id)), listing.entries[0])
     text = format_markup(
         "{}: newest backup {} ago, {}", cluster, age((now - newest.taken_at).total_seconds()), newest.state
     )

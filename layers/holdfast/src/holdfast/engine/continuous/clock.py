@@ -45,24 +45,14 @@ class LogClock:
 
     @cached_property
     def _files(self) -> list[LogFile]:
-        """The span's files, oldest first, without the segments that a roll-up has replaced."""
+        """The span's files, oldest first. `open_log` has left out the segments that a roll-up replaces."""
         span = self._span
         inside = [
             file
             for file in self._log.files
             if file.kind != "mismatch" and file.last >= span.after and file.after <= span.last
         ]
-        rollups = [file for file in inside if file.kind == "rollup"]
-        rolled_until = max((file.until for file in rollups), default=None)
-
-        def is_replaced(file: LogFile) -> bool:
-            if file.kind == "rollup" or rolled_until is None or file.until > rolled_until:
-                return False
-            return any(
-                each.after <= file.after and file.last <= each.last and file.until <= each.until for each in rollups
-            )
-
-        return sorted((file for file in inside if not is_replaced(file)), key=lambda file: (file.last, file.until))
+        return sorted(inside, key=lambda file: (file.last, file.until))
 
     def _between(self, index: int, opens: Callable[[Poll], bool], closes: Callable[[Poll], bool]) -> Interval:
         """Search from a file in both directions for the nearest polls. A capture that fell behind records none."""

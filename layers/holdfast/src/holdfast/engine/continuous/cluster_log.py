@@ -45,8 +45,13 @@ class ClusterLog:
         return list_log(self.services.reader, self.cluster_id)
 
     @cached_property
+    def backups(self) -> list[LogBase]:
+        """The verified backups since the start of the log, newest first, whether or not a range has them."""
+        return log_bases(self.services.reader, self.cluster_id, self.files)
+
+    @cached_property
     def timeline(self) -> Timeline:
-        return build_timeline(self.cluster_id, self.files, log_bases(self.services.reader, self.cluster_id, self.files))
+        return build_timeline(self.cluster_id, self.files, self.backups)
 
     @cached_property
     def spans(self) -> list[Span]:

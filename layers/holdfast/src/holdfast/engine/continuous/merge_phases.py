@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from holdfast.engine.backups.backup import load_plan, open_run, refuse_sealed, run_of_request, save_plan
+from holdfast.engine.backups.readback import database_in
 from holdfast.engine.backups.transfer import transfer_snapshot
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.continuous.merged import (
@@ -17,7 +18,6 @@ from holdfast.engine.continuous.merged import (
     is_capture_due,
     merged_file,
     next_bundles,
-    pages_of,
 )
 from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.leases import lease_cluster
@@ -147,6 +147,6 @@ def merge_snapshot(services: Services, state: BackupState, work_dir: Path) -> Ba
         )
         bundles = merge.bundles
         if merge.next_bundles:
-            keys = read_summary(pages_of(file), snapshot.sha256, size).encryption_keys
+            keys = read_summary(database_in(file), snapshot.sha256, size).encryption_keys
             bundles = choose_bundles(bundles, merge.next_bundles, keys)
     return state.model_copy(update={"snapshot": snapshot, "bundles": bundles})

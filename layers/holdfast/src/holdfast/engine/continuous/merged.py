@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple
 
-from holdfast.engine.backups.readback import require_disk_space
+from holdfast.engine.backups.readback import database_in, require_disk_space
 from holdfast.engine.catalogue.catalog import find_backup, load_manifest, stored_backup_ids
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.continuous.log import open_log
@@ -19,9 +19,7 @@ from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.services import Services
-from holdfast.errors import RefusedError, none_on
-from holdfast.etcd.format.source import FileSource
-from holdfast.etcd.format.trailer import TRAILER_BYTES
+from holdfast.errors import DamagedError, RefusedError, none_on
 from holdfast.models.backup import Manifest, SecretsBundle, SnapshotObject
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.planning.continuous.merges import awaits_capture, has_other_keys, merged_ids
@@ -101,7 +99,12 @@ def merged_file(
         try:
             with download_snapshot(services.reader, base, work_dir) as source:
                 merge_log(file, source, log, point.revision)
-            file.flush()
+        except DamagedError as error:
+            if error.code in ("log_damaged", "log_mismatch"):
+                raise
+            verify = f"holdfast backup verify {point.cluster_id} {point.base}"
+            hint = f"Mark the base as damaged, so that the next attempt uses an older one: {verify}"
+            raise DamagedError(error.code, f"backup {point.base}: {error.message}", hint=hint) from error
         except OSError as error:
             if error.errno != errno.ENOSPC:
                 raise
@@ -125,10 +128,6 @@ def next_bundles(services: Services, base: Manifest, point: RecoveryPoint) -> tu
     return bundles if signed.signature != "missing" and has_other_keys(base.bundles, bundles) else ()
 
 
-def pages_of(file: BinaryIO) -> FileSource:
-    return FileSource(file.fileno(), file.seek(0, 2) - TRAILER_BYTES)
-
-
 @contextmanager
 def open_point(
     services: Services,
@@ -142,4 +141,4 @@ def open_point(
     load_keyring = (lambda: load_keys(manifest)) if load_keys else None
     command = f"holdfast object list {point.cluster_id} --revision {point.revision}"
     with merged_file(services, point, manifest.snapshot, Path(gettempdir()), allow) as file:
-        yield Snapshot(pages_of(file), None, load_keyring, command, ())
+        yield Snapshot(database_in(file), None, load_keyring, command, ())

@@ -46,8 +46,7 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
     if not log.timeline.ranges:
         raise no_range(log.cluster_id)
     if target.newest:
-        last = log.timeline.ranges[-1]
-        choice = _Choice(last, last.last_revision, last.end)
+        choice = _newest(log)
     elif target.at is not None:
         choice = _at_time(log, target.at, command)
     elif target.revision is not None:
@@ -75,17 +74,33 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
     )
 
 
+def _newest(log: ClusterLog) -> _Choice:
+    last = log.timeline.ranges[-1]
+    newer = (each for each in log.backups if each.taken_at > last.end and each.revision != last.last_revision)
+    notes = tuple(
+        f"Backup {each.backup_id} is newer than the end of the log. To keep its writes, use it instead."
+        for each in islice(newer, 1)
+    )
+    return _Choice(last, last.last_revision, last.end, notes)
+
+
 def _at_time(log: ClusterLog, moment: datetime, command: str) -> _Choice:
     found = next((each for each in reversed(log.timeline.ranges) if each.start <= moment <= each.end), None)
     if found is None:
         raise time_outside(log.timeline, moment, command)
     interval = log.clock(found.timeline, found.first_revision).interval_at(moment)
     revision, until = interval.revision_at(moment)
-    # A backup that had finished by then dates its revision too.
+    # A backup that had finished by then dates its revision too. One from a node can be later than its times say.
     base = [each for each in found.bases if each == found.bases[0] or (each.finished_at or each.taken_at) <= moment][-1]
-    if base.revision > revision:
-        revision, until = base.revision, moment if base.revision >= interval.closing.revision else base.taken_at
     notes = []
+    if base.revision > revision:
+        written = log.time_of(found.timeline, base.revision)
+        if written <= moment:
+            revision, until = base.revision, moment if base.revision >= interval.closing.revision else base.taken_at
+        elif revision < found.first_revision:
+            revision, until = found.first_revision, log.time_of(found.timeline, found.first_revision)
+    if until > moment:
+        notes.append(f"This point is later than {format_time(moment, UTC)}, because its range starts only then.")
     if until < moment:
         source = "the control plane's Leases" if interval.renewals else "the times of the captures alone"
         notes.append(

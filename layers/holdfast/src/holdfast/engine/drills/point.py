@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+from holdfast.engine.backups.readback import database_in
 from holdfast.engine.continuous.log import open_log
-from holdfast.engine.continuous.merged import next_bundles, pages_of
+from holdfast.engine.continuous.merged import next_bundles
 from holdfast.engine.continuous.merging import merge_log
 from holdfast.engine.services import Services
 from holdfast.etcd.format.inventory import read_summary
@@ -25,8 +26,8 @@ def merge_point(
     with snapshot.open("rb") as source:
         snapshot.unlink()
         with snapshot.open("w+b") as merged:
-            merge_log(merged, pages_of(source), log, point.revision)
-            pages = pages_of(merged)
+            merge_log(merged, database_in(source), log, point.revision)
+            pages = database_in(merged)
             merged.seek(pages.size)
             database = read_summary(pages, merged.read().hex(), pages.size + TRAILER_BYTES)
     bundles = choose_bundles(base.bundles, next_bundles(services, base, point), database.encryption_keys)

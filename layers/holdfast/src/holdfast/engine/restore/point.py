@@ -6,13 +6,14 @@ from dataclasses import replace
 from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, request_merge
 from holdfast.engine.continuous.merged import await_point, backup_of_point
 from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.restore.observe import load_chosen_backup
 from holdfast.engine.restore.run_state import record_of, require_ownership
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.cluster import ClusterSpec
-from holdfast.models.continuous import MergedPoint, RecoveryTarget
+from holdfast.models.continuous import MergedPoint, RecoveryPoint, RecoveryTarget
 from holdfast.models.plan import Finding, info, warn
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.run import Progress
@@ -78,11 +79,21 @@ def with_log_facts(services: Services, spec: ClusterSpec, backup: ChosenBackup) 
         if backup.point:
             state = services.captures.get(spec.id)
             is_current = state is not None and state.timeline == backup.point.timeline
-            return replace(backup, on_current_timeline=is_current, notes=tuple(_stand_in_note(backup)))
+            notes = (*_stand_in_note(backup), *_drill_warning(services, backup.point))
+            return replace(backup, on_current_timeline=is_current, notes=notes)
         return replace(backup, notes=tuple(newer_in_log(read_timeline(services.reader, spec.id), backup.manifest)))
     except HoldfastError as error:
         text = f"the continuous log may have newer writes, but cannot be read: {error.message}"
         return replace(backup, notes=(warn(NEWER_IN_LOG, text, error.hint),))
+
+
+def _drill_warning(services: Services, point: RecoveryPoint) -> Iterator[Finding]:
+    if drill := failed_drill_of(services.reader, point.cluster_id, point.base, services.clock()):
+        yield warn(
+            "backup_failed_drill",
+            f"the point's base {point.base} failed its last restore drill, so this restore may fail too",
+            f"Check the cause first: holdfast drill show {point.cluster_id} {drill}",
+        )
 
 
 def _stand_in_note(backup: ChosenBackup) -> Iterator[Finding]:

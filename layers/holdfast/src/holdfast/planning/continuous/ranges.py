@@ -12,13 +12,17 @@ from holdfast.planning.continuous.keys import parse_timeline_id
 
 @dataclass
 class Span:
-    """Consecutive revisions of one timeline. `reason` is why the previous span ended."""
+    """Consecutive revisions of one timeline. `reason` is why the previous span ended.
+
+    If a marker ends the span, `marked_at` is when the backup that the log contradicts was taken.
+    """
 
     timeline: str
     after: int
     last: int
     until: datetime
     reason: GapReason
+    marked_at: datetime | None = None
 
 
 def build_timeline(cluster_id: str, files: Iterable[LogFile], bases: Sequence[LogBase]) -> Timeline:
@@ -103,7 +107,7 @@ def _spans(files: list[LogFile]) -> Iterator[Span]:
             if marker.after >= span.after:
                 earlier = (file.until for file in data if file.last <= marker.after)
                 until = max(earlier, default=parse_timeline_id(span.timeline)[0])
-                yield Span(span.timeline, span.after, marker.after, until, span.reason)
+                yield Span(span.timeline, span.after, marker.after, until, span.reason, marker.until)
             span.after, span.reason = marker.last, "mismatch"
         yield span
 
@@ -115,14 +119,17 @@ def _range(span: Span, bases: Sequence[LogBase]) -> LogRange | None:
     """
     started = parse_timeline_id(span.timeline)[0]
     inside = [base for base in bases if span.after <= base.revision <= span.last and started <= base.taken_at]
-    usable = sorted((base for base in inside if base.taken_at <= span.until), key=lambda base: base.revision)
+    # A marker starts at a base, which is usually in the middle of a roll-up.
+    closing = (base for base in inside if span.marked_at and base.taken_at < span.marked_at)
+    until = max((span.until, *(base.taken_at for base in closing if base.revision == span.last)))
+    usable = sorted((base for base in inside if base.taken_at <= until), key=lambda base: base.revision)
     if not usable:
         return None
     return LogRange(
         timeline=span.timeline,
         first_revision=usable[0].revision,
         last_revision=span.last,
-        start=min(usable[0].finished_at or usable[0].taken_at, span.until),
-        end=span.until,
+        start=min(usable[0].finished_at or usable[0].taken_at, until),
+        end=until,
         bases=tuple(usable),
     )
