@@ -144,6 +144,7 @@ def test_required_outputs_match_the_template() -> None:
     always = {name for name, each in stack()["Outputs"].items() if "Condition" not in each}
     for_people = {name for name in always if name.endswith("PolicyArn")}
     optional = {"Release", "DrillMachineArn", "CaptureFunctionArn", "RollupFunctionArn"}
+    optional |= {"EksBackupRoleArn", "EksRestoreRoleArn"}
     assert always - for_people - optional == REQUIRED_OUTPUTS
 
 
