@@ -4,10 +4,12 @@ import json
 from collections import Counter
 from collections.abc import Iterator
 from datetime import timedelta
+from functools import partial
 from itertools import islice
 
 import pytest
 
+from builders.listed_cluster import back_up, listed_services, listing_server
 from builders.live_cluster import MemoryApiServer, Object
 from builders.object_restores import ObjectScene, scene_with, stored_object
 from builders.restore_machine import Killed, Stopped
@@ -15,11 +17,12 @@ from builders.single_backup import CLUSTER
 from holdfast.engine.object_restore.parts import PartedSelection
 from holdfast.engine.object_restore.results import abridged, results_of
 from holdfast.engine.object_restore.selection import MAX_OBJECTS, select
+from holdfast.engine.objects.encryption_keys import keyring_from_bundles
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.run_state import change_status
 from holdfast.engine.restore.started import preview
 from holdfast.errors import RefusedError
-from holdfast.models.object_restore import ObjectRequest
+from holdfast.models.object_restore import ObjectPart, ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate
@@ -155,3 +158,32 @@ def test_an_object_is_treated_the_same_wherever_the_parts_are_cut() -> None:
     # The safeguard for a StatefulSet's claims depends on the autoscalers that are about to be restored.
     [with_set] = [each for each in parts if each.candidates[-1].kind == "StatefulSet"]
     assert "HorizontalPodAutoscaler" in {each.kind for each in with_set.context}
+
+
+def test_an_encrypted_object_is_left_to_its_owner_in_another_part() -> None:
+    server = listing_server()
+    owner = {"apiVersion": "shop.example/v1", "kind": "Cart", "name": "first", "uid": "uid-first", "controller": True}
+    embedded = {"apiVersion": "v1", "kind": "Secret", "stringData": {"pin": "sesame"}}
+    server.put("carts", "derived", spec=embedded)["metadata"]["ownerReferences"] = [owner]
+    services = listed_services(server)
+    backup, request = str(back_up(services).backup_id), ObjectRequest(namespace="shop", kind="carts.shop.example")
+    selections = []
+    for keys in (None, partial(keyring_from_bundles, services.secrets_reader)):
+        with open_backup(services, CLUSTER, backup, load_keys=keys) as snapshot:
+            selections.append(PartedSelection(snapshot, request).read(range(1)))
+    planned, written = selections
+    generated = GeneratedObjects((*written.candidates, *written.context))
+    assert generated.skip_reason(written.candidates[-1]) == "managed by Cart/first"
+    assert (written.sha256, len(written.candidates)) == (planned.sha256, len(planned.candidates))
+
+
+def test_an_abridged_plan_lists_every_overwrite() -> None:
+    scene = scene_with(stored_object("v1", "ConfigMap", "prices"))
+    spec = scene.services.clusters.get(CLUSTER)
+    plan = preview(scene.services, spec, scene.request(namespace="shop"), "preview", wait=lambda _: None)
+    assert plan.objects
+    item = plan.objects.items[-1]
+    items = (item,) * 1_000 + (item.model_copy(update={"action": "overwrite"}),) * MAX_OBJECTS
+    part = ObjectPart(start=0, end=len(items), count=len(items), sha256=plan.objects.contents_sha256)
+    objects = plan.objects.model_copy(update={"items": items, "parts": (part,)})
+    assert abridged(plan.model_copy(update={"objects": objects}), ())[2] == 1_000

@@ -26,7 +26,8 @@ def abridged(
 ) -> tuple[RestorePlan | None, tuple[StepRecord, ...], int]:
     """Return a plan with parts and its records with only the most notable objects, and how many are left out.
 
-    The results are keyed by the positions in the shortened plan.
+    Every overwrite stays, because the approver must see it. The results are keyed by the positions in the shortened
+    plan.
     """
     if not (plan and plan.objects and plan.objects.parts):
         return plan, records, 0
@@ -38,7 +39,8 @@ def abridged(
         is_doubtful = item.action in ("blocked", "lost") or item.dry_run == "rejected"
         return not has_failed, item.action != "overwrite", not is_doubtful, not item.code, not item.writes
 
-    kept = sorted(sorted(range(len(items)), key=rank)[:_MAX_LISTED])
+    overwritten = (position for position, item in enumerate(items) if item.action == "overwrite")
+    kept = sorted({*sorted(range(len(items)), key=rank)[:_MAX_LISTED], *overwritten})
     positions = {str(old): str(new) for new, old in enumerate(kept)}
 
     def shortened(record: StepRecord) -> StepRecord:

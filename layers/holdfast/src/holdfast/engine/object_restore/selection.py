@@ -125,7 +125,7 @@ class _SelectionBuilder:
         if not self._chosen:
             raise self._not_found_error("matching objects")
         self._add_needed()
-        return self._selection(set())
+        return self._selection(set(), self._sha256())
 
     def matching(self) -> Iterator[tuple[ParsedKey, Entry]]:
         wanted, seen = self._namespace_filter(self._patterns()), set()
@@ -143,11 +143,21 @@ class _SelectionBuilder:
         pending = {key for each in own for key in keys.related(self._chosen[each])}
         if self._request.from_cluster and any(key.resource == "persistentvolumeclaims" for key in own):
             pending.update(keys.claims)  # a copied claim could bind to the volume of any original
+        self._add_context(pending, keys, lambda each: each)
+        sha256 = self._sha256()
+        # Planning decrypts nothing, so the owners of encrypted objects cannot be part of the hash.
+        decrypted = (self._decrypted(each) for each in self._chosen.values() if each.encryption)
+        self._add_context(
+            {key for each in decrypted if each.owners for key in keys.related(each)}, keys, self._decrypted
+        )
+        return self._selection(self._chosen.keys() - own, sha256)
+
+    def _add_context(self, pending: set[ParsedKey], keys: SelectedKeys, view: Callable[[Candidate], Candidate]) -> None:
+        """Add these objects of other parts, and the owners that their `view` names."""
         while pending := pending - self._chosen.keys():
-            added = list(self._read((key, entries[key]) for key in pending))
+            added = list(self._read((key, self._whole[key]) for key in pending))
             self._add(added)
-            pending = {key for each in added if each.owners for key in keys.related(each)}
-        return self._selection(self._chosen.keys() - own)
+            pending = {key for each in map(view, added) if each.owners for key in keys.related(each)}
 
     def _patterns(self) -> list[str]:
         return ["*"] if self._request.all_namespaces else split_list([self._request.namespace])
@@ -159,15 +169,18 @@ class _SelectionBuilder:
         self._add_cluster_dependencies()
         self._add_aggregated_roles()
 
-    def _selection(self, context_keys: set[ParsedKey]) -> Selection:
+    def _sha256(self) -> str:
         digest = hashlib.sha256()
         for _, (entry, value) in sorted(self._values.items()):
             digest.update(hashlib.sha256(entry.key).digest() + hashlib.sha256(value).digest())
+        return digest.hexdigest()
+
+    def _selection(self, context_keys: set[ParsedKey], sha256: str) -> Selection:
         chosen = [self._with_status(self._marked(self._decrypted(each))) for each in self._chosen.values()]
         candidates = sorted(as_copies(chosen, self._request, self._accounts), key=restore_order)
         own = tuple(each for each in candidates if each.key not in context_keys)
         context = tuple(each for each in candidates if each.key in context_keys)
-        return Selection(own, digest.hexdigest(), self._hidden, cluster_uid(self._snapshot), context)
+        return Selection(own, sha256, self._hidden, cluster_uid(self._snapshot), context)
 
     def _marked(self, candidate: Candidate) -> Candidate:
         request = self._request
