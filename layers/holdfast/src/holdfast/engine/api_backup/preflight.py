@@ -7,12 +7,11 @@ from holdfast.engine.api_backup.client import PacedClient
 from holdfast.engine.api_backup.listing import current_version, find_gaps, server_version
 from holdfast.engine.live.backup_access import open_backup_api
 from holdfast.engine.services import Services
+from holdfast.etcd.format.writer import ETCD_VERSION
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, MemberChoice, info, warn
 from holdfast.planning.text.listing import GAPS_HINT, describe_gaps
 
-# The etcd release whose format the snapshot has. A drill restores it with any release of the same minor version.
-_SNAPSHOT_FORMAT = "3.5.21"
 _TIME_LIMIT, _CHECK_TIME_LIMIT = timedelta(minutes=1), timedelta(minutes=5)
 
 
@@ -22,7 +21,7 @@ def observe_api(services: Services, spec: ClusterSpec) -> tuple[MemberChoice, tu
         client = PacedClient(api, services.clock, _TIME_LIMIT)
         current_version(client)
         reason = f"Kubernetes {server_version(client)} lists the objects, because etcd is out of reach"
-        choice = MemberChoice(endpoint=api.server, member_id="", name="", version=_SNAPSHOT_FORMAT, reason=reason)
+        choice = MemberChoice(endpoint=api.server, member_id="", name="", version=ETCD_VERSION, reason=reason)
     text = "only the objects are backed up: no volume data, no Events, and nothing of the control plane"
     return choice, (info("objects_only", text, "Back up volumes with snapshots of your storage."),)
 

@@ -17,12 +17,10 @@ from typing import Any, BinaryIO
 from holdfast.errors import DamagedError, TransientError
 from holdfast.etcd.format.events import Event, put_event
 from holdfast.etcd.format.source import PageSource
-from holdfast.etcd.format.writer import write_snapshot
+from holdfast.etcd.format.writer import ETCD_VERSION, write_snapshot
 from holdfast.models.database import DatabaseHead, SqliteDatabase
 
 MAGIC = b"SQLite format 3\0"
-# The release of etcd that serves a converted snapshot in a drill.
-_ETCD_VERSION = "3.5.21"
 _HEADER_BYTES = 100
 # A row holds two values, and Kubernetes limits each to a few megabytes.
 _MAX_ROW_BYTES = 64 << 20
@@ -58,7 +56,7 @@ def read_sqlite_head(source: PageSource, reported: SqliteDatabase) -> DatabaseHe
         txid=0,
         revision=reported.revision,
         compact_revision=reported.compact_revision or -1,
-        cluster_version=_ETCD_VERSION,
+        cluster_version=ETCD_VERSION,
     )
 
 

@@ -16,6 +16,8 @@ from holdfast.etcd.format.meta import meta_pages
 from holdfast.etcd.format.record import TOMBSTONE_KEY_BYTES
 from holdfast.etcd.format.source import PageSource
 
+# The etcd release whose format is written. A drill restores it with any release of the same minor version.
+ETCD_VERSION = "3.5.21"
 _PAGE_BYTES = 4096
 # A leaf spans several pages, which wastes less space than one page does. etcd splits it when it first changes it.
 _LEAF_BYTES = 4 * _PAGE_BYTES
