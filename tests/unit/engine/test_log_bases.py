@@ -1,6 +1,6 @@
 """Which backups a point may be merged from, and what the operator learns about them."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -14,6 +14,7 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.catalogue.listing import backups_of
 from holdfast.engine.chat.answers import backups_message
 from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.merge_runs import merge_point
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.timeline import read_timeline
@@ -131,6 +132,47 @@ def test_the_newest_point_names_a_backup_that_is_newer() -> None:
     backup = objects.cluster.backup()
     (note,) = objects.point(newest=True).notes
     assert mentions(note, backup, "newer")
+
+
+def test_the_newest_point_says_that_etcd_started_afresh_before_it() -> None:
+    objects = logged_objects()
+    cluster, last = objects.cluster, objects.point(newest=True)
+    cluster.revision, cluster.history = 1, []
+    objects.put("namespaces/kube-system", "Namespace")
+    cluster.start_timeline("restore")
+    cluster.backup()
+    cluster.capture()
+
+    (note,) = objects.point(newest=True).notes
+
+    earlier = objects.point(at=datetime.fromisoformat(note.rpartition("--at ")[2]))
+    assert (earlier.timeline, earlier.revision) == (last.timeline, last.revision)
+
+
+@pytest.mark.parametrize("fault", ["damaged", "unsigned"])
+def test_a_deletion_is_found_although_the_log_before_its_base_is_unreadable(fault: str) -> None:
+    objects = logged_objects()
+    cluster, bucket = objects.cluster, objects.cluster.services.bucket
+    objects.put("configmaps/shop/a", "ConfigMap")
+    cluster.capture()
+    if fault == "damaged":
+        key = list_log(bucket, CLUSTER)[-1].key
+        bucket.put(key, bucket.read(key)[:-5] + b"12345")
+    else:
+        cluster.services.captures.remove(CLUSTER)
+        cluster.start_timeline()
+    for number in range(12):
+        objects.put("configmaps/shop/a", "ConfigMap")
+        cluster.capture()
+        if number == 9:
+            cluster.backup()
+    deleted = objects.delete("deployments/shop/web")
+    cluster.capture()
+
+    point = objects.point(before_deletion="deploy/shop/web")
+
+    assert point.revision == deleted - 1
+    assert "could not be searched" in point.notes[0]
 
 
 def test_a_mismatch_leaves_every_point_up_to_the_last_proved_backup() -> None:

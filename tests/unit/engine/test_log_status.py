@@ -7,10 +7,12 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
+from builders.etcd_facts import etcd_facts, failure
 from builders.log_proofs import lose_last_write, proved_backup
 from builders.messages import mentions
 from builders.single_backup import one_backup
 from builders.specs import cluster_spec
+from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.log import list_log, store_segment
 from holdfast.engine.continuous.rollup import roll_up
 from holdfast.engine.continuous.status import MAX_LISTED_LOGS
@@ -20,6 +22,7 @@ from holdfast.engine.evidence.report import build_report
 from holdfast.engine.overview.freshness import check_freshness, cluster_freshness, log_check, report_changes
 from holdfast.engine.overview.report import fleet_report
 from holdfast.engine.services import Services
+from holdfast.errors import TransientError
 from holdfast.models.evidence import EvidenceReport, LogEvidence, Period
 from holdfast.models.freshness import Freshness, FreshnessReport
 from holdfast.pages.evidence import evidence_page
@@ -108,6 +111,15 @@ def test_a_log_that_falls_behind_is_reported_and_raises_the_alarm(in_any_fleet: 
     assert report_changes(services, report_on(services))
     in_any_fleet.capture()
     assert (findings(in_any_fleet), metrics(services)["ClustersStale"]) == ({}, 0)
+
+
+def test_a_log_that_is_behind_names_the_error_of_its_last_capture(cluster: LoggedCluster) -> None:
+    cluster.services.member.facts_result = etcd_facts(failures=(failure(1),))
+    cluster.services.clock.advance(6 * MINUTE)
+    with pytest.raises(TransientError):
+        capture_once(cluster.services, CLUSTER)
+    (finding,) = checked(cluster).findings
+    assert mentions(finding.text, "behind", "etcd_unreachable")
 
 
 def test_a_gap_raises_the_alarm_even_if_it_closes_between_two_checks(in_any_fleet: LoggedCluster) -> None:

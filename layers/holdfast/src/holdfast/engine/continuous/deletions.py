@@ -25,6 +25,7 @@ from holdfast.planning.text.name_lists import summarize
 _EARLIER_DELETIONS, _OWNER_DELETIONS = timedelta(days=1), timedelta(hours=1)
 # Writes to an encrypted Namespace that follow each other this closely count as part of its deletion.
 _TERMINATION_PAUSE = timedelta(minutes=10)
+_UNREADABLE = ("log_damaged", "log_unsigned")
 
 
 @dataclass(frozen=True)
@@ -39,7 +40,7 @@ class Deletion:
 
 def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
     """Return the newest deletion. Raises PermanentError `deletion_unknown`, InvalidInputError `object_ambiguous`."""
-    found = _recent_events(objects, name)
+    found, unreadable = _recent_events(objects, name)
     deletions = [(span, event) for span, event in found if _is_deleting(event)]
     if not deletions:
         cluster = objects.log.cluster_id
@@ -78,25 +79,37 @@ def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
             f"before ended at {when}. To list them: holdfast object history {objects.log.cluster_id} {_argument(key)}"
         )
     if last_version:
-        notes += _earlier_causes(objects, span, key, last_version, revision)
+        try:
+            notes += _earlier_causes(objects, span, key, last_version, revision)
+        except PermanentError as error:
+            if error.code not in _UNREADABLE:
+                raise
+            unreadable = error.message
+    if unreadable:
+        notes.append(f"The log before this deletion could not be searched for earlier ones: {unreadable}")
     return Deletion(describe_key(key), span.timeline, revision, tuple(notes))
 
 
-def _recent_events(objects: PastObjects, name: ObjectName) -> list[tuple[Span, Event]]:
-    """Return the object's events, newest first, back to a day before its newest deletion.
+def _recent_events(objects: PastObjects, name: ObjectName) -> tuple[list[tuple[Span, Event]], str]:
+    """Return the object's events, newest first, back to a day before its newest deletion, and what ended that early.
 
     This includes the parts of the log that cannot be recovered, so that an older deletion never passes for the newest.
     """
     found: list[tuple[Span, Event]] = []
     wanted, oldest = objects.matcher(name), None
-    for span in (each for each in reversed(objects.log.spans) if each.after < each.last):
-        for batch in objects.log.search(span.timeline, span.after, span.last, wanted):
-            found += [(span, event) for event in batch.events]
-            if oldest is None and any(map(_is_deleting, batch.events)):
-                oldest = batch.until - _EARLIER_DELETIONS
-            if oldest and batch.until < oldest:
-                return found
-    return found
+    try:
+        for span in (each for each in reversed(objects.log.spans) if each.after < each.last):
+            for batch in objects.log.search(span.timeline, span.after, span.last, wanted):
+                found += [(span, event) for event in batch.events]
+                if oldest is None and any(map(_is_deleting, batch.events)):
+                    oldest = batch.until - _EARLIER_DELETIONS
+                if oldest and batch.until < oldest:
+                    return found, ""
+    except PermanentError as error:
+        if oldest is None or error.code not in _UNREADABLE:
+            raise
+        return found, error.message
+    return found, ""
 
 
 def _start_of_deletion(

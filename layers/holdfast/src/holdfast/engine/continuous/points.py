@@ -14,6 +14,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import PermanentError
 from holdfast.models.continuous import LogRange, NextChange, RecoveryPoint, RecoveryTarget
 from holdfast.planning.continuous.keys import parse_timeline_id
+from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.targets import split_object
 from holdfast.planning.continuous.timeline_text import no_range, ranges_with, revision_outside, time_outside
 from holdfast.planning.continuous.times import format_time
@@ -77,11 +78,18 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
 def _newest(log: ClusterLog) -> _Choice:
     last = log.timeline.ranges[-1]
     newer = (each for each in log.backups if each.taken_at > last.end and each.revision != last.last_revision)
-    notes = tuple(
+    notes = [
         f"Backup {each.backup_id} is newer than the end of the log. To keep its writes, use it instead."
         for each in islice(newer, 1)
-    )
-    return _Choice(last, last.last_revision, last.end, notes)
+    ]
+    # An etcd that has lost its data and started empty is captured and backed up like any other.
+    restore = max((each for each in _restores(log) if each <= last.timeline), default="")
+    if earlier := [each for each in log.timeline.ranges if each.timeline < restore]:
+        notes.append(
+            f"This point is from after etcd was restored or reset, by {format_time(parse_timeline_id(restore)[0], UTC)}"
+            f". For the last point before that: {target_options(RecoveryTarget(at=earlier[-1].end))}"
+        )
+    return _Choice(last, last.last_revision, last.end, tuple(notes))
 
 
 def _at_time(log: ClusterLog, moment: datetime, command: str) -> _Choice:

@@ -10,6 +10,7 @@ from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.freshness import Freshness
 from holdfast.models.log_status import LogProof, LogStatus, LogSurvey
 from holdfast.models.plan import Finding, refuse, warn
+from holdfast.models.text import sanitize
 from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.proof import MAX_LAG, describe_proof
@@ -120,6 +121,8 @@ def _capture_findings(facts: LogFacts, status: LogStatus, now: datetime) -> Iter
         yield refuse("log_not_started", f"{name} has continuous backup, but no capture has succeeded", hint)
     elif status.lag_s > MAX_LAG.total_seconds():
         text = f"the log is {age(status.lag_s)} behind: it ends at {minute(now - timedelta(seconds=status.lag_s))}"
+        if facts.capture and facts.capture.error_code:
+            text += f"; the last capture failed: {facts.capture.error_code}: {sanitize(facts.capture.error_message)}"
         yield refuse("log_lagging", text, hint)
     if survey.unsigned_since and survey.at - survey.unsigned_since > _ROLLUP_OVERDUE_AFTER:
         text = f"the log since {minute(survey.unsigned_since)} is in no roll-up, so it is not signed or locked"
