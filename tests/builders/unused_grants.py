@@ -205,6 +205,42 @@ UNUSED: tuple[UnusedGrant, ...] = (
         r".*/damaged\.json|.*/catalog/\*\.d\.\*",
         "a restore or download that finds a damaged snapshot (tests/unit/engine/test_backup_state.py)",
     ),
+    # Continuous backup.
+    UnusedGrant(
+        "(AmazonQAnswer|ChatWorker)Role",
+        "s3:GetObject",
+        r".*/(manifest\.json|proofs/.*)",
+        "for the status of a continuous log (tests/unit/engine/test_log_status.py)",
+    ),
+    UnusedGrant(
+        "(ApiReach|BackupRetain)Role", "dynamodb:Query", ".*/index/by_start", "when a merged backup has expired"
+    ),
+    UnusedGrant("BackupCompareRole", "s3:PutObject", r".*\.mismatch", "for a log that contradicts a snapshot"),
+    UnusedGrant("BackupRetainRole", "s3:DeleteObjectVersion", ".*/log/.*", "when a log is older than an hour"),
+    UnusedGrant(
+        "BackupStartedRole",
+        "s3:GetObject",
+        r".*/(objects\.index|snapshot\.db\.zst|emergency\.json)",
+        "for a deleted object whose last version is in the base, and for an emergency backup as the base",
+    ),
+    UnusedGrant("DrillPolicy", "s3:GetObject", r".*/objects\.index", "for a deleted object that only the base has"),
+    UnusedGrant(
+        "CaptureRole",
+        "s3:GetObject",
+        ".*/log/.*",
+        "after a lost table, over SSM, or if two captures store the same segment",
+        timing_dependent=True,
+    ),
+    UnusedGrant("CaptureRole", "s3:PutObject", r".*\.upload", "for captures over SSM"),
+    UnusedGrant(
+        "RestoreStartedRole",
+        "states:.*",
+        r"StateMachine|.*:\$\{StateMachine\.Name\}:\*",
+        "to merge the point of a restore (the demo does; its calls are not recorded)",
+    ),
+    UnusedGrant(
+        "RollupRole", "s3:(DeleteObjectVersion|ListBucketVersions)", ".*", "20 minutes after a roll-up was written"
+    ),
 )
 
 

@@ -53,7 +53,15 @@ def ground(product: Product) -> RoleScene:
 
 WRITERS = sorted(
     {each.owner for each in statements() if "s3:PutObject" in each.actions}
-    - {*DELETING, "BreakGlassRole", "DrillPolicy", "ReviewerPolicy", "OperatorPolicy", "SecretRevealPolicy"}
+    - {
+        *DELETING,
+        "RollupRole",
+        "BreakGlassRole",
+        "DrillPolicy",
+        "ReviewerPolicy",
+        "OperatorPolicy",
+        "SecretRevealPolicy",
+    }
     | {"DrillRole"}
 )
 READERS = sorted(
@@ -97,6 +105,7 @@ ATTEMPTS = [
     *(Attempt(who, "s3.put_object", put("snapshot.db.zst"), "s3:PutObject") for who in DELETING),
     *(Attempt(who, "s3.put_object", put("manifest.json"), "s3:PutObject") for who in DELETING),
     *(Attempt(who, "s3.put_object", put("n1/bundle.tar", "SecretsBucket"), "s3:PutObject") for who in DELETING),
+    Attempt("RollupRole", "s3.delete_object", version, "s3:DeleteObjectVersion"),  # it may delete only segments
     Attempt(
         "BackupFailedRole",
         "s3.delete_object",

@@ -66,7 +66,7 @@ def test_the_cost_of_an_idle_stack_counts_its_keys_alarms_and_metrics() -> None:
     keys, alarms = kinds.count("AWS::KMS::Key"), kinds.count("AWS::CloudWatch::Alarm")
     fixed = keys + 0.1 * alarms + 3 * len(resources("AWS::CloudWatch::Dashboard"))
     assert f"| {keys} KMS keys, {alarms} alarms, a dashboard | {fixed:.2f} |" in PAGE
-    at_every_check = [name for name, by in METRICS if by == ("Stack",) and not name.startswith("Members")]
+    at_every_check = [name for name, by in METRICS if by == ("Stack",) and not name.startswith(("Members", "Log"))]
     events = [event for each in functions().values() for event in each.properties.get("Events", {}).values()]
     timers = sum(event["Type"].startswith("Schedule") for event in events)  # each counts its <Phase>Done
     assert f"| custom metrics | {0.3 * (len(at_every_check) + timers):.2f} |" in PAGE
