@@ -40,7 +40,7 @@ def plugin_kubeconfig(plane: ControlPlane) -> Path:
     return path
 
 
-def run_with_kubectl(services: MemoryServices, *arguments: str) -> CliResult:
+def run_with_kubectl(services: MemoryServices, *arguments: str, code: int = 0) -> CliResult:
     """Run a command that uses kubectl and Secrets Manager, and give the secrets that it stores to `services`."""
     with moto_aws() as client, pytest.MonkeyPatch.context() as patch:
         patch.setenv("PATH", str(PROGRAMS), prepend=":")
@@ -50,7 +50,7 @@ def run_with_kubectl(services: MemoryServices, *arguments: str) -> CliResult:
         secrets = client("secretsmanager")
         for name in (each["Name"] for each in secrets.list_secrets()["SecretList"]):
             services.credentials.put(name, secrets.get_secret_value(SecretId=name)["SecretString"])
-    assert result.code == 0, result.stderr
+    assert result.code == code, result.stderr
     return result
 
 

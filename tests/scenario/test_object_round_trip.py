@@ -184,7 +184,7 @@ def back_up_through_the_api(plane: ControlPlane) -> ObjectScene:
     init = ("cluster", "init", CLUSTER, "--kubeconfig", str(plugin_kubeconfig(plane)), "--write", str(plane.folder))
     run_with_kubectl(services, *init, "--dry-run")
     assert not plane.get("/api/v1/namespaces/holdfast-system")
-    run_with_kubectl(services, *init)
+    assert "plugin-kubeconfig --kube-context test --replace" in run_with_kubectl(services, *init).stdout
     assert holdfast("cluster", "apply", "-f", str(plane.folder / f"{CLUSTER}.yaml"), services=services).code == 0
     outcome = back_up(services)
     assert outcome.backup_id, outcome.error
@@ -273,7 +273,13 @@ def test_the_token_for_backups_can_only_list_and_restores_need_another(shop: Sho
 
     preview = ("object", "restore", CLUSTER, "latest", "-n", "kube-system", "--dry-run")
     assert mentions(holdfast(*preview, services=services).stderr, f"holdfast credentials kubeconfig {CLUSTER} --admin")
-    run_with_kubectl(services, "credentials", "kubeconfig", CLUSTER, "--admin", str(plugin_kubeconfig(shop.plane)))
+    store, other = ("credentials", "kubeconfig", CLUSTER, "--admin"), shop.plane.folder / "other-kubeconfig"
+    elsewhere = {"clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:1"}}]}
+    other.write_text(json.dumps(json.loads(plugin_kubeconfig(shop.plane).read_text()) | elsewhere))
+    refused = run_with_kubectl(services, *store, str(other), code=3)
+    assert mentions(refused.stderr, "cluster_mismatch", shop.plane.server, "--kube-context")
+    stored_token = run_with_kubectl(services, *store, str(plugin_kubeconfig(shop.plane)))
+    assert mentions(stored_token.stdout, "holdfast-restore", "24 hours")
     assert shop.listed.plan(namespace="kube-system")["ConfigMap/aws-auth"].state == "unchanged"
     stored = shop.plane.get("/api/v1/namespaces/holdfast-system/secrets")["items"]
     assert [each["metadata"]["name"] for each in stored] == ["holdfast-backup"]

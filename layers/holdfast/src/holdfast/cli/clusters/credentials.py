@@ -139,14 +139,19 @@ def kubeconfig(
     includes certificates.
     """
     from holdfast.credentials.kubeconfig import build_kubeconfig
-    from holdfast.engine.registry.admin_kubeconfig import kubeconfig_script, secret_name, store_kubeconfig
+    from holdfast.engine.registry.admin_kubeconfig import (
+        kubeconfig_script,
+        refuse_other_cluster,
+        secret_name,
+        store_kubeconfig,
+    )
     from holdfast.engine.registry.etcd_client import MAX_SECRET_BYTES, refuse_existing
 
     session = session_of(context)
     if (admin and host) or (kube_context and not admin):
         raise typer.BadParameter("--admin cannot be combined with --ssh, and --kube-context needs --admin", ctx=context)
     if not (host or admin) and session.is_interactive():
-        raise typer.BadParameter("pass --ssh HOST, or pipe a kubeconfig in", ctx=context)
+        raise typer.BadParameter("pass --ssh HOST or --admin FILE, or pipe a kubeconfig in", ctx=context)
     if file and not (host and file.startswith("/")):
         raise typer.BadParameter("--file must be an absolute path, and needs --ssh", ctx=context)
     writer = _writer(session, dry_run=dry_run)
@@ -155,17 +160,22 @@ def kubeconfig(
     if host:
         data = run_over_ssh(kubeconfig_script(cluster, file), host, config=ssh_config)
     elif admin:
-        access = AdminKubeconfig(admin, kube_context).restore_access(session, dry_run=dry_run)
+        config = AdminKubeconfig(admin, kube_context)
+        if not server:
+            refuse_other_cluster(session.services, cluster, config.endpoint)
+        access = config.restore_access(session, dry_run=dry_run)
         data = build_kubeconfig(cluster, access).get_secret_value().encode()
     else:
         data = sys.stdin.buffer.read(MAX_SECRET_BYTES + 1)
     stored = store_kubeconfig(writer, cluster, name, data, server=server, replace=replace)
-    _print_stored(session, stored, _kubeconfig_view(stored), dry_run=dry_run)
+    _print_stored(session, stored, _kubeconfig_view(stored, is_account=bool(admin)), dry_run=dry_run)
 
 
-def _kubeconfig_view(stored: "StoredKubeconfig") -> Iterator[str]:
+def _kubeconfig_view(stored: "StoredKubeconfig", *, is_account: bool) -> Iterator[str]:
     validity = f", valid until {moment(stored.not_after)}" if stored.not_after else ""
     yield f"secret {stored.secret} {stored.change}: {stored.server}{validity}"
+    if is_account:
+        yield "The token belongs to holdfast-system/holdfast-restore, a cluster admin, and lasts at most 24 hours."
     yield "To use it with kubectl, save it to a file that only you can read:"
     yield f"  aws secretsmanager get-secret-value --secret-id {stored.secret} --query SecretString --output text"
 

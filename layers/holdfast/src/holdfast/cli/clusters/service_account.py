@@ -1,6 +1,7 @@
 """Create Holdfast's ServiceAccounts with the operator's kubectl, which also runs a kubeconfig's auth plugins."""
 
 import json
+import shlex
 import subprocess
 from base64 import b64decode
 from collections.abc import Iterator
@@ -35,9 +36,19 @@ class AdminKubeconfig:
     path: Path
     context: str = ""
 
+    @property
+    def endpoint(self) -> "KubernetesAccess":
+        """The API server's address and CA, without a usable token."""
+        return self._access("unknown")
+
+    def restore_command(self, cluster_id: str) -> str:
+        """Return the command that stores a token for restores. It names the context, as the current one may change."""
+        options = ("--admin", str(self.path.expanduser()), "--kube-context", self._config["current-context"])
+        return shlex.join(("holdfast", "credentials", "kubeconfig", cluster_id, *options, "--replace"))
+
     def check(self) -> str:
         """Check that the server is usable and that the user may grant roles, and return the server's URL."""
-        server = self._access("unknown").server
+        server = self.endpoint.server
         self._kubectl(
             "check that you may create ClusterRoleBindings", "auth", "can-i", "create", "clusterrolebindings", "-A"
         )
@@ -64,7 +75,7 @@ class AdminKubeconfig:
 
         self.check()
         if dry_run:
-            return self._access("unknown")
+            return self.endpoint
         self._apply(restore_objects())
         request = ("create", "token", RESTORE_ACCOUNT, "-n", HOLDFAST_NAMESPACE, "--duration=24h")
         return self._accepted(session, self._kubectl("request a token", *request))
@@ -142,7 +153,7 @@ def init_with_account(
             return
         yield f"created {account}, and stored its token as the secret {secret}"
         yield from ("Next:", f"  holdfast cluster apply -f {path}", f"  holdfast cluster check {spec.id}")
-        yield from ("Before a restore:", f"  holdfast credentials kubeconfig {spec.id} --admin {admin.path} --replace")
+        yield from ("Before a restore:", f"  {admin.restore_command(spec.id)}")
 
     value = {"cluster": spec, "file": str(path), "secret": secret}
     print_result(value | ({"dry_run": True} if dry_run else {}), view, as_json=session.as_json)

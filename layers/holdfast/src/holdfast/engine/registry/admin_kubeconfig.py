@@ -15,6 +15,8 @@ from holdfast.credentials.formats import parse_kubernetes_access
 from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.credentials.writer import SecretWriter
 from holdfast.engine.registry.etcd_client import decode_input, known_transport, script_error
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import ClusterId, Model, Utc
 from holdfast.models.credentials import KubernetesAccess
 from holdfast.state.base import ClusterRegistry
@@ -47,6 +49,26 @@ def secret_name(clusters: ClusterRegistry, cluster_id: str) -> str:
     """
     transport = known_transport(clusters, cluster_id)
     return (transport.own_api_secret if transport else None) or f"holdfast/{cluster_id}/kubernetes"
+
+
+def refuse_other_cluster(services: Services, cluster_id: str, access: KubernetesAccess) -> None:
+    """Raise RefusedError `cluster_mismatch` if the cluster's backups list another API server than that of `access`.
+
+    Another address with the same CA is the same cluster.
+    """
+    transport = known_transport(services.clusters, cluster_id)
+    if transport is None or transport.kind != "api" or not transport.api_secret:
+        return
+    try:
+        known = services.credentials.kubernetes(transport.api_secret)
+    except HoldfastError:
+        return  # a restore must not depend on that secret, and its plan checks the cluster's identity too
+    if access.server != known.server and not (access.ca and access.ca == known.ca):
+        raise RefusedError(
+            "cluster_mismatch",
+            f"the kubeconfig is for {access.server}, but {cluster_id} is registered at {known.server}",
+            hint=f"Choose its context with --kube-context. If the cluster was rebuilt, add --server {access.server}",
+        )
 
 
 def store_kubeconfig(
