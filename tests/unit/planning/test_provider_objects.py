@@ -40,6 +40,14 @@ def candidate(path: str, *, managers: tuple[str, ...] = (), calls: str = "", **m
         (candidate("clusterroles//system:metrics-server", annotations=HELM), ""),
         (candidate("namespaces//default", managers=("kube-apiserver", "kubectl-label")), ""),
         (candidate("configmaps/shop/aws-auth"), ""),
+        (candidate("namespaces//kube-prometheus-stack", managers=("helm",)), ""),
+        (candidate("persistentvolumeclaims/kube-prometheus-stack/data"), ""),
+        (candidate("namespaces//openshift-monitoring"), "part of openshift-monitoring"),
+        (candidate("daemonsets/kube-flannel/kube-flannel-ds"), "managed by the network plugin"),
+        (
+            candidate("servicecidrs//kubernetes", managers=("kube-apiserver", "service-cidr-controller")),
+            "managed by Kubernetes",
+        ),
         (Candidate(ParsedKey("secrets", "kube-system", "unread"), "Secret", encryption="aescbc:key"), ""),
     ],
 )

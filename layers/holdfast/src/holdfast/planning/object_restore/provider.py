@@ -10,7 +10,6 @@ from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase, translate
 
 from holdfast.planning.object_restore.candidates import Candidate
-from holdfast.planning.object_restore.generated import SYSTEM_NAMESPACES
 from holdfast.planning.object_restore.manifest import dig
 from holdfast.planning.object_restore.workloads import entries
 
@@ -45,6 +44,7 @@ _NAMESPACES = {
     "EKS": ("amazon-guardduty",),
     "AKS": ("aks-command", "aks-istio-system", "app-routing-system"),
     "GKE": ("gke-managed-*", "gke-gmp-system", "gmp-system"),
+    "the network plugin": ("kube-flannel",),
 }
 _RBAC = ("clusterroles", "clusterrolebindings")
 _VPC_CNI = ("aws-node", "vpc-resource-controller-role", "vpc-resource-controller-rolebinding")
@@ -52,6 +52,7 @@ _VPC_CNI = ("aws-node", "vpc-resource-controller-role", "vpc-resource-controller
 _NAMES = (
     (_RBAC, ("system:*", "kubeadm:*"), _KUBERNETES),
     (("priorityclasses",), ("system-*",), _KUBERNETES),
+    (("servicecidrs",), ("kubernetes",), _KUBERNETES),
     (_RBAC, ("eks:*", *_VPC_CNI), "EKS"),
     (("mutatingwebhookconfigurations", "validatingwebhookconfigurations"), ("vpc-resource-*-webhook",), "EKS"),
     (("secrets",), ("sh.helm.release.v1.aks-managed-*",), "AKS"),
@@ -63,7 +64,8 @@ _USER_MARKS = (
     "argocd.argoproj.io/instance",
     "kustomize.toolkit.fluxcd.io/name",
 )
-_SYSTEM = re.compile("|".join(map(translate, SYSTEM_NAMESPACES)))
+# Kubernetes reserves all of kube-*, but applications such as kube-prometheus-stack use the prefix too.
+_SYSTEM = re.compile(r"(kube-(system|public|node-lease)|openshift(-.*)?)\Z")
 _OWN_NAMESPACES = {
     provider: re.compile("|".join(map(translate, patterns))) for provider, patterns in _NAMESPACES.items()
 }

@@ -147,7 +147,7 @@ _WARNINGS: tuple[tuple[str, str, str, Callable[[Candidate, PlannedObject], objec
     (
         "volume_not_copied",
         "{} will get a new, empty volume: the data stays with the original",
-        "Copy the data with a backup or snapshot of the volume.",
+        "Copy the data from a snapshot. To move the disk to another cluster instead, first restore pv/NAME pvc/NAME.",
         lambda each, item: each.is_copy and item.new_volume,
     ),
     (
