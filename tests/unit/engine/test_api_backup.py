@@ -30,6 +30,7 @@ from holdfast.models.evidence import Period
 from holdfast.models.listing import ApiListing
 from holdfast.models.retention import RetentionSpec
 from holdfast.planning.text.evidence import summary
+from holdfast.planning.text.listing import describe_gaps, gap_warnings
 from holdfast.transports.cluster_api import ApiStream
 
 PEM = f"-----BEGIN PRIVATE KEY-----\n{'A' * 64}\n-----END PRIVATE KEY-----\n"
@@ -206,6 +207,12 @@ def test_a_gap_is_visible_until_a_backup_is_complete(scene: Scene, tmp_path: Pat
     scene.back_up()
     status = scene.run("status")
     assert (status.code, "Objects only: 1 cluster" in status.stdout) == (0, True)
+
+
+def test_secrets_are_named_however_many_kinds_are_missing() -> None:
+    missing = [*(f"kind{number}.shop.example" for number in range(20)), "secrets"]
+    assert mentions(describe_gaps({"permission denied": missing}), "secrets", "13 more")
+    assert "secrets" in gap_warnings(CLUSTER, missing)[0].text
 
 
 def test_incomplete_backups_do_not_displace_complete_ones(scene: Scene) -> None:

@@ -20,7 +20,7 @@ def observe_api(services: Services, spec: ClusterSpec) -> tuple[MemberChoice, tu
     with closing(open_backup_api(services, spec)) as api:
         client = PacedClient(api, services.clock, _TIME_LIMIT)
         current_version(client)
-        reason = f"Kubernetes {server_version(client)} lists the objects, because etcd is out of reach"
+        reason = f"driver kubernetes lists the objects through the API of Kubernetes {server_version(client)}"
         choice = MemberChoice(endpoint=api.server, member_id="", name="", version=ETCD_VERSION, reason=reason)
     text = "only the objects are backed up: no volume data, no Events, and nothing of the control plane"
     return choice, (info("objects_only", text, "Back up volumes with snapshots of your storage."),)

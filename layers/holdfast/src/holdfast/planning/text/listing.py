@@ -5,15 +5,16 @@ from collections.abc import Collection, Mapping, Sequence
 from holdfast.errors import RefusedError
 from holdfast.models.listing import ApiListing
 from holdfast.models.plan import Finding, warn
+from holdfast.planning.backups.suspicion import ESSENTIAL
 from holdfast.planning.text.name_lists import join_first, summarize
 
 GAPS_HINT = "Grant the missing permission, or fix the API service or webhook: see docs/distributions/managed.md."
-_MAX_REASONS = 5
+_MAX_REASONS, _MAX_RESOURCES = 5, 8
 
 
 def describe_gaps(gaps: Mapping[str, Sequence[str]]) -> str:
     """Format `ApiListing.gaps`: "secrets (permission denied), *.shop.example (the API is unavailable)"."""
-    return join_first([f"{summarize(resources)} ({reason})" for reason, resources in gaps.items()], _MAX_REASONS)
+    return join_first([f"{_by_importance(resources)} ({reason})" for reason, resources in gaps.items()], _MAX_REASONS)
 
 
 def listing_warnings(listing: ApiListing) -> tuple[str, ...]:
@@ -32,7 +33,7 @@ def listing_warnings(listing: ApiListing) -> tuple[str, ...]:
 
 def gap_warnings(cluster_id: str, resources: Collection[str]) -> tuple[Finding, ...]:
     """Return the warning for objects that are taken from a backup with these gaps."""
-    text = f"the backup could not list {summarize(resources)}, so such objects may be missing"
+    text = f"the backup could not list {_by_importance(resources)}, so such objects may be missing"
     hint = f"Search the other backups: holdfast object find {cluster_id} '*' --kind KIND"
     return (warn("backup_incomplete", text, hint),) if resources else ()
 
@@ -45,3 +46,8 @@ def objects_only_error(subject: str, cluster_id: str, backup: str | None = None)
         hint=f"Restore the objects: holdfast object restore {cluster_id} {backup or 'latest'} -A --decrypt "
         "(into a new cluster: add --into ID)",
     )
+
+
+def _by_importance(resources: Collection[str]) -> str:
+    """Name the essential resources first, so that Secrets are never among the "46 more"."""
+    return join_first(sorted(resources, key=lambda each: (each not in ESSENTIAL, each)), _MAX_RESOURCES)
