@@ -26,6 +26,7 @@ from builders.messages import mentions
 from builders.object_restores import ObjectScene
 from builders.real_object_scene import PROVISIONER, SECOND_CLUSTER, RealScene, act_as_nodes, real_scene
 from builders.single_backup import CLUSTER
+from holdfast.credentials.kubeconfig import build_kubeconfig
 from holdfast.engine.object_restore.source_access import record_source_access
 from holdfast.engine.restore.run_state import change_status
 from holdfast.models.object_restore import ObjectRequest
@@ -262,7 +263,8 @@ def test_a_copy_in_a_second_cluster_works_with_that_clusters_storage(shop: Shop)
 
 def test_the_token_for_backups_can_only_list_and_restores_need_another(shop: Shop) -> None:
     services, secrets = shop.listed.services, "/api/v1/namespaces/shop/secrets"
-    with closing(services.cluster_api(services.credentials.kubernetes(f"holdfast/{CLUSTER}/backup"))) as api:
+    backup_access = services.credentials.kubernetes(f"holdfast/{CLUSTER}/backup")
+    with closing(services.cluster_api(backup_access)) as api:
         review = {"spec": {"namespace": "shop"}}
         rules = api.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", review).body["status"]
         granted = [each for each in rules["resourceRules"] if not each["resources"][0].startswith("selfsubject")]
@@ -277,7 +279,10 @@ def test_the_token_for_backups_can_only_list_and_restores_need_another(shop: Sho
     elsewhere = {"clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:1"}}]}
     other.write_text(json.dumps(json.loads(plugin_kubeconfig(shop.plane).read_text()) | elsewhere))
     refused = run_with_kubectl(services, *store, str(other), code=3)
-    assert mentions(refused.stderr, "cluster_mismatch", shop.plane.server, "--kube-context")
+    assert mentions(refused.stderr, "cluster_mismatch", shop.plane.server)
+    assert "does not exist" in run_with_kubectl(services, *store, f"{other}.typo", code=1).stderr
+    other.write_text(build_kubeconfig(CLUSTER, backup_access).get_secret_value())
+    assert "may not grant roles" in run_with_kubectl(services, *store, str(other), code=1).stderr
     stored_token = run_with_kubectl(services, *store, str(plugin_kubeconfig(shop.plane)))
     assert mentions(stored_token.stdout, "holdfast-restore", "24 hours")
     assert shop.listed.plan(namespace="kube-system")["ConfigMap/aws-auth"].state == "unchanged"

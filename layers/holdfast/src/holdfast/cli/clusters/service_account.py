@@ -107,6 +107,9 @@ class AdminKubeconfig:
 
     @cached_property
     def _config(self) -> dict[str, Any]:
+        if not self.path.expanduser().exists():  # kubectl would only say that it has no current context
+            text = f"the kubeconfig {self.path} does not exist"
+            raise PermanentError("kubectl_failed", text, hint="Pass the path of one file, such as ~/.kube/config.")
         view = ("config", "view", "--minify", "--flatten", "--raw", "-o", "json")
         return dict(json.loads(self._kubectl(f"read {self.path}", *view)))
 
@@ -118,6 +121,9 @@ class AdminKubeconfig:
         except OSError as error:
             text = f"cannot run kubectl: {error.strerror}"
             raise PermanentError("kubectl_failed", text, hint="Install kubectl 1.24 or later.") from error
+        if process.returncode and process.stdout.split()[:1] == ["no"]:  # the answer of `auth can-i`
+            text = f"the user in {self.path} may not grant roles"
+            raise PermanentError("kubectl_failed", text, hint="Use the kubeconfig of a cluster admin.")
         if process.returncode:
             hint = "See kubectl's message above, and use the kubeconfig of a cluster admin."
             raise PermanentError("kubectl_failed", f"kubectl failed to {action}", hint=hint)
