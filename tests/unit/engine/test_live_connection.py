@@ -12,6 +12,7 @@ from holdfast.engine.live.connection import connect
 from holdfast.errors import HoldfastError
 from holdfast.models.cluster import KubernetesTransport, SshTransport
 from holdfast.transports.base import Transport
+from holdfast.transports.cluster_api import ApiResponse
 
 SSH = SshTransport.model_construct(kind="ssh", nodes=(), user="core", credentials="holdfast/prod-1/ssh")
 NO_KUBECONFIG, CONNECTION_REFUSED = 110, 7
@@ -57,3 +58,18 @@ def test_a_control_plane_in_pods_is_never_confused_with_the_cluster_that_hosts_i
     assert "admin.example" in route(services, own)
     with pytest.raises(HoldfastError, match="cluster_api_unknown"):
         route(services, own.model_copy(update={"etcd_namespace": "user-1"}))
+
+
+class Unauthorized(MemoryApiServer):
+    def request(self, *_arguments: object, **_options: object) -> ApiResponse:
+        return ApiResponse(401, {})
+
+
+def test_an_expired_token_for_restores_is_reported_with_the_command_that_renews_it() -> None:
+    services = MemoryServices()
+    live_cluster(services, ())
+    services.api_server = Unauthorized(())
+    spec = cluster_spec(driver="kubernetes", transport={"kind": "api", "credentials": "holdfast/prod-1/backup"})
+    with pytest.raises(HoldfastError, match="kubernetes_unauthorized") as raised, connect(services, spec):
+        pass
+    assert "holdfast credentials kubeconfig prod-1 --admin" in raised.value.hint

@@ -69,11 +69,13 @@ def _first_working(spec: ClusterSpec, routes: Iterator[LiveCluster]) -> LiveClus
         except HoldfastError as error:
             errors.append(error)
     renew = f"holdfast credentials kubeconfig {spec.id} --admin KUBECONFIG --replace"
+    if spec.objects_only and errors and errors[0].code == "kubernetes_unauthorized":
+        eks = spec.transport.eks_cluster
+        hint = "Check the access entries: holdfast cluster discover --eks" if eks else f"Renew the token: {renew}"
+        text = f"{spec.id} rejects the credentials for restores: {errors[0].message}"
+        raise PermanentError("kubernetes_unauthorized", text, hint=hint) from errors[0]
     if errors:
         hint = f"Check the cluster: holdfast cluster check {spec.id}"
-        if spec.objects_only and errors[0].code == "kubernetes_unauthorized":
-            eks = spec.transport.eks_cluster
-            hint = "Check the access entries: holdfast cluster discover --eks" if eks else f"Renew the token: {renew}"
         raise combine_errors(
             "kubernetes_unreachable", [(each.code, each.message) for each in errors], errors, hint=hint
         )
