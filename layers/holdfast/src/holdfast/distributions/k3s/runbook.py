@@ -20,7 +20,13 @@ fi
 _SWAP_SQLITE_BACK = """keep_dir
 if [ -d "$keep/old" ]; then
     need_closed_database
-    [ -f "$keep/going-back" ] || move_database "$data_dir" "$keep/restored"
+    if [ ! -f "$keep/going-back" ]; then
+        # Before install-db, these may be files that an interrupted put-aside left, such as the old WAL.
+        if [ -f "$keep/installed" ]; then aside=restored; else aside=old; fi
+        move_database "$data_dir" "$keep/$aside"
+    elif [ -e "$keep/old/state.db" ] && [ -e "$data_dir/state.db" ]; then
+        move_database "$data_dir" "$keep/restored" # K3s created a database after this block was interrupted
+    fi
     : >"$keep/going-back"
     move_database "$keep/old" "$data_dir"
     rmdir "$keep/old"

@@ -2,6 +2,9 @@
 # Write the SQLite database to $keep/new: the snapshot without its 32-byte trailer.
 # Variables: keep, data_dir.
 keep_dir
+# A runbook always has the same $keep. A second restore would not save the current data and keys for the rollback.
+[ ! -f "$keep/installed" ] || [ -f "$keep/new" ] || give_up restore_data_in_the_way \
+	"this run has already installed its database. Continue with step start-server, or start over with 'Restoring again'"
 [ -f "$keep/snapshot.db" ] || give_up restore_snapshot_missing "$keep/snapshot.db does not exist"
 for each in "$data_dir"/*; do
 	[ -L "$each" ] || [ ! -d "$each" ] || ! apart "$each" ||
