@@ -91,6 +91,7 @@ def test_only_the_manifest_of_an_sqlite_backup_has_the_new_field() -> None:
         ("size=4096\nopen=yes\n", {"cluster_healthy"}, "unknown"),  # the node has no sqlite3
         ("size=4096\nopen=yes\nerror=database disk image is malformed\n", set(), "unknown"),
         ("size=4096\nrevision=99999\n", set(), "to 99999"),
+        ("size=4096\nrevision=5\n", set(), "unknown"),  # an older backup was restored since
     ],
 )
 def test_server_counts_as_healthy_while_it_runs_on_a_readable_database(

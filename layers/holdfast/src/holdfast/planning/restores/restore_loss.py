@@ -31,6 +31,8 @@ def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Ite
         text = f"everything written {since}; the amount is unknown, because the cluster was restored in between"
     elif backup.point and (newest < backed_up or not backup.on_current_timeline):
         text = f"everything written {since}; the amount is unknown, because the log was interrupted after it"
+    elif newest < backed_up:  # K3s and RKE2 restore without a revision bump
+        text = f"everything written {since}; the amount is unknown, because the revision is below the backup's"
     elif newest > backed_up:
         writes = "1 write" if newest == backed_up + 1 else f"{newest - backed_up} writes"
         text = f"everything written {since}: {writes}, from revision {backed_up} to {newest}"
