@@ -85,7 +85,30 @@ def test_a_function_signs_as_its_role_and_the_cli_as_its_user(role: str, signer:
 
 
 @pytest.mark.parametrize(
-    "endpoint", ["https://api.example", "https://a.eks.amazonaws.com.example", "https://a.example/.api.aws"]
+    "domain",
+    [
+        "gr7.us-east-1.eks.amazonaws.com",
+        "yl4.cn-north-1.eks.amazonaws.com.cn",
+        "gr7.us-gov-west-1.api.aws",
+        "gr7.eks-cluster.us-east-1.api.aws",
+        "yl4.cn-north-1.api.amazonwebservices.com.cn",
+    ],
+)
+def test_endpoints_of_ipv4_and_ipv6_clusters_are_accepted(domain: str) -> None:
+    endpoint = f"https://{'A1' * 16}.{domain}"
+    assert EksCluster(arn=ARN, endpoint=f"{endpoint}/", ca=CA).endpoint == endpoint
+
+
+@pytest.mark.parametrize(
+    "endpoint",
+    [
+        "https://api.example",
+        "https://a.eks.amazonaws.com.example",
+        "https://a.example/.api.aws",
+        "https://a.another-service.us-east-1.api.aws",
+        f"https://{'a1' * 16}.another-service.us-east-1.api.aws",
+        "https://a.another-service.cn-north-1.api.amazonwebservices.com.cn",
+    ],
 )
 def test_a_cluster_file_cannot_send_tokens_elsewhere(endpoint: str) -> None:
     with pytest.raises(ValueError, match="domain of Amazon EKS"):

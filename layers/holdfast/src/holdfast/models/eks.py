@@ -9,9 +9,12 @@ from holdfast.models.base import Model
 from holdfast.models.pem import certificates
 
 CLUSTER_ARN = r"^arn:(aws[a-z-]*):eks:([a-z0-9-]+):([0-9]{12}):cluster/([0-9A-Za-z][A-Za-z0-9_-]{0,99})$"
-# The formats in the Amazon EKS User Guide, "Cluster API server endpoint".
+# The formats in the Amazon EKS User Guide, "Cluster API server endpoint". All services share the dual-stack domains, so
+# there the host must also have a cluster's form: 32 hex digits, a label such as "gr7", and the region.
 _ENDPOINT = re.compile(
-    r"https://[A-Za-z0-9.-]+\.(eks\.amazonaws\.com(\.cn)?|api\.aws|amazonwebservices\.com\.cn)",
+    r"https://[A-Za-z0-9.-]+\.eks\.amazonaws\.com(\.cn)?"
+    r"|https://[0-9A-Fa-f]{32}(\.[a-z0-9]{3})?(\.eks-cluster)?\.[a-z]+(-[a-z]+)+-[0-9]+"
+    r"\.(api\.aws|(api\.)?amazonwebservices\.com\.cn)",
 )
 
 
