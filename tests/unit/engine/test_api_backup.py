@@ -231,6 +231,17 @@ def test_incomplete_backups_do_not_displace_complete_ones(scene: Scene) -> None:
     assert mentions(scene.run("status").stdout, "all secrets are gone or could not be listed")
 
 
+def test_a_second_gap_does_not_displace_the_backups_with_only_the_first(scene: Scene) -> None:
+    spec = scene.services.clusters.get(CLUSTER)
+    rule = RetentionSpec(keep_last=1, keep_at_least=1)
+    scene.services.clusters.put(spec.model_copy(update={"retention": rule}), replace=True)
+    with_carts = [scene.back_up("ingresses") for _ in range(2)]
+    without = [scene.back_up("ingresses", "carts") for _ in range(2)]
+    kept = {each.backup_id for each in list_backups(scene.services.reader, CLUSTER)}
+    assert kept == {with_carts[-1], without[-1]}
+    assert [scene.back_up()] == [each.backup_id for each in list_backups(scene.services.reader, CLUSTER)]
+
+
 def test_custom_resources_are_found_although_some_definitions_are_not(scene: Scene) -> None:
     spec = {"group": "shop.example", "scope": "Namespaced", "versions": [{"name": "v1", "served": 1, "storage": 1}]}
     status = {

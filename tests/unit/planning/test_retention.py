@@ -248,3 +248,16 @@ def test_ten_thousand_backups_are_thinned_out_by_all_rules_together() -> None:
     spec = RetentionSpec(keep_last=30, keep_days=90, keep_hourly=48, keep_daily=60, keep_weekly=52, keep_monthly=24)
     verdicts = verdicts_for(many, spec)
     assert 2000 < sum(verdict.keep for verdict in verdicts) < 2500
+
+
+def test_a_gap_and_a_failed_drill_do_not_cancel_each_others_protection() -> None:
+    spec = RetentionSpec(keep_last=1, keep_at_least=1)
+
+    def removed_of(older: dict[str, object], newer: dict[str, object]) -> set[str]:
+        history = [entry(HISTORY_START).model_copy(update=older), entry(HISTORY_START + DAY).model_copy(update=newer)]
+        return removed(verdicts_for(history, spec))
+
+    gap: dict[str, object] = {"incomplete": True}
+    failed: dict[str, object] = {"failed_drill": "a drill"}
+    assert len(removed_of(gap, gap)) == 1
+    assert (removed_of(gap, gap | failed), removed_of(failed, gap)) == (set(), set())

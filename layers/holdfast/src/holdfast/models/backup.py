@@ -171,5 +171,6 @@ class BackupEntry(Model):
     accepted: bool = False  # its content suggested data loss, but an operator confirmed that the loss was intended
     possibly_dirty: bool = False
     incomplete: bool = Field(default=False, exclude_if=lambda value: not value)  # it could not list every kind
+    gaps_digest: str = Field(default="", exclude=True)  # equal for incomplete backups that lack the same kinds
     failed_drill: str = ""  # its last conclusive drill, if that drill failed; set only by `with_failed_drills`
     undone: bool = Field(default=False, exclude=True)  # the cluster was later restored from an earlier backup

@@ -165,6 +165,7 @@ def _entry(
         accepted=backup in catalog.accepted,
         possibly_dirty=indexed.possibly_dirty if indexed else False,
         incomplete=indexed.incomplete if indexed else False,
+        gaps_digest=indexed.gaps_digest if indexed else "",
         undone=indexed.undone if indexed else False,
     )
 

@@ -13,6 +13,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     backup_keys_prefix,
     catalog_key,
     catalog_prefix,
+    gaps_digest,
     hold_key,
     parse_catalog_keys,
 )
@@ -134,6 +135,7 @@ def _entry_from_files(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
 
 def _sealed_entry(manifest: Manifest) -> BackupEntry:
     taken_at, kind = parse_backup_id(manifest.backup_id)
+    unlisted = manifest.listing.reasons if manifest.listing else {}
     return BackupEntry(
         cluster_id=manifest.cluster_id,
         backup_id=manifest.backup_id,
@@ -143,7 +145,8 @@ def _sealed_entry(manifest: Manifest) -> BackupEntry:
         state="sealed",
         raw_size=manifest.snapshot.raw_size,
         possibly_dirty=manifest.possibly_dirty,
-        incomplete=bool(manifest.listing and manifest.listing.gaps),
+        incomplete=bool(unlisted),
+        gaps_digest=gaps_digest(unlisted) if unlisted else "",
     )
 
 

@@ -6,10 +6,10 @@
     <cluster>/catalog/<time>.restored.<backup>                                     the cluster was restored from it
 
 Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
-backup was forced while the cluster was changing; such a backup is never verified. It is followed by "-gaps" if a backup
-through the Kubernetes API could not list every kind. A backup that was sealed and later verified has two keys until the
-Retain phase removes the outdated one: damaged overrides verified, which overrides sealed. A damaged key stays even if a
-later verification succeeds, so readers also check that backup's objects.
+backup was forced while the cluster was changing; such a backup is never verified. It is followed by "-gaps" and a
+digest of the missing kinds if a backup through the Kubernetes API could not list them all. A backup that was sealed and
+later verified has two keys until the Retain phase removes the outdated one: damaged overrides verified, which overrides
+sealed. A damaged key stays even if a later verification succeeds, so readers also check that backup's objects.
 
 A key is written after the backup's objects and removed before them. After a crash, the catalogue may omit a backup, but
 it never lists one that is gone. Nothing is rewritten, so there are no conflicts and writers need no read permission.
@@ -22,6 +22,7 @@ returns no tags or metadata. S3 Inventory is a day late and exists only on AWS. 
 bucket would have no catalogue.
 """
 
+import hashlib
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
@@ -38,7 +39,9 @@ _STATE_BY_LETTER: dict[str, State] = {"s": "sealed", "v": "verified", "d": "dama
 _DIRTY, _GAPS = "dirty", "-gaps"
 _RANKS = {state: rank for rank, state in enumerate(_STATE_BY_LETTER.values())}
 _NUMBER = r"(0|[1-9][0-9]{0,14})"
-_NAME = re.compile(rf"([0-9A-Za-z-]+)\.([svd])\.{_NUMBER}\.{_NUMBER}\.{_NUMBER}\.(-|dirty|[0-9a-f]{{6}})({_GAPS})?")
+_NAME = re.compile(
+    rf"([0-9A-Za-z-]+)\.([svd])\.{_NUMBER}\.{_NUMBER}\.{_NUMBER}\.(-|dirty|[0-9a-f]{{6}})({_GAPS}([0-9a-f]{{8}})?)?"
+)
 _RESTORE = re.compile(r"([0-9]{8}T[0-9]{6}Z)\.restored\.([0-9A-Za-z-]+)")
 _HOLD, _ACCEPT = "hold", "accept"
 
@@ -95,11 +98,17 @@ def is_damaged_key(key: str) -> bool:
     return match is not None and _STATE_BY_LETTER[match[2]] == "damaged"
 
 
+def gaps_digest(resources: Iterable[str]) -> str:
+    """Summarize the resources that a backup could not list as eight hex digits."""
+    return hashlib.sha256("\n".join(sorted(resources)).encode()).hexdigest()[:8]
+
+
 def catalog_key(entry: BackupEntry) -> str:
     """Return an entry's key. Holds and acceptances have separate keys, and unsealed backups have no key."""
     letter = next(letter for letter, state in _STATE_BY_LETTER.items() if state == entry.state)
     resources = _DIRTY if entry.possibly_dirty else entry.resources or "-"
-    statistics = f"{entry.size}.{entry.raw_size}.{entry.live_keys}.{resources}{_GAPS if entry.incomplete else ''}"
+    gaps = f"{_GAPS}{entry.gaps_digest}" if entry.incomplete else ""
+    statistics = f"{entry.size}.{entry.raw_size}.{entry.live_keys}.{resources}{gaps}"
     return f"{backup_keys_prefix(entry.cluster_id, entry.backup_id)}{letter}.{statistics}"
 
 
@@ -174,6 +183,7 @@ def _parse_entry(cluster_id: str, name: str) -> BackupEntry | None:
         state=_STATE_BY_LETTER[match[2]],
         possibly_dirty=match[6] == _DIRTY,
         incomplete=bool(match[7]),
+        gaps_digest=match[8] or "",
         raw_size=int(match[4]),
         live_keys=int(match[5]),
         resources="" if match[6] in ("-", _DIRTY) else match[6],

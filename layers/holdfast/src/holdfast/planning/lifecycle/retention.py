@@ -3,9 +3,9 @@
 Only verified backups count, and the newest are never removed. Ages are relative to the newest verified backup, so
 nothing expires while a schedule is stopped. The current time is used only to check whether a lock has expired.
 
-A backup that failed its drill, is incomplete or is dated in the future never displaces a good one, which is removed
-only if the rules would also remove it without them. After a long gap, old backups stay until several new ones exist, so
-that one wrong date cannot expire them all.
+A backup that failed its drill or is dated in the future never displaces a good one, which is removed only if the rules
+would also remove it without them. Likewise, an incomplete backup displaces only those that lack the same kinds. After a
+long gap, old backups stay until several new ones exist, so that one wrong date cannot expire them all.
 
 Scheduled and manual backups count separately, or manual ones would displace the others while a schedule is paused. Each
 period keeps its last backup, so that running retention again gives the same result.
@@ -14,6 +14,7 @@ period keeps its last backup, so that running retention again gives the same res
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import cache
 from itertools import pairwise
 from typing import Protocol
 
@@ -76,22 +77,28 @@ def decide(
     ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
     pause_reason = next((each.text for each in findings if each.level == "refuse"), "")
     policy = _build_policy(ordered, spec, current, pause_reason, last_drilled)
-    trusted = [
-        each
-        for each in ordered
-        if each.state != "verified" or not (each.failed_drill or each.incomplete or each.backup_id in future_dated)
-    ]
-    without_suspects = _build_policy(trusted, spec, current, pause_reason, last_drilled)
-    trusted_ids = {entry.backup_id for entry in trusted}
+
+    def doubts(entry: BackupEntry) -> tuple[bool, str | None]:
+        """Return whether a verified backup is suspect, and its gaps if it has any."""
+        if entry.state != "verified":
+            return False, None
+        is_suspect = bool(entry.failed_drill) or entry.backup_id in future_dated
+        return is_suspect, entry.gaps_digest if entry.incomplete else None
+
+    doubted = [(entry, *doubts(entry)) for entry in ordered]
+
+    @cache
+    def among_peers(is_suspect: bool, gaps: str | None) -> _Policy:
+        """Return the policy over only those backups that may displace one with these doubts."""
+        peers = [each for each, suspect, lacks in doubted if (is_suspect or not suspect) and lacks in (None, gaps)]
+        return _build_policy(peers, spec, current, pause_reason, last_drilled)
 
     def verdict(entry: BackupEntry) -> Verdict:
         lock, damaged_at = (locks or {}).get(entry.backup_id), (damage_times or {}).get(entry.backup_id)
         first = policy.verdict(entry, lock, now, damaged_at)
         if log_bases and entry.backup_id in log_bases and not (first.kept_by or entry.held):
             return first.model_copy(update={"keep": True, "reason": log_bases[entry.backup_id]})
-        if first.keep or entry.backup_id not in trusted_ids:
-            return first
-        return without_suspects.verdict(entry, lock, now, damaged_at)
+        return first if first.keep else among_peers(*doubts(entry)).verdict(entry, lock, now, damaged_at)
 
     return tuple(map(verdict, ordered))
 
