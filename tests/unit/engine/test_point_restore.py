@@ -314,6 +314,26 @@ def test_download_of_a_point_is_the_snapshot_of_that_revision(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(
+    "command", ["backup download {out}", "object list", "object diff latest", "object extract -A -o {out}"]
+)
+def test_override_that_a_refusal_suggests_works_for_the_same_command(command: str, tmp_path: Path) -> None:
+    cluster = logged_cluster()
+    services, (_, revision) = cluster.services, write_then_delete(cluster)
+    group, name, *rest = (each.format(out=tmp_path / "out") for each in command.split())
+    arguments = (group, name, CLUSTER, *rest, "--revision", str(revision))
+    services.captures.remove(CLUSTER)
+
+    refused = holdfast(*arguments, services=services, while_waiting=[lambda: run_merges(services)])
+    allowed = holdfast(
+        *arguments, "--allow", "log_unsigned", services=services, while_waiting=[lambda: run_merges(services)]
+    )
+
+    assert mentions(refused.stderr, "--allow log_unsigned")
+    assert f"revision {revision}" in allowed.stderr
+    assert "error[" not in allowed.stderr
+
+
+@pytest.mark.parametrize(
     "command", ["restore run", "object list", "object restore -n shop", "object extract -n shop -o nowhere"]
 )
 def test_backup_and_point_exclude_each_other(command: str) -> None:

@@ -54,28 +54,38 @@ def split_arguments(
 
 
 def readable_backup(
-    session: Session, cluster: str, source: "str | RecoveryTarget"
+    session: Session, cluster: str, source: "str | RecoveryTarget", allow: Sequence[str] | None = None
 ) -> "tuple[str, RecoveryPoint | None]":
     """Return the backup to read. For a point that has no backup yet, return its base and the point."""
     if isinstance(source, str):
         return resolve_backup(session, cluster, source), None
     from holdfast.engine.continuous.merged import await_point, backup_of_point
+    from holdfast.planning.continuous.merges import merge_overrides
 
+    allowed = merge_overrides(map(str, allow or ()))
     with spinner("finding the point in the log"):
-        point = await_point(session.services, cluster, source, sleep=session.sleep)
+        point = await_point(session.services, cluster, source, sleep=session.sleep, allow=allowed)
     _show(point)
-    backup, exists = backup_of_point(session.services.reader, point)
+    backup, exists = backup_of_point(session.services.reader, point, allowed)
     return (backup, None) if exists else (point.base, point)
 
 
-def stored_backup(session: Session, cluster: str, source: "str | RecoveryTarget", *, mutating: bool = False) -> str:
+def stored_backup(
+    session: Session,
+    cluster: str,
+    source: "str | RecoveryTarget",
+    *,
+    mutating: bool = False,
+    allow: Sequence[str] | None = None,
+) -> str:
     """Return a backup's full id. A point is merged into a backup first, unless it already has one."""
     if isinstance(source, str):
         return resolve_backup(session, cluster, source, mutating=mutating)
     from holdfast.engine.continuous.merge_runs import merge_point
 
+    seed, codes = secrets.token_hex(8), [str(each) for each in allow or ()]
     with spinner("merging the point into a backup"):
-        merged = merge_point(session.services, cluster, source, secrets.token_hex(8), sleep=session.sleep)
+        merged = merge_point(session.services, cluster, source, seed, sleep=session.sleep, allow=codes)
     _show(merged.point)
     echo(console(stderr=True), f"Merged: backup {merged.backup_id}")
     return merged.backup_id

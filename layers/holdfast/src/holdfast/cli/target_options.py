@@ -2,12 +2,18 @@
 
 from collections.abc import Sequence
 from datetime import datetime
+from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 if TYPE_CHECKING:
     from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
+
+
+class _LogOverride(StrEnum):
+    log_unsigned = "log_unsigned"
+
 
 AtOption = Annotated[
     str | None,
@@ -19,6 +25,10 @@ RevisionOption = Annotated[int | None, typer.Option("--revision", metavar="N", h
 BeforeDeletionOption = Annotated[
     str | None,
     typer.Option("--before-deletion", metavar="KIND/NAME", help="Point just before this object was deleted."),
+]
+AllowUnsignedOption = Annotated[
+    list[_LogOverride] | None,
+    typer.Option("--allow", metavar="CODE", help="With log_unsigned: read parts of the log that nothing vouches for."),
 ]
 
 

@@ -13,7 +13,7 @@ from holdfast.cli.ids import GroupOption, resolve_backup, resolve_cluster
 from holdfast.cli.options import GLOBAL_OPTIONS_HELP
 from holdfast.cli.output.render import console, human_bytes, human_seconds, key_value_table, print_result
 from holdfast.cli.point_backup import BackupOrPoint, split_arguments, stored_backup, target_of
-from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.cli.target_options import AllowUnsignedOption, AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.planning.text.listing import describe_gaps
 
 if TYPE_CHECKING:
@@ -246,6 +246,7 @@ def download_backup(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    allow: AllowUnsignedOption = None,
 ) -> None:
     """Download, decompress and check a backup, for use with `etcdutl snapshot restore`."""
     from holdfast.cli.backups.live import byte_bar
@@ -261,7 +262,7 @@ def download_backup(
     refuse_existing(directory)
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup = stored_backup(session, cluster, source)
+    backup = stored_backup(session, cluster, source, allow=allow)
     manifest, _ = load_manifest(session.services.reader, cluster, backup)
     host_files = files_for_new_hosts(session.services, manifest) if new_hosts else {}
     refuse_existing_files(directory, host_files)

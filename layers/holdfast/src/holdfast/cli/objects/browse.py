@@ -10,7 +10,6 @@ from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.objects.options import (
     AllNamespacesOption,
-    AllowUnsignedOption,
     ClusterArgument,
     CountOption,
     DecryptOption,
@@ -29,7 +28,7 @@ from holdfast.cli.objects.options import (
 from holdfast.cli.objects.views import print_comparison, print_listing, print_objects
 from holdfast.cli.output.render import console, echo, spinner
 from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, target_of
-from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption, point_lines
+from holdfast.cli.target_options import AllowUnsignedOption, AtOption, BeforeDeletionOption, RevisionOption, point_lines
 from holdfast.objects.kinds import split_objects
 
 
@@ -49,6 +48,7 @@ def list_objects(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    allow: AllowUnsignedOption = None,
 ) -> None:
     """List the Kubernetes objects in a backup."""
     from holdfast.engine.objects import listing
@@ -66,9 +66,9 @@ def list_objects(
     )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup, point = readable_backup(session, cluster, source)
+    backup, point = readable_backup(session, cluster, source, allow)
     with open_backup_snapshot(
-        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point, allow=allow
     ) as snapshot:
         objects = listing.list_objects(snapshot, selection(snapshot.kind_name), count_only=count)
     print_listing(objects, as_json=session.as_json)
@@ -157,6 +157,7 @@ def diff(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    allow: AllowUnsignedOption = None,
 ) -> None:
     """Show which objects changed since a backup, and who changed them."""
     from holdfast.engine.objects.diff import compare
@@ -177,18 +178,18 @@ def diff(
     )
     session = session_of(context)
     cluster = resolve_cluster(session, cluster)
-    backup, point = readable_backup(session, cluster, source)
+    backup, point = readable_backup(session, cluster, source, allow)
     open_backup = partial(open_backup_snapshot, session, cluster, decrypt=decrypt, encryption_config=encryption_config)
     if other.strip().lower() == "live":
         from holdfast.engine.live.connection import connect_to_list
         from holdfast.engine.objects.live_diff import compare_live, served_kinds
 
         spec = session.services.clusters.get(cluster)
-        with connect_to_list(session.services, spec) as live, open_backup(backup, point=point) as old:
+        with connect_to_list(session.services, spec) as live, open_backup(backup, point=point, allow=allow) as old:
             wanted = selection(kind_resolver(old, served=partial(served_kinds, live)))
             comparison = compare_live(old, live, wanted, everything=everything)
     else:
         other = resolve_backup(session, cluster, other)
-        with open_backup(backup, point=point) as old, open_backup(other) as new:
+        with open_backup(backup, point=point, allow=allow) as old, open_backup(other) as new:
             comparison = compare(old, new, selection(kind_resolver(old, new)), everything=everything)
     print_comparison(comparison, as_json=session.as_json)

@@ -9,7 +9,6 @@ import typer
 from holdfast.cli.context import session_of
 from holdfast.cli.ids import resolve_cluster
 from holdfast.cli.objects.options import (
-    AllowUnsignedOption,
     ClusterArgument,
     DecryptOption,
     EncryptionConfigOption,
@@ -17,6 +16,7 @@ from holdfast.cli.objects.options import (
 )
 from holdfast.cli.objects.views import describe_fields
 from holdfast.cli.output.render import print_result, spinner, table
+from holdfast.cli.target_options import AllowUnsignedOption
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from enum import StrEnum
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -19,11 +18,6 @@ if TYPE_CHECKING:
     from holdfast.models.continuous import RecoveryPoint
     from holdfast.objects.encryption import Keyring
     from holdfast.objects.kinds import KindName
-
-
-class _LogOverride(StrEnum):
-    log_unsigned = "log_unsigned"
-
 
 ClusterArgument = Annotated[str, typer.Argument(metavar="ID", help="Cluster id.")]
 BackupArgument = Annotated[
@@ -63,10 +57,6 @@ DecryptOption = Annotated[
 EncryptionConfigOption = Annotated[
     Path | None,
     typer.Option("--encryption-config", metavar="FILE", help="Decrypt objects with this EncryptionConfiguration."),
-]
-AllowUnsignedOption = Annotated[
-    list[_LogOverride] | None,
-    typer.Option("--allow", metavar="CODE", help="With log_unsigned: read parts of the log that nothing vouches for."),
 ]
 
 
@@ -110,6 +100,7 @@ def open_backup_snapshot(
     decrypt: bool = False,
     encryption_config: Path | None = None,
     point: "RecoveryPoint | None" = None,
+    allow: Sequence[str] | None = None,
 ) -> "Iterator[Snapshot]":
     """Open a backup by its full id, or merge it with the log up to `point`.
 
@@ -137,7 +128,8 @@ def open_backup_snapshot(
         from holdfast.engine.continuous.merged import open_point
 
         echo(console(stderr=True), f"note: downloading {backup} to merge it with the log")
-        with open_point(session.services, point, load_keys=keys if decrypt or file_keyring else None) as merged:
+        load_keys = keys if decrypt or file_keyring else None
+        with open_point(session.services, point, load_keys=load_keys, allow=allow or ()) as merged:
             yield merged
         return
     with open_backup(

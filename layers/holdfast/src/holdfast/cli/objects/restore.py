@@ -25,7 +25,7 @@ from holdfast.cli.objects.options import (
 )
 from holdfast.cli.output.render import print_result, table
 from holdfast.cli.point_backup import BackupOrPoint, readable_backup, split_arguments, stored_backup, target_of
-from holdfast.cli.target_options import AtOption, BeforeDeletionOption, RevisionOption
+from holdfast.cli.target_options import AllowUnsignedOption, AtOption, BeforeDeletionOption, RevisionOption
 from holdfast.planning.text.figures import plural
 
 if TYPE_CHECKING:
@@ -106,6 +106,7 @@ def extract(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    allow: AllowUnsignedOption = None,
 ) -> None:
     """Write objects from a backup as manifests for git or kubectl apply.
 
@@ -127,11 +128,11 @@ def extract(
     fields |= {"decrypt": decrypt or encryption_config is not None, "allow_unknown_fields": allow_unknown_fields}
     require_empty(folder)
     session, cluster, _, request = _resolve(context, cluster, into, fields, mutating=False)
-    backup, point = readable_backup(session, cluster, origin)
+    backup, point = readable_backup(session, cluster, origin, allow)
     if reveal:
         record_reveal(session.services, cluster, backup, f"the Secrets of {cli_arguments(request)}")
     with open_backup_snapshot(
-        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point
+        session, cluster, backup, decrypt=decrypt, encryption_config=encryption_config, point=point, allow=allow
     ) as snapshot:
         selected, gaps = select(snapshot, request), snapshot.gaps
     exported = list(export(selected.candidates, request, include_secrets=reveal))
@@ -228,7 +229,7 @@ def restore(
     session, source, target, objects = _resolve(context, cluster, into, fields, mutating=not dry_run)
     # The audit record of a copy for another cluster names the backup, so the point is merged before the run starts.
     if isinstance(origin, str) or (objects.from_cluster and not dry_run):
-        origin = stored_backup(session, source, origin, mutating=not dry_run)
+        origin = stored_backup(session, source, origin, mutating=not dry_run, allow=allow)
     _run(session, target, origin, objects, allow, dry_run=dry_run, verbose=verbose, wait=wait)
 
 

@@ -56,10 +56,16 @@ def merge_result(services: Services, cluster_id: str, name: str) -> MergedPoint 
 
 
 def merge_point(
-    services: Services, cluster_id: str, target: RecoveryTarget, seed: str, *, sleep: Callable[[float], None]
+    services: Services,
+    cluster_id: str,
+    target: RecoveryTarget,
+    seed: str,
+    *,
+    sleep: Callable[[float], None],
+    allow: Sequence[str] = (),
 ) -> MergedPoint:
     """Start a merge and wait for it. Raises the same errors as `merge_result`."""
-    name = request_merge(services, cluster_id, target, merge_run_id(cluster_id, services.clock(), seed)).run_id
+    name = request_merge(services, cluster_id, target, merge_run_id(cluster_id, services.clock(), seed), allow).run_id
     for _ in range(MAX_POLLS_UNTIL_VISIBLE):
         if none_if_run_unknown(lambda: services.executions.view(name)):
             break
