@@ -102,6 +102,9 @@ def test_apply_states_the_cost(tmp_path: Path) -> None:
         "cluster", "apply", "--replace", "-f", str(cluster_file(tmp_path, "continuous: on")), services=services_with()
     )
     assert f"continuous backup: every 1m, kept for 7d; about ${dollars:.2f} a month" in result.stdout
+    paused = cluster_file(tmp_path, "continuous: {paused: true}")
+    result = holdfast("cluster", "apply", "--replace", "-f", str(paused), services=services_with())
+    assert "a month once it resumes" in result.stdout
 
 
 def test_cluster_whose_backup_is_of_sqlite_is_refused() -> None:

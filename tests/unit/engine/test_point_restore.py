@@ -333,6 +333,22 @@ def test_override_that_a_refusal_suggests_works_for_the_same_command(command: st
     assert "error[" not in allowed.stderr
 
 
+@pytest.mark.parametrize("command", ["backup download {out}", "object list", "object restore -n shop --dry-run"])
+def test_refused_point_suggests_no_restore_of_the_cluster_to_other_commands(command: str, tmp_path: Path) -> None:
+    cluster = logged_cluster()
+    services, _ = cluster.services, write_then_delete(cluster)
+    services.credentials.put(
+        f"holdfast/{CLUSTER}/kubernetes", json.dumps({"server": "https://a.example", "token": "t"})
+    )
+    group, name, *rest = (each.format(out=tmp_path / "out") for each in command.split())
+
+    result = holdfast(
+        group, name, CLUSTER, *rest, "--revision", "1", services=services, while_waiting=[lambda: run_merges(services)]
+    )
+
+    assert mentions(result.stderr, "nearest later point", "repeat the command with --revision")
+
+
 @pytest.mark.parametrize(
     "command", ["restore run", "object list", "object restore -n shop", "object extract -n shop -o nowhere"]
 )

@@ -169,6 +169,26 @@ def test_of_several_deletions_the_newest_counts_and_the_namespace_must_be_clear(
             objects.point(before_deletion=name)
 
 
+def test_a_search_for_a_deletion_says_what_the_log_does_not_cover() -> None:
+    objects = logged_objects()
+    objects.delete("secrets/shop/login")
+    objects.cluster.capture()
+    objects.wait(3600)
+
+    assert objects.point(before_deletion="secret/login").notes[0].startswith("The log ends at")
+    with pytest.raises(HoldfastError, match="no deletion of deploy/web, but it ends at"):
+        objects.point(before_deletion="deploy/web")
+
+    objects.delete("deployments/shop/web")
+    objects.cluster.start_timeline("gap")
+    objects.cluster.backup()
+    objects.cluster.capture()
+
+    with pytest.raises(HoldfastError, match="but it has 1 gap") as error:
+        objects.point(before_deletion="deploy/shop/web")
+    assert error.value.hint.endswith(f"holdfast object find {CLUSTER} deploy/web -n shop")
+
+
 def test_a_custom_resource_that_no_backup_defines_is_found_by_its_short_name_and_names_its_owner() -> None:
     objects = logged_objects()
     definition = "apiextensions.k8s.io/customresourcedefinitions/moorings.quay.example.com"

@@ -60,11 +60,12 @@ def readable_backup(
     if isinstance(source, str):
         return resolve_backup(session, cluster, source), None
     from holdfast.engine.continuous.merged import await_point, backup_of_point
+    from holdfast.engine.continuous.points import SAME_COMMAND
     from holdfast.planning.continuous.merges import merge_overrides
 
     allowed = merge_overrides(map(str, allow or ()))
     with spinner("finding the point in the log"):
-        point = await_point(session.services, cluster, source, sleep=session.sleep, allow=allowed)
+        point = await_point(session.services, cluster, source, sleep=session.sleep, allow=allowed, command=SAME_COMMAND)
     _show(point)
     backup, exists = backup_of_point(session.services.reader, point, allowed)
     return (backup, None) if exists else (point.base, point)

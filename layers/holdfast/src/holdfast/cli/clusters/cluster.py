@@ -78,7 +78,8 @@ def _applied_line(applied: "ApplyResult", change: str) -> str:
 def _applied_lines(spec: "ClusterSpec", applied: "ApplyResult", change: str) -> list[str]:
     lines = [_applied_line(applied, change)]
     if applied.monthly_cost is not None:
-        lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month")
+        when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
+        lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month{when}")
     return lines
 
 

@@ -15,6 +15,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.etcd.format.events import Event
 from holdfast.models.continuous import LogBase, LogFile, LogRange, Timeline
+from holdfast.planning.continuous.proof import MAX_LAG
 from holdfast.planning.continuous.ranges import Span, build_timeline, covering_files, log_spans
 from holdfast.planning.continuous.timeline_text import ranges_with
 
@@ -56,6 +57,12 @@ class ClusterLog:
     @cached_property
     def spans(self) -> list[Span]:
         return log_spans(self.files)
+
+    @property
+    def stopped_at(self) -> datetime | None:
+        """The time of the last capture, if captures are paused, off or failing."""
+        until = max((span.until for span in self.spans), default=None)
+        return until if until and self.services.clock() - until > MAX_LAG else None
 
     def log(self, timeline: str) -> Log:
         if timeline not in self._logs:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, timedelta
 from itertools import takewhile
 
+from holdfast.engine.continuous.cluster_log import ClusterLog
 from holdfast.engine.continuous.next_changes import describe_key, is_creation
 from holdfast.engine.continuous.past_objects import ObjectName, PastObjects, metadata_of, stored_object
 from holdfast.errors import InvalidInputError, PermanentError
@@ -43,13 +44,7 @@ def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
     found, unreadable = _recent_events(objects, name)
     deletions = [(span, event) for span, event in found if _is_deleting(event)]
     if not deletions:
-        cluster = objects.log.cluster_id
-        raise PermanentError(
-            "deletion_unknown",
-            f"the log of {cluster} has no deletion of {name}",
-            hint="Check the name, and wait for the next capture if it was deleted just now. To search the backups: "
-            f"holdfast object find {cluster} {name.kind.text}/{name.name}",
-        )
+        raise _no_deletion(objects.log, name)
     keys = {event.key: key for _, event in deletions if (key := objects.parse_key(event.key))}
     if len(keys) > 1:
         raise InvalidInputError(
@@ -88,6 +83,20 @@ def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
     if unreadable:
         notes.append(f"The log before this deletion could not be searched for earlier ones: {unreadable}")
     return Deletion(describe_key(key), span.timeline, revision, tuple(notes))
+
+
+def _no_deletion(log: ClusterLog, name: ObjectName) -> PermanentError:
+    text = f"the log of {log.cluster_id} has no deletion of {name}"
+    advice = "Check the name, and wait for the next capture if it was deleted just now."
+    limits = [f"has {plural(len(log.timeline.gaps), 'gap')}"] if log.timeline.gaps else []
+    if end := log.stopped_at:
+        limits.append(f"ends at {format_time(end, UTC)}")
+    if limits:
+        text += f", but it {' and '.join(limits)}"
+        advice = f"Check the name, or choose a time before the deletion from: holdfast timeline {log.cluster_id}."
+    find = f"holdfast object find {log.cluster_id} {name.kind.text}/{name.name}"
+    find += f" -n {name.namespace}" if name.namespace else ""
+    return PermanentError("deletion_unknown", text, hint=f"{advice} To search the backups: {find}")
 
 
 def _recent_events(objects: PastObjects, name: ObjectName) -> tuple[list[tuple[Span, Event]], str]:

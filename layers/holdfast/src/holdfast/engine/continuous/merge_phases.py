@@ -19,7 +19,7 @@ from holdfast.engine.continuous.merged import (
     merged_file,
     next_bundles,
 )
-from holdfast.engine.continuous.points import resolve_point
+from holdfast.engine.continuous.points import SAME_COMMAND, resolve_point
 from holdfast.engine.leases import lease_cluster
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.progress import ProgressReporter, enter_phase
@@ -55,7 +55,7 @@ def start_merge(
     if is_capture_due(services, spec.id, target, started_at):
         return BackupState(run=run, pending=Pending(stage="capture", wait_s=CAPTURE_POLL_S, since=started_at))
     try:
-        point = resolve_point(services, spec.id, target, allow=allowed)
+        point = resolve_point(services, spec.id, target, allow=allowed, command=SAME_COMMAND)
         backup, exists = backup_of_point(services.reader, point, allowed)
         run = run.model_copy(update={"backup_id": backup})
         if exists:

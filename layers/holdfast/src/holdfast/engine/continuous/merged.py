@@ -56,10 +56,11 @@ def await_point(
     *,
     sleep: Callable[[float], None],
     allow: Collection[str] = (),
+    command: str = "",
 ) -> RecoveryPoint:
     """Resolve a target, after the next capture if it needs that. Raises the same errors as `resolve_point`."""
     await_capture(services, cluster_id, target, sleep)
-    return resolve_point(services, cluster_id, target, allow=allow)
+    return resolve_point(services, cluster_id, target, allow=allow, command=command)
 
 
 def await_capture(services: Services, cluster_id: str, target: RecoveryTarget, sleep: Callable[[float], None]) -> None:

@@ -19,6 +19,8 @@ from holdfast.planning.continuous.targets import split_object
 from holdfast.planning.continuous.timeline_text import no_range, ranges_with, revision_outside, time_outside
 from holdfast.planning.continuous.times import format_time
 
+# Takes the place of a command in hints, where several commands share the code.
+SAME_COMMAND = "repeat the command with"
 _MAX_NEXT_CHANGES = 10
 
 
@@ -30,11 +32,11 @@ class _Choice(NamedTuple):
 
 
 def resolve_point(
-    services: Services, cluster_id: str, target: RecoveryTarget, *, allow: Collection[str] = ()
+    services: Services, cluster_id: str, target: RecoveryTarget, *, allow: Collection[str] = (), command: str = ""
 ) -> RecoveryPoint:
-    """Return the point for a target. Raises the same errors as `find_point`."""
+    """Return the point for a target. Raises the same errors as `find_point`, by default for `restore plan`."""
     with PastObjects(ClusterLog(services, cluster_id, allow)) as objects:
-        return find_point(objects, target, f"holdfast restore plan {cluster_id}")
+        return find_point(objects, target, command or f"holdfast restore plan {cluster_id}")
 
 
 def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> RecoveryPoint:
@@ -146,6 +148,10 @@ def _before_deletion(objects: PastObjects, target: RecoveryTarget, command: str)
     notes = deletion.notes
     if any(gap.start >= found.end for gap in log.timeline.gaps):
         notes += ("The log has a gap after this point. If the object was deleted again then, the log cannot show it.",)
+    elif end := log.stopped_at:
+        notes += (
+            f"The log ends at {format_time(end, UTC)}. If the object was deleted again since, it cannot show that.",
+        )
     return _Choice(found, revision, _time_of(log, found, deletion.revision), notes)
 
 

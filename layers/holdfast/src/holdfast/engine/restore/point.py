@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, request_merge
 from holdfast.engine.continuous.merged import await_point, backup_of_point
+from holdfast.engine.continuous.points import SAME_COMMAND
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.restore.observe import load_chosen_backup
@@ -51,8 +52,9 @@ def preview_point(
 ) -> ChosenBackup:
     """Return the point's backup for a dry run. If the point is not merged yet, its base stands in for it."""
     source, allowed = _source_of(request), merge_overrides(request.allow)
+    command = SAME_COMMAND if request.objects else ""
     try:
-        point = await_point(services, source, target, sleep=sleep, allow=allowed)
+        point = await_point(services, source, target, sleep=sleep, allow=allowed, command=command)
     except PermanentError as error:
         if error.code != "storage_access_denied":
             raise
