@@ -138,6 +138,17 @@ def test_real_objects_read_from_the_log_as_their_api_server_served_them() -> Non
     assert list(map(without_version, result.value["items"])) == list(map(without_version, served))
 
 
+def test_a_history_says_that_an_object_disappeared_in_a_gap() -> None:
+    objects = logged_objects()
+    objects.delete(WEB)
+    objects.cluster.start_timeline("gap")
+    objects.cluster.backup()
+    objects.cluster.capture()
+
+    assert "no longer existed" in run(objects, "object history", "deploy/web", "-n", "shop").stdout
+    assert "no longer existed" not in run(objects, "object history", "secret/login", "-n", "shop").stdout
+
+
 def test_a_past_secret_is_masked_unless_it_is_revealed_and_recorded() -> None:
     objects = logged_objects()
     services = objects.cluster.services

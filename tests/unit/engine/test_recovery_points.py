@@ -278,6 +278,8 @@ def test_after_a_restore_both_histories_stay_reachable_and_a_refusal_offers_the_
     reused = objects.point(revision=restored + 1)
     assert reused.timeline == new.timeline
     assert "also existed before a restore" in reused.notes[0]
+    earlier = objects.point(at=parse_time(reused.notes[0].partition("--at ")[2], now=objects.now, zone=None))
+    assert (earlier.timeline, earlier.revision) == (old.timeline, restored + 1)
     assert "from before that restore" in objects.point(at=old.end).notes[0]
     message, nearest = _refusal(objects, at=in_gap)
     assert message.endswith("in a gap in the log of prod-1: the cluster was restored")

@@ -119,7 +119,8 @@ def get_object(
         from holdfast.engine.continuous.merged import await_capture
         from holdfast.engine.continuous.points import find_point
 
-        command = shlex.join(("holdfast", "object", "get", cluster, *names, *(f"-n{each}" for each in namespace or ())))
+        scope = ("-n", ",".join(namespace)) if namespace else ()
+        command = shlex.join(("holdfast", "object", "get", cluster, *names, *scope))
         with open_past_objects(session, cluster, allow, decrypt=decrypt, encryption_config=encryption_config) as past:
             with spinner("finding the point in the log"):
                 await_capture(session.services, cluster, source, session.sleep)

@@ -91,6 +91,7 @@ class _Search:
         if ranges and not self.name.namespace:  # the name may also belong to an object that rarely changes
             for stored in self._objects.at(ranges[0], ranges[0].last_revision).objects(self.name.filter):
                 self._identify(stored.parsed_key)
+        absent_at: datetime | None = None
         for found in ranges:
             last = (
                 min(found.last_revision, start.revision)
@@ -99,10 +100,14 @@ class _Search:
             )
             self._note_gap_after(found)
             events, reached = self._read(found, last, limit - len(self.versions), max_batches)
+            if absent_at and next(self._objects.at(found, last).objects(self.name.filter), None):
+                self.notes[f"It no longer existed when the log resumed at {format_time(absent_at, UTC)}."] = None
             self.versions += self._versions(found, events, limit - len(self.versions))
             if reached > found.first_revision or len(self.versions) == limit:
                 return Position(found.timeline, reached)
+            absent_at = found.start
             for stored in self._objects.at(found, reached).objects(self.name.filter):
+                absent_at = None
                 self._identify(stored.parsed_key)
                 self.versions.append(
                     LoggedVersion(timeline=found.timeline, revision=reached, at=found.start, change="present")

@@ -1,7 +1,7 @@
 """Resolve the operator's target to a recovery point."""
 
 from collections.abc import Collection, Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from itertools import islice
 from math import ceil
 from typing import NamedTuple
@@ -129,7 +129,7 @@ def _at_revision(log: ClusterLog, revision: int, command: str) -> _Choice:
     *older, found = ranges
     notes = tuple(
         f"Revision {revision} also existed before a restore, with other content. This is the newest one. "
-        f"For the earlier one: --at '{format_time(_time_of(log, each, revision), UTC)}'"
+        f"For the earlier one: {target_options(RecoveryTarget(at=_time_including(log, each, revision)))}"
         for each in older
         if any(each.timeline < restore <= found.timeline for restore in _restores(log))
     )
@@ -159,6 +159,17 @@ def _time_of(log: ClusterLog, found: LogRange, revision: int) -> datetime:
     if revision == found.first_revision:
         return found.start
     return max(log.time_of(found.timeline, revision), found.base_for(revision - 1).taken_at).astimezone(UTC)
+
+
+def _time_including(log: ClusterLog, found: LogRange, revision: int) -> datetime:
+    """Return an early time whose point includes a revision. The point at its own time does not, as that errs early."""
+    if revision == found.first_revision:
+        return found.start
+    interval = log.clock(found.timeline, revision).interval_of(revision)
+    moment, end = max(_time_of(log, found, revision), found.start), min(interval.closing.finished_at, found.end)
+    while moment < end and interval.revision_at(moment)[0] < revision:
+        moment += timedelta(seconds=1)
+    return max(min(moment, end), found.start).astimezone(UTC)
 
 
 def _restores(log: ClusterLog) -> list[str]:
