@@ -167,3 +167,27 @@ def test_recover_brings_the_log_of_the_copied_backups_and_signs_only_what_was_si
     findings = recover(new, plan_recovery(new, untrusted, newest=2), untrusted)
     assert [finding.code for finding in findings] == ["log_damaged"]
     assert {file.kind for file in list_log(new.reader, CLUSTER)} == {"segment"}
+
+
+@pytest.mark.parametrize("case", ["its proof never ran", "it was running when the window starts"])
+def test_the_backup_after_a_damaged_file_also_stays_if(case: str) -> None:
+    cluster = sparing_cluster()
+    bucket = cluster.services.bucket
+    back_up_hourly(cluster, 1)
+    damaged = list_log(bucket, CLUSTER)[-1].key
+    bucket.put(damaged, bucket.read(damaged)[:-5] + b"12345")
+    cluster.put("/registry/configmaps/default/b")
+    after = cluster.backup() if case == "its proof never ran" else proved_backup(cluster).backup_id
+    manifest, _ = load_manifest(bucket, CLUSTER, after)
+    snapshot = manifest.snapshot.model_copy(update={"finished_at": manifest.snapshot.started_at + timedelta(minutes=2)})
+    body = manifest.model_copy(update={"snapshot": snapshot}).model_dump_json().encode()
+    bucket.put(backup_key(CLUSTER, after, MANIFEST), body)
+    revision = cluster.put("/registry/configmaps/default/c")
+    cluster.capture(timedelta(hours=1))
+    if case != "its proof never ran":
+        cluster.capture(snapshot.started_at + timedelta(hours=20, minutes=1) - cluster.services.clock.now)
+
+    cluster.backup()
+
+    (found,) = read_timeline(bucket, CLUSTER).ranges
+    assert found.base_for(revision - 1).backup_id == after

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
-from itertools import pairwise
+from itertools import dropwhile, pairwise
 
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.log import list_log
@@ -44,8 +44,8 @@ def plan_log_retention(
     irreplaceable = {
         base.backup_id: reason
         for each in ranges
-        for previous, base in pairwise(each.bases)
-        if base.backup_id not in plan.bases and base.taken_at > cutoff
+        for previous, base in pairwise(dropwhile(lambda older: older.backup_id not in plan.bases, each.bases))
+        if base.backup_id not in plan.bases
         if (reason := _why_irreplaceable(reader, spec.id, previous.backup_id, base.backup_id))
     }
     return LogRetention({**plan.bases, **irreplaceable}, plan.expired)
@@ -54,7 +54,7 @@ def plan_log_retention(
 def _why_irreplaceable(reader: ObjectReader, cluster_id: str, previous: str, backup: str) -> str:
     """Return why the previous base and the log cannot stand in for a backup, or "" if they can."""
     proof = load_proof(reader, cluster_id, backup)
-    if proof and proof.result in ("damaged", "unproved"):
+    if proof is None or proof.result in ("damaged", "unproved"):
         return "continuous: the log before it is not proved"
     old, new = (_encryption_keys(reader, cluster_id, each) for each in (previous, backup))
     return "continuous: the first backup with a new encryption key" if new - old else ""
