@@ -19,6 +19,7 @@ from builders.stored_objects import api_objects, live_objects
 from holdfast.chat.plain_text import as_text
 from holdfast.engine.chat.queries import run_query
 from holdfast.engine.continuous.log import list_log
+from holdfast.engine.continuous.rollup import roll_up
 from holdfast.models.access import AccessSpec
 from holdfast.models.log_status import LogProof
 from holdfast.planning.access import parse_caller
@@ -258,3 +259,28 @@ def test_the_timeline_leaves_out_the_part_in_which_a_proof_found_damage() -> Non
 
     assert [each["first_revision"] - each["last_revision"] for each in report["ranges"]] == [0, 0]
     assert ([gap["reason"] for gap in report["gaps"]], findings(objects)) == (["damaged"], ["log_damaged"])
+
+
+@pytest.mark.parametrize("offset", [-5, 20], ids=["events", "header"])
+def test_a_history_skips_a_damaged_file_and_names_its_revisions(offset: int) -> None:
+    objects = logged_objects()
+    cluster, bucket, revisions = objects.cluster, objects.cluster.services.bucket, []
+    for replicas in (2, 3, 4, 5):
+        revisions.append(objects.put(WEB, "Deployment", spec={"replicas": replicas}))
+        cluster.capture(timedelta(hours=2))
+        roll_up(cluster.services, CLUSTER)
+    damaged = next(file.key for file in list_log(bucket, CLUSTER) if (file.kind, file.last) == ("rollup", revisions[1]))
+    body = bytearray(bucket.read(damaged))
+    body[offset] ^= 1
+    bucket.put(damaged, bytes(body))
+
+    history = run(objects, "object history", "deploy/web", "-o", "json").value
+
+    assert [(each["revision"], each["fields"]) for each in history["versions"]] == [
+        (revisions[3], ["spec.replicas"]),
+        (revisions[2], None),
+        (revisions[0], ["spec.replicas"]),
+        (revisions[0] - 1, []),
+    ]
+    assert f"revisions {revisions[1]} to {revisions[1]} are missing: {damaged}" in " ".join(history["notes"])
+    assert run(objects, "object history", "deploy/api", "-o", "json").error["code"] == "log_damaged"

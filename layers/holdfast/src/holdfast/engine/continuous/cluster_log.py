@@ -1,6 +1,6 @@
 """All timelines of a cluster's log, opened for one query."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
@@ -12,13 +12,14 @@ from holdfast.engine.continuous.clock import LogClock
 from holdfast.engine.continuous.log import Log, list_log, open_log
 from holdfast.engine.continuous.timeline import log_bases
 from holdfast.engine.services import Services
-from holdfast.errors import RefusedError
+from holdfast.errors import PermanentError, RefusedError
 from holdfast.etcd.format.events import Event
 from holdfast.models.continuous import LogBase, LogFile, LogRange, Timeline
 from holdfast.planning.continuous.proof import MAX_LAG
 from holdfast.planning.continuous.ranges import Span, build_timeline, covering_files, log_spans
 from holdfast.planning.continuous.timeline_text import ranges_with
 
+UNREADABLE = ("log_damaged", "log_unsigned")
 _SEGMENTS_PER_BATCH = 10
 
 
@@ -28,6 +29,15 @@ class Batch(NamedTuple):
     after: int
     until: datetime
     events: list[Event]
+
+
+class Skipped(NamedTuple):
+    """The revisions (`after`, `last`] of a timeline, which a search could not read."""
+
+    timeline: str
+    after: int
+    last: int
+    error: PermanentError
 
 
 @dataclass
@@ -99,11 +109,38 @@ class ClusterLog:
             raise refusals[0]
         return unsigned[0]
 
-    def search(self, timeline: str, after: int, last: int, wanted: Callable[[bytes], bool]) -> Iterator[Batch]:
-        """Search (`after`, `last`] backwards for the events of some keys, a roll-up or a few segments at a time."""
+    def search(
+        self,
+        timeline: str,
+        after: int,
+        last: int,
+        wanted: Callable[[bytes], bool],
+        on_skip: Callable[[Skipped], None] | None = None,
+    ) -> Iterator[Batch]:
+        """Search (`after`, `last`] backwards for the events of some keys, a roll-up or a few segments at a time.
+
+        With `on_skip`, a damaged or unsigned file is reported to it instead of ending the search.
+        """
         log = self.log(timeline)
         for kind, files in groupby(reversed(covering_files(log.files, after, last)), lambda each: each[0].kind):
             for batch in batched(files, 1 if kind == "rollup" else _SEGMENTS_PER_BATCH, strict=False):
-                self.on_progress()
-                (newest, _, high), (_, low, _) = batch[0], batch[-1]
-                yield Batch(low, newest.until, list(log.events(low, high, wanted))[::-1])
+                (newest, _, _), (_, low, _) = batch[0], batch[-1]
+                yield Batch(low, newest.until, self._read(batch, wanted, on_skip))
+
+    def _read(
+        self,
+        batch: Sequence[tuple[LogFile, int, int]],
+        wanted: Callable[[bytes], bool],
+        on_skip: Callable[[Skipped], None] | None,
+    ) -> list[Event]:
+        self.on_progress()
+        (newest, _, high), (_, low, _) = batch[0], batch[-1]
+        try:
+            return list(self.log(newest.timeline).events(low, high, wanted))[::-1]
+        except PermanentError as error:
+            if on_skip is None or error.code not in UNREADABLE:
+                raise
+            if len(batch) > 1:
+                return [event for each in batch for event in self._read([each], wanted, on_skip)]
+            on_skip(Skipped(newest.timeline, low, high, error))
+            return []

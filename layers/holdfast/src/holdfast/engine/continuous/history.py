@@ -1,10 +1,12 @@
 """List the versions of one object in the continuous log. As in a diff, the result names fields but has no values."""
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from holdfast.engine.continuous.cluster_log import UNREADABLE, Skipped
 from holdfast.engine.continuous.next_changes import describe_key, is_creation, recent_manager
 from holdfast.engine.continuous.past_objects import ObjectName, PastObjects
 from holdfast.engine.objects.diff import change_between
@@ -57,6 +59,8 @@ def object_history(
     following = search.run(start, limit, max_batches)
     key = search.key
     if key is None and start is None and following is None:
+        if search.skipped:  # the object may be in that part
+            raise search.skipped[0].error
         raise PermanentError(
             "object_unknown", f"the log of {cluster} has no {search.name}", hint=f"Search older backups: {find}"
         )
@@ -67,7 +71,7 @@ def object_history(
         name=masked_name(shown_kind, name),
         versions=tuple(search.versions),
         truncated=following is not None,
-        notes=tuple(search.notes),
+        notes=(*map(_describe_skipped, search.skipped), *search.notes),
     )
     return history, following._replace(namespace=history.namespace) if following else None
 
@@ -80,6 +84,7 @@ class _Search:
         self.key: ParsedKey | None = None
         self.versions: list[LoggedVersion] = []
         self.notes: dict[str, None] = {}
+        self.skipped: list[Skipped] = []
         self._batches = 0
 
     def run(self, start: Position | None, limit: int, max_batches: int | None) -> Position | None:
@@ -89,8 +94,9 @@ class _Search:
             if not start or (each.timeline, each.first_revision) <= start[:2]
         ]
         if ranges and not self.name.namespace:  # the name may also belong to an object that rarely changes
-            for stored in self._objects.at(ranges[0], ranges[0].last_revision).objects(self.name.filter):
-                self._identify(stored.parsed_key)
+            with self._noting_unreadable("Other namespaces may have an object of this name"):
+                for stored in self._objects.at(ranges[0], ranges[0].last_revision).objects(self.name.filter):
+                    self._identify(stored.parsed_key)
         absent_at: datetime | None = None
         for found in ranges:
             last = (
@@ -100,8 +106,9 @@ class _Search:
             )
             self._note_gap_after(found)
             events, reached = self._read(found, last, limit - len(self.versions), max_batches)
-            if absent_at and next(self._objects.at(found, last).objects(self.name.filter), None):
-                self.notes[f"It no longer existed when the log resumed at {format_time(absent_at, UTC)}."] = None
+            with self._noting_unreadable("It is unknown whether it disappeared in a gap"):
+                if absent_at and next(self._objects.at(found, last).objects(self.name.filter), None):
+                    self.notes[f"It no longer existed when the log resumed at {format_time(absent_at, UTC)}."] = None
             self.versions += self._versions(found, events, limit - len(self.versions))
             if reached > found.first_revision or len(self.versions) == limit:
                 return Position(found.timeline, reached)
@@ -118,7 +125,8 @@ class _Search:
         """Return at least `count` events if there are that many, and the newest revision that precedes those."""
         events: list[Event] = []
         if count:
-            for batch in self._log.search(found.timeline, found.first_revision, last, self._objects.matcher(self.name)):
+            wanted = self._objects.matcher(self.name)
+            for batch in self._log.search(found.timeline, found.first_revision, last, wanted, self._skip):
                 events += batch.events
                 self._batches += 1
                 last = batch.after
@@ -131,8 +139,10 @@ class _Search:
     def _versions(self, found: LogRange, events: list[Event], count: int) -> Iterator[LoggedVersion]:
         for number, event in enumerate(events[:count]):
             self._log.on_progress()
-            at = max(self._log.time_of(found.timeline, event.revision), found.base_for(event.revision - 1).taken_at)
-            self._note_precision(found, event.revision)
+            at = found.base_for(event.revision - 1).taken_at
+            with self._noting_unreadable("Some times are those of the preceding backup"):
+                at = max(self._log.time_of(found.timeline, event.revision), at)
+                self._note_precision(found, event.revision)
             version = LoggedVersion(
                 timeline=found.timeline, revision=event.revision, at=at.astimezone(UTC), change="removed"
             )
@@ -140,11 +150,32 @@ class _Search:
                 yield version
             elif is_creation(event):
                 yield self._compared(version, None, self._stored(found, event))
-            elif number + 1 < len(events):
+            elif number + 1 < len(events) and not self._has_skipped(found, events[number + 1].revision, event.revision):
                 yield self._compared(version, self._stored(found, events[number + 1]), self._stored(found, event))
             else:
-                before = next(self._objects.at(found, event.revision - 1).objects(self._exact_filter()), None)
-                yield self._compared(version, before, self._stored(found, event))
+                version = version.model_copy(update={"change": "changed", "fields": None})
+                with self._noting_unreadable("Some changed fields are unknown"):
+                    before = next(self._objects.at(found, event.revision - 1).objects(self._exact_filter()), None)
+                    version = self._compared(version, before, self._stored(found, event))
+                yield version
+
+    def _skip(self, part: Skipped) -> None:
+        """Record a part that could not be read. Consecutive ones are joined, so that they get one note."""
+        if self.skipped and (self.skipped[-1].timeline, self.skipped[-1].after) == (part.timeline, part.last):
+            part = self.skipped.pop()._replace(after=part.after)
+        self.skipped.append(part)
+
+    def _has_skipped(self, found: LogRange, after: int, last: int) -> bool:
+        return any(each.timeline == found.timeline and after <= each.after < last for each in self.skipped)
+
+    @contextmanager
+    def _noting_unreadable(self, consequence: str) -> Iterator[None]:
+        try:
+            yield
+        except PermanentError as error:
+            if error.code not in UNREADABLE:
+                raise
+            self.notes[f"{consequence}: {error.message}."] = None
 
     def _compared(self, version: LoggedVersion, before: StoredObject | None, after: StoredObject) -> LoggedVersion:
         try:
@@ -193,6 +224,11 @@ class _Search:
     def _note_precision(self, found: LogRange, revision: int) -> None:
         if not self._log.clock(found.timeline, revision).interval_of(revision).renewals:
             self.notes["Some times are those of the preceding capture, because no Lease dates the writes."] = None
+
+
+def _describe_skipped(part: Skipped) -> str:
+    text = f"Versions in revisions {part.after + 1} to {part.last} are missing: {part.error.message}."
+    return f"{text} {part.error.hint}" if part.error.code == "log_unsigned" else text
 
 
 def _time(moment: datetime | None) -> str:
