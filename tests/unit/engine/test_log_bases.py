@@ -236,3 +236,18 @@ def test_chat_does_not_take_a_merged_backup_for_the_newest() -> None:
 
     assert "newest backup 5 h" in shown
     assert "verified, merged" in shown
+
+
+def test_without_leases_a_node_that_starts_its_snapshot_late_does_not_make_a_point_late() -> None:
+    objects = logged_objects()
+    cluster, bucket, asked = objects.cluster, objects.cluster.services.bucket, objects.now + SECOND
+    objects.wait(30)
+    unwanted = objects.put("configmaps/shop/unwanted", "ConfigMap")
+    manifest, _ = load_manifest(bucket, CLUSTER, cluster.backup())
+    snapshot = manifest.snapshot.model_copy(update={"started_at": asked, "finished_at": asked + 2 * SECOND})
+    body = manifest.model_copy(update={"snapshot": snapshot}).model_dump_json().encode()
+    bucket.put(backup_key(CLUSTER, manifest.backup_id, MANIFEST), body)
+    cluster.services.signing = Signing()
+    cluster.capture()
+
+    assert objects.point(at=asked + 10 * SECOND).revision == unwanted - 1

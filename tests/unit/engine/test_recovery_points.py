@@ -10,6 +10,7 @@ import pytest
 from builders.continuous_log import CLUSTER
 from builders.logged_objects import ENCRYPTED, TERMINATING, LoggedObjects, logged_objects
 from builders.object_backups import RestrictedBucket
+from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.log import list_log, store_segment
 from holdfast.engine.continuous.timeline import read_timeline
 from holdfast.errors import HoldfastError, RefusedError
@@ -321,3 +322,41 @@ def test_a_recent_target_reads_only_the_end_of_a_long_log() -> None:
 
     assert objects.point(before_deletion="ns/shop").revision == objects.point(at=moment).revision == requested - 1
     assert not any(bucket.fetched[file.key] for file in list_log(bucket, CLUSTER)[:60])
+
+
+def test_the_newest_point_names_a_backup_that_started_before_the_last_capture_but_has_later_writes() -> None:
+    objects = logged_objects()
+    cluster = objects.cluster
+    started_at = objects.now - SECOND
+    objects.put("configmaps/shop/late", "ConfigMap")
+    backup = cluster.backup()
+    manifest, _ = load_manifest(cluster.services.reader, CLUSTER, backup)
+    snapshot = manifest.snapshot.model_copy(update={"started_at": started_at})
+    body = manifest.model_copy(update={"snapshot": snapshot}).model_dump_json().encode()
+    cluster.services.bucket.put(backup_key(CLUSTER, backup, MANIFEST), body)
+
+    assert f"Backup {backup} is newer" in " ".join(objects.point(newest=True).notes)
+
+
+@pytest.mark.parametrize("fault", ["damage", "gap"])
+def test_an_encrypted_namespace_whose_deletion_began_in_a_lost_part_is_not_taken_for_full(fault: str) -> None:
+    objects = logged_objects()
+    cluster, bucket = objects.cluster, objects.cluster.services.bucket
+    cluster.put("/registry/namespaces/shop", ENCRYPTED)
+    objects.delete("secrets/shop/login")
+    if fault == "gap":
+        cluster.start_timeline("gap")
+    else:
+        cluster.capture()
+        damaged = list_log(bucket, CLUSTER)[-1].key
+        bucket.put(damaged, bucket.read(damaged)[:-5] + b"12345")
+    objects.put("configmaps/default/other", "ConfigMap")
+    cluster.backup()
+    for _ in range(10):
+        objects.put("configmaps/default/other", "ConfigMap")
+        cluster.capture()
+    objects.delete("namespaces/shop")
+    cluster.capture()
+
+    with pytest.raises(RefusedError, match="the start of the deletion of namespace/shop"):
+        objects.point(before_deletion="ns/shop")

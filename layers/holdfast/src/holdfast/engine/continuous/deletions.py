@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from datetime import UTC, timedelta
 from itertools import takewhile
 
-from holdfast.engine.continuous.cluster_log import ClusterLog
+from holdfast.engine.continuous.cluster_log import UNREADABLE, ClusterLog
 from holdfast.engine.continuous.next_changes import describe_key, is_creation
 from holdfast.engine.continuous.past_objects import ObjectName, PastObjects, metadata_of, stored_object
-from holdfast.errors import InvalidInputError, PermanentError
+from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.events import Event
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.kinds import KindName, kind_of
@@ -26,7 +26,6 @@ from holdfast.planning.text.name_lists import summarize
 _EARLIER_DELETIONS, _OWNER_DELETIONS = timedelta(days=1), timedelta(hours=1)
 # Writes to an encrypted Namespace that follow each other this closely count as part of its deletion.
 _TERMINATION_PAUSE = timedelta(minutes=10)
-_UNREADABLE = ("log_damaged", "log_unsigned")
 
 
 @dataclass(frozen=True)
@@ -40,7 +39,7 @@ class Deletion:
 
 
 def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
-    """Return the newest deletion. Raises PermanentError `deletion_unknown`, InvalidInputError `object_ambiguous`."""
+    """Return the newest deletion. Raises `deletion_unknown`, `object_ambiguous` or `point_unrecoverable`."""
     found, unreadable = _recent_events(objects, name)
     deletions = [(span, event) for span, event in found if _is_deleting(event)]
     if not deletions:
@@ -77,7 +76,7 @@ def find_deletion(objects: PastObjects, name: ObjectName) -> Deletion:
         try:
             notes += _earlier_causes(objects, span, key, last_version, revision)
         except PermanentError as error:
-            if error.code not in _UNREADABLE:
+            if error.code not in UNREADABLE:
                 raise
             unreadable = error.message
     if unreadable:
@@ -115,7 +114,7 @@ def _recent_events(objects: PastObjects, name: ObjectName) -> tuple[list[tuple[S
                 if oldest and batch.until < oldest:
                     return found, ""
     except PermanentError as error:
-        if oldest is None or error.code not in _UNREADABLE:
+        if oldest is None or error.code not in UNREADABLE:
             raise
         return found, error.message
     return found, ""
@@ -148,6 +147,13 @@ def _start_if_encrypted(objects: PastObjects, span: Span, key: ParsedKey, events
     text = f"{describe_key(key)} is encrypted, so the log does not show when its deletion was requested."
     if key.resource != "namespaces":
         return events[0].revision, f"{text} This point is just before its removal. If it had finalizers, see: {history}"
+    if len(events) == 1:  # the request always updates a Namespace, and by its removal the contents are gone
+        raise RefusedError(
+            "point_unrecoverable",
+            f"the start of the deletion of {describe_key(key)} is unknown: it is encrypted, and only "
+            "its removal was found",
+            hint=f"Choose a revision from its history: {history}",
+        )
     writes, later = 0, None
     for event in takewhile(lambda each: not is_creation(each), events[1:]):
         at = objects.log.time_of(span.timeline, event.revision)

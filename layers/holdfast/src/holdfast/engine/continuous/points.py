@@ -79,7 +79,13 @@ def find_point(objects: PastObjects, target: RecoveryTarget, command: str) -> Re
 
 def _newest(log: ClusterLog) -> _Choice:
     last = log.timeline.ranges[-1]
-    newer = (each for each in log.backups if each.taken_at > last.end and each.revision != last.last_revision)
+    # A snapshot that started before the last capture may still have been taken after it.
+    newer = (
+        each
+        for each in log.backups
+        if (each.taken_at > last.end and each.revision != last.last_revision)
+        or (each.taken_at > last.bases[-1].taken_at and each.revision > last.last_revision)
+    )
     notes = [
         f"Backup {each.backup_id} is newer than the end of the log. To keep its writes, use it instead."
         for each in islice(newer, 1)
@@ -100,15 +106,12 @@ def _at_time(log: ClusterLog, moment: datetime, command: str) -> _Choice:
         raise time_outside(log.timeline, moment, command)
     interval = log.clock(found.timeline, found.first_revision).interval_at(moment)
     revision, until = interval.revision_at(moment)
-    # A backup that had finished by then dates its revision too. One from a node can be later than its times say.
-    base = [each for each in found.bases if each == found.bases[0] or (each.finished_at or each.taken_at) <= moment][-1]
+    # A backup from a node can be later than its times say, so it dates its revision only if no earlier point exists.
+    if revision < found.first_revision:
+        revision, until = found.first_revision, log.time_of(found.timeline, found.first_revision)
+        if until <= moment:
+            until = moment if revision >= interval.closing.revision else found.bases[0].taken_at
     notes = []
-    if base.revision > revision:
-        written = log.time_of(found.timeline, base.revision)
-        if written <= moment:
-            revision, until = base.revision, moment if base.revision >= interval.closing.revision else base.taken_at
-        elif revision < found.first_revision:
-            revision, until = found.first_revision, log.time_of(found.timeline, found.first_revision)
     if until > moment:
         notes.append(f"This point is later than {format_time(moment, UTC)}, because its range starts only then.")
     if until < moment:
