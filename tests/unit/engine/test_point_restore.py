@@ -13,6 +13,7 @@ from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import nodes_spec
 from builders.http_api import HttpApi
 from builders.live_cluster import live_cluster
+from builders.log_proofs import lose_last_write, proved_backup
 from builders.machine import BackupMachine, run_merges
 from builders.messages import mentions
 from builders.object_restores import stored_object
@@ -411,3 +412,18 @@ def test_base_that_is_too_large_is_refused() -> None:
     snapshot = manifest.snapshot.model_copy(update={"raw_size": MAX_BASE_BYTES + 1})
     with pytest.raises(HoldfastError, match="point_too_large"):
         require_mergeable_size(manifest.model_copy(update={"snapshot": snapshot}))
+
+
+def test_backup_that_was_merged_before_a_mismatch_was_found_is_restored_with_a_warning() -> None:
+    cluster = cluster_with_nodes()
+    cluster.backup()
+    before = cluster.revision
+    revision = cluster.put(KEY)
+    lose_last_write(cluster)
+    cluster.capture()
+    sound, wrong = merge(cluster, before).backup_id, merge(cluster, revision).backup_id
+    assert proved_backup(cluster).result == "mismatch"
+
+    for backup in (sound, wrong):
+        result = holdfast("restore", "plan", CLUSTER, backup, "--allow", "cluster_healthy", services=cluster.services)
+        assert (result.code, "log_mismatch" in result.stdout) == (0, backup == wrong), result.stdout

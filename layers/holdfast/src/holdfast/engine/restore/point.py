@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from holdfast.engine.continuous.log import list_log
 from holdfast.engine.continuous.merge_runs import merge_result, merge_run_id, request_merge
 from holdfast.engine.continuous.merged import await_point, backup_of_point
 from holdfast.engine.continuous.points import SAME_COMMAND
@@ -13,6 +14,7 @@ from holdfast.engine.restore.run_state import record_of, require_ownership
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
+from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import MergedPoint, RecoveryPoint, RecoveryTarget
 from holdfast.models.plan import Finding, info, warn
@@ -75,18 +77,37 @@ def _source_of(request: ChangeRequest) -> str:
 
 def with_log_facts(services: Services, spec: ClusterSpec, backup: ChosenBackup) -> ChosenBackup:
     """Add what the cluster's log knows about the time after the backup. An unreadable log never blocks a restore."""
-    if spec.continuous is None or backup.manifest.cluster_id != spec.id:
+    has_log = spec.continuous is not None and backup.manifest.cluster_id == spec.id
+    if not has_log and backup.manifest.merge is None:
         return backup
     try:
+        mismatch = tuple(_mismatch_warning(services, backup.manifest))
+        if not has_log:
+            return replace(backup, notes=mismatch)
         if backup.point:
             state = services.captures.get(spec.id)
             is_current = state is not None and state.timeline == backup.point.timeline
-            notes = (*_stand_in_note(backup), *_drill_warning(services, backup.point))
+            notes = (*mismatch, *_stand_in_note(backup), *_drill_warning(services, backup.point))
             return replace(backup, on_current_timeline=is_current, notes=notes)
         return replace(backup, notes=tuple(newer_in_log(read_timeline(services.reader, spec.id), backup.manifest)))
     except HoldfastError as error:
         text = f"the continuous log may have newer writes, but cannot be read: {error.message}"
         return replace(backup, notes=(warn(NEWER_IN_LOG, text, error.hint),))
+
+
+def _mismatch_warning(services: Services, manifest: Manifest) -> Iterator[Finding]:
+    """Warn if a backup was merged from revisions that a later proof has marked."""
+    if manifest.merge is None:
+        return
+    point = manifest.merge.point
+    markers = (file for file in list_log(services.reader, point.cluster_id, point.timeline) if file.kind == "mismatch")
+    for marker in (each for each in markers if max(each.after, point.base_revision) < min(each.last, point.revision)):
+        yield warn(
+            "log_mismatch",
+            f"{manifest.backup_id} was merged from the log, whose revisions {marker.after + 1} to {marker.last} were "
+            "later found to contradict a backup, so it may lack writes",
+            f"Choose another backup or point: holdfast timeline {point.cluster_id}",
+        )
 
 
 def _drill_warning(services: Services, point: RecoveryPoint) -> Iterator[Finding]:
