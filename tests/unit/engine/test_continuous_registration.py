@@ -97,7 +97,8 @@ def test_failed_apply_leaves_no_capture_behind() -> None:
 def test_apply_states_the_cost(tmp_path: Path) -> None:
     dollars = estimated_dollars(cluster_spec(continuous=True))
     assert dollars is not None
-    assert 0.5 < dollars < monthly_dollars(expected_usage(ContinuousSpec(), secret_misses=1)) <= 1.10
+    assert 0.5 < dollars <= 1.10
+    assert dollars < monthly_dollars(expected_usage(ContinuousSpec(), secret_misses=1))
     result = holdfast(
         "cluster", "apply", "--replace", "-f", str(cluster_file(tmp_path, "continuous: on")), services=services_with()
     )

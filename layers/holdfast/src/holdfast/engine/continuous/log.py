@@ -6,7 +6,7 @@ authentic if the chain leads from it, through every later event, to a signed rol
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import accumulate
 
@@ -24,8 +24,8 @@ from holdfast.planning.continuous.rollups import without_replaced
 from holdfast.signing.base import Signing
 from holdfast.storage.base import ObjectReader, ObjectWriter
 
-# One request fetches a whole segment of a typical cluster, or the header of a roll-up.
-_FIRST_READ_BYTES = 1 << 16
+# One request fetches a whole segment of a busy cluster, or the header of a roll-up.
+_SEGMENT_READ_BYTES, _FIRST_READ_BYTES = 1 << 19, 1 << 16
 _LAST_REVISION = (1 << 63) - 1
 _NO_HEAD = "they are not signed yet, and the table has no record of their capture"
 
@@ -128,6 +128,8 @@ class Log:
     def check(self, file: LogFile) -> None:
         """Read a whole file, including its index."""
         opened = self.open(file)
+        if len(opened.start) < file.size:  # one request instead of one for each frame
+            opened = replace(opened, start=self._reader.read(file.key, end=file.size))
         self._frames_with(opened, lambda _: False)
         for piece in _pieces(opened, file.after, file.last):
             self._read(piece)
@@ -144,7 +146,8 @@ class Log:
         return chosen
 
     def _open(self, file: LogFile) -> OpenLogFile:
-        start = self._reader.read(file.key, end=min(file.size, _FIRST_READ_BYTES)) if file.size else b""
+        first_read = _SEGMENT_READ_BYTES if file.kind == "segment" else _FIRST_READ_BYTES
+        start = self._reader.read(file.key, end=min(file.size, first_read)) if file.size else b""
         end = log_file.header_end(start)
         if end > file.size:
             raise log_damaged("it is truncated")

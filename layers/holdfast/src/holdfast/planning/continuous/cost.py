@@ -12,7 +12,7 @@ CAPTURE_MEMORY_MB = 320  # as in template.yaml
 _POLL_S, _SSM_POLL_S = 1.0, 8.0
 _STAY_S = 65.0  # below one minute, an invocation stays until the next one has taken over
 _LOG_BYTES_PER_MINUTE = 155_000
-_ROLLUP_GB_SECONDS = 5.0
+_ROLLUP_GB_SECONDS = 15.0
 
 
 @dataclass(frozen=True)
