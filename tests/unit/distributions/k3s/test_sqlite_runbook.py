@@ -76,7 +76,7 @@ class Server:
             [f"{self.path}/sh"], input=script, env=environment, capture_output=True, text=True, check=False, timeout=120
         )
         assert bool(done.returncode) == bool(done.stderr), done
-        return done.stderr
+        return str(done.stderr)
 
     def step(self, name: str, stop_at: str = "") -> str:
         if name == "prepare-db":
