@@ -2,9 +2,9 @@
 
 python -m bench.continuous -o json
 
-`replay_ratio` divides the events that the merge handles per CPU second, including its work on the base, by those that
-etcd handles when they are replayed as transactions. `growth` is the CPU time per event at ten times the log, relative
-to the first merge, without the base's share.
+`replay_ratio` divides the events that the merge handles per CPU second by those that etcd handles when they are
+replayed as transactions. Neither side counts its work on the base; `replay_ratio_with_base` counts the merge's.
+`growth` is the CPU time per event at ten times the log, relative to the first merge.
 """
 
 import argparse
@@ -43,8 +43,10 @@ def measure(megabytes: int, hours: float, console: Console, *, scale: float = 1)
 def _ratios(figures: dict[str, Figures]) -> Figures:
     base, merge, longer, replay = (figures[name] for name in ("base_alone", "merge", "merge_ten_times", "replay"))
     added, added_by_longer = (each["cpu_seconds"] - base["cpu_seconds"] for each in (merge, longer))
+    replay_seconds = merge["events"] * replay["cpu_seconds"] / replay["events"]
     return {
-        "replay_ratio": round(merge["events"] / merge["cpu_seconds"] / (replay["events"] / replay["cpu_seconds"]), 1),
+        "replay_ratio": round(replay_seconds / added, 1),
+        "replay_ratio_with_base": round(replay_seconds / merge["cpu_seconds"], 1),
         "growth": round(added_by_longer / 10 / added, 2),
     }
 

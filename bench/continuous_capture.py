@@ -4,6 +4,7 @@ import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from itertools import islice
 from random import Random
@@ -160,6 +161,7 @@ def simulate_fleet(clusters: int, poll: Figures, rollup: Figures) -> Figures:
     clock.run()
     runs = (("CaptureFunction", poll, _MINUTES_PER_MONTH), ("RollupFunction", rollup, _HOURS_PER_MONTH))
     expected = expected_usage(ContinuousSpec(), secret_misses=1)  # any environment may serve any cluster
+    cached = expected_usage(ContinuousSpec())
     usage = Usage(
         invocations=expected.invocations,
         gb_seconds=sum(count * seconds_of(name, work) * by_name[name].memory_mb / 1024 for name, work, count in runs),
@@ -174,5 +176,5 @@ def simulate_fleet(clusters: int, poll: Figures, rollup: Figures) -> Figures:
         "peak_concurrency": account.peak_concurrency,
         "throttled_calls": totals["throttled"],
         "dollars_per_cluster_month": round(monthly_dollars(usage), 2),
-        "dollars_stated_by_apply": round(monthly_dollars(expected_usage(ContinuousSpec())), 2),
+        "dollars_with_cached_secrets": round(monthly_dollars(replace(usage, secret_reads=cached.secret_reads)), 2),
     }
