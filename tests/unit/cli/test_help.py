@@ -29,6 +29,14 @@ def test_every_help_has_an_example_and_no_type_for_flags() -> None:
 
 
 @pytest.mark.usefixtures("_reloaded")
+def test_no_help_shows_a_python_type_or_breaks_a_list_of_choices_at_80_columns() -> None:
+    for path in PATHS:
+        text = holdfast(*path, "--help", columns=80).stdout
+        assert not re.search(r"<(list|str|path)\b", text), path
+        assert not re.search(r"<[\w-]+\|[\w|-]*\s", text), path
+
+
+@pytest.mark.usefixtures("_reloaded")
 def test_long_option_names_are_not_cut_off_on_a_narrow_terminal() -> None:
     text = holdfast("object", "extract", "--help", columns=60).stdout
     assert {"--encryption-config", "--allow-unknown-fields"} <= set(re.findall(r"--[a-z-]+", text))

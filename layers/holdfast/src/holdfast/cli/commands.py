@@ -192,7 +192,7 @@ def _is_narrow_terminal() -> bool:
 
 
 def _hide_flag_types(command: Any) -> None:
-    """Hide Typer's <bool>, which suggests that a flag takes a value."""
+    """Hide Typer's <bool>, which suggests that a flag takes a value, and the Python types of arguments."""
     get_params = command.get_params
 
     def without_types(context: Any) -> Any:
@@ -200,6 +200,8 @@ def _hide_flag_types(command: Any) -> None:
         for parameter in parameters:
             if getattr(parameter, "is_flag", False):
                 parameter.metavar = ""
+            elif parameter.param_type_name == "argument":
+                parameter.display_type_rich = lambda **_: None
         return parameters
 
     command.get_params = without_types

@@ -42,6 +42,7 @@ def holdfast(
         typer.Option(
             "--output",
             "-o",
+            metavar="FORMAT",
             envvar="HOLDFAST_OUTPUT",
             help="Output format: human, wide (more columns), json, yaml, or name (for objects).",
         ),

@@ -175,6 +175,7 @@ def restore(
         RestoreScope,
         typer.Option(
             "--config",
+            metavar="SCOPE",
             case_sensitive=False,
             help="Rancher settings to restore with the database: none, kubernetesVersion or all.",
         ),

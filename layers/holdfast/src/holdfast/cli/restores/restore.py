@@ -37,6 +37,7 @@ ModeOption = Annotated[
     RestoreMode,
     typer.Option(
         "--mode",
+        metavar="MODE",
         help="What to restore: etcd (the database, on all members at once), full (also certificates, keys and"
         " manifests), one-first (one member, which the others then join) or new-hosts (like full, on empty hosts).",
     ),
