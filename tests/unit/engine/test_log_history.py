@@ -37,6 +37,7 @@ from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import CaptureState, RecoveryTarget
 from holdfast.models.timeline_record import TimelineRecord
+from holdfast.planning.continuous.heads import heads_of
 from holdfast.planning.continuous.keys import records_key, signature_key
 from holdfast.planning.continuous.merges import choose_bundles
 from holdfast.planning.continuous.timeline_text import timeline_rows
@@ -289,6 +290,22 @@ def test_a_capture_that_died_before_recording_its_segment_does_not_block_the_new
     with pytest.raises(TransientError):
         cluster.poll()
     assert (cluster.offered()[-1], cluster.point(newest=True).revision, cluster.gaps()) == (recorded, recorded, [])
+
+
+def test_the_segment_of_a_capture_that_died_is_no_loss_once_its_timeline_has_ended_and_its_head_is_gone() -> None:
+    cluster = captured_cluster()
+    cluster.hours(1)
+    cluster.write()
+    cluster.services.captures.fail("advance", TransientError("state_unavailable", "throttled"))
+    with pytest.raises(TransientError):
+        cluster.poll()
+    compact(cluster)
+    cluster.hours(2)
+    before = cluster.timeline().gaps
+    cluster.services.clock.advance(72 * HOUR)
+    cluster.hours(1)
+    assert len(heads_of(cluster.services.captures.get(CLUSTER))) == 1
+    assert cluster.timeline().gaps == before
 
 
 @pytest.mark.parametrize("finder", ["proof", "rollup", "merge"])

@@ -102,8 +102,7 @@ def _history(
 ) -> _History:
     authentic = files
     if log.needs_signature:
-        # A segment beyond the head is from a capture that is still running, or that died.
-        files = [file for file in files if head is None or file.kind != "segment" or file.last <= head.revision]
+        files = [file for file in files if not _is_uncommitted(file, head, record)]
         authentic = _authentic(files, log.listing.unsigned, head)
     blameless = {each.backup_id for each in log.proofs if each.result == "damaged" and not each.damaged_files}
     ranges = without_damage(build_timeline(log.cluster_id, authentic, log.bases), authentic, blameless).ranges
@@ -126,6 +125,15 @@ def _history(
     else:
         is_confirmed = True
     return _History(_brought_up_to_date(record, log, last, until), last, until, files, authentic, ranges, is_confirmed)
+
+
+def _is_uncommitted(file: LogFile, head: TimelineHead | None, record: TimelineRecord | None) -> bool:
+    """A segment beyond the head is from a capture that is still running, or that died. The record outlives the head."""
+    if file.kind != "segment":
+        return False
+    if head:
+        return file.last > head.revision
+    return record is not None and record.end is not None and file.after <= record.end.revision < file.last
 
 
 def _from_signed_base(found: LogRange, unsigned: Collection[str]) -> LogRange | None:
