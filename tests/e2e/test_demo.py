@@ -128,7 +128,10 @@ def wait_until_half_way(process: subprocess.Popen[str], home: Path, member: str)
 
 @pytest.mark.parametrize(
     ("distribution", "member", "number"),
-    [("kubeadm", "etcd ", signal.SIGINT), ("k3s", "/opt/k3s-stand-in/k3s-server ", signal.SIGTERM)],
+    [
+        ("kubeadm", "etcd ", signal.SIGINT),
+        pytest.param("k3s", "/opt/k3s-stand-in/k3s-server ", signal.SIGTERM, marks=pytest.mark.exhaustive),
+    ],
 )
 def test_interrupted_demo_leaves_no_processes_or_data(
     home: Path, distribution: str, member: str, number: signal.Signals

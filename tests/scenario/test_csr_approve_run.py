@@ -143,7 +143,7 @@ def test_declined_plan_approves_nothing(joining: JoiningMachines) -> None:
     assert scene.services.leases.holder(CLUSTER) is None
 
 
-@pytest.mark.parametrize("after", [False, True])
+@pytest.mark.parametrize("after", [pytest.param(False, marks=pytest.mark.exhaustive), True])
 def test_run_stopped_between_decision_and_approval_can_be_resumed(
     joining: JoiningMachines, scene: OpenShiftScene, *, after: bool
 ) -> None:

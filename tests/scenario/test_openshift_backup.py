@@ -25,7 +25,7 @@ SCRIPT = "/usr/local/bin/cluster-backup.sh"
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
 
-@pytest.fixture(scope="module", params=["4.18", "4.4"])
+@pytest.fixture(scope="module", params=["4.18", pytest.param("4.4", marks=pytest.mark.exhaustive)])
 def scene(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenShiftScene]:
     with openshift_scene(tmp_path_factory.mktemp("openshift"), request.param) as made:
         yield made
