@@ -32,7 +32,7 @@ def test_fresh_and_paused_clusters_exit_with_0(site: BackupStore) -> None:
     newest = site.put("prod-1", at(0))
     result = holdfast("freshness", services=site.services)
     header, first, second = result.stdout.splitlines()
-    assert header.split() == ["CLUSTER", "LAST", "VERIFIED", "AGE", "EXPECTED", "STATE", "FINDINGS", "LAST", "RESTORED"]
+    assert header.split() == ["CLUSTER", "LAST", "VERIFIED", "AGE", "EXPECTED", "STATE", "FINDINGS", "LAST", "DRILL"]
     assert first.split() == [
         "prod-1",
         newest,

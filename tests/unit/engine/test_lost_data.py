@@ -3,7 +3,7 @@
 import base64
 import json
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -47,8 +47,9 @@ from holdfast.models.run import Outcome
 from holdfast.notify import freshness_message, message
 from holdfast.planning.continuous.timeline_text import timeline_rows
 from holdfast.planning.lifecycle.catalog_key import accept_key, is_restore_key
-from holdfast.planning.naming import bundle_key, run_key
+from holdfast.planning.naming import backup_key, bundle_key, run_key
 from holdfast.planning.text.notices import is_routine
+from holdfast.storage.memory import MemoryBucket
 
 OLD_UID, NEW_UID = "11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"
 KUBE_SYSTEM = b"/registry/namespaces/kube-system"
@@ -524,3 +525,21 @@ def test_a_recovery_of_the_newest_backup_brings_the_one_before_a_fallen_revision
     recover(new, plan_recovery(new, source, newest=1), source)
     assert stored_backup_ids(new.reader, CLUSTER) == {site.good, rewound}
     assert "backup_revision_fell" in [each.code for each in check_freshness(new).clusters[0].findings]
+
+
+def test_status_says_that_it_could_not_check_the_bundles(site: Site) -> None:
+    key, objects = backup_key(CLUSTER, site.good, "manifest.json"), site.services.bucket.objects
+    objects[key] = replace(objects[key], body=b"{")
+    assert mentions(text_of(site.run("status")), site.good, f"holdfast backup verify {CLUSTER}")
+
+
+def test_after_a_loss_status_checks_the_copy_of_the_good_backup_and_suggests_no_backup() -> None:
+    site = site_with()
+    site.wipe()
+    site.back_up()
+    copies = site.services.copy_bucket = MemoryBucket(clock=site.services.clock)
+    copies.objects = {key: each for key, each in site.services.bucket.objects.items() if site.good not in key}
+    site.services.clock.advance(timedelta(days=2))
+    shown = text_of(site.run("status"))
+    assert mentions(shown, site.restore_command, "backup_stale", f"{site.good}: there is no copy")
+    assert "backup run" not in shown

@@ -56,8 +56,8 @@ def _view(report: "FreshnessReport") -> "Iterator[RenderableType]":
 
     from holdfast.planning.text.status_text import expected_age, last_restored
 
-    wide = ("TAKEN", "MISSED", "RESTORED BACKUP")
-    columns = ("CLUSTER", "LAST VERIFIED", "AGE", "EXPECTED", "STATE", "FINDINGS", "LAST RESTORED", *wide)
+    wide = ("TAKEN", "MISSED", "DRILLED BACKUP")
+    columns = ("CLUSTER", "LAST VERIFIED", "AGE", "EXPECTED", "STATE", "FINDINGS", "LAST DRILL", *wide)
     rows = (
         (
             each.cluster_id,

@@ -49,7 +49,7 @@ def _view(fleet: "FleetStatus") -> "Iterator[RenderableType]":
     yield from filter(None, [objects_only_summary(fleet.clusters)])
     yield ""
     drop = ("EXPECTED", "DRIVER", "NEXT BACKUP")
-    wide = ("BACKUP", "MISSED", "RESTORED BACKUP")
+    wide = ("BACKUP", "MISSED", "DRILLED BACKUP")
     log = ("LOG",) if any(each.log for each in fleet.clusters) else ()
     rows = (
         (

@@ -77,7 +77,7 @@ def _main_problem(cluster: ClusterStatus) -> str:
 def _cluster_lines(cluster: ClusterStatus) -> Iterator[Markup]:
     summary = f"last verified backup {age(cluster.age_s)} ago" if cluster.age_s is not None else "no verified backup"
     if cluster.drill_result == "passed" and cluster.last_restored:
-        summary += f", last restored {last_restored(cluster)}"
+        summary += f", last drill {last_restored(cluster)}"
     if cluster.log:
         summary += f", log: {log_summary(cluster.log)}"
     yield format_markup(

@@ -172,12 +172,14 @@ def _check_cluster(
         from holdfast.engine.restore.diagnosis import diagnose_cluster  # `holdfast status` must start quickly
 
         loss = diagnose_cluster(reader, spec, standings_of(reader, judged, now), services=services)
-        result = with_diagnosis_first(result, loss)
+        last_good = _last_good(reader, judged, now)
+        needed = [each for each in present if last_good and each.backup_id == last_good.backup_id]
+        found = tuple(dict.fromkeys((*result.findings, *_replica_findings(copies_of, needed, now))))
+        result = with_diagnosis_first(result.model_copy(update={"findings": found, "last_good": last_good}), loss)
     return result.model_copy(
         update={
             "last_drill": drills.latest,
             "last_restored": restored_backup(drills, present, now),
-            "last_good": _last_good(reader, judged, now) if result.suspicious else None,
             "log": log,
         }
     )

@@ -55,9 +55,7 @@ def cluster_status(
         services.reader, spec, services.clock(), services.copies, check_log=check_log, services=services
     )
     if bundles:
-        checked = with_lost_bundles(services, spec, freshness)
-        if any(each.code == "bundle_missing" for each in checked.findings):  # `freshness` reports a failed check
-            freshness = checked
+        freshness = with_lost_bundles(services, spec, freshness)
     runs, findings = _runs(services, spec.id)
     next_at, interval = _next_backup(spec, services.clock())
     return ClusterStatus.model_validate(

@@ -133,10 +133,11 @@ def loss_finding(loss: LostData) -> Finding:
 
 
 def with_diagnosis_first(freshness: Freshness, loss: LostData | None) -> Freshness:
-    """Put the diagnosis before a cluster's findings, and drop the hints that only offer to accept the loss."""
+    """Put the diagnosis before a cluster's findings, and drop the hints to accept the loss or to back it up."""
     if loss is None:
         return freshness
-    others = (each.model_copy(update={"hint": ""}) if each.code in _SYMPTOMS else each for each in freshness.findings)
+    misleading = (*_SYMPTOMS, "backup_stale")
+    others = (each.model_copy(update={"hint": ""}) if each.code in misleading else each for each in freshness.findings)
     return freshness.model_copy(update={"lost_data": loss, "findings": (loss_finding(loss), *others)})
 
 

@@ -25,7 +25,7 @@ class StatusCells(NamedTuple):
     last_restored: str = "-"
 
 
-COLUMNS = tuple(name.replace("_", " ").upper() for name in StatusCells._fields)
+COLUMNS = ("CLUSTER", "DRIVER", "LAST VERIFIED", "EXPECTED", "STATE", "NEXT BACKUP", "RUNS NOW", "LAST DRILL")
 
 
 def status_cells(cluster: ClusterStatus) -> StatusCells:
