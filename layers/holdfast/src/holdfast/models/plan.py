@@ -101,3 +101,12 @@ class BackupPlan(Model):
     merge: MergePlan | None = Field(default=None, exclude_if=lambda value: value is None)
     findings: tuple[Finding, ...]
     phases: tuple[Phase, ...]
+
+    @property
+    def is_from_live_member(self) -> bool:
+        """Whether the run takes its snapshot from a running etcd member, so that the others hold the same revision.
+
+        The revision of a merged or adopted snapshot may have been compacted, or reused after a restore.
+        """
+        has_members = self.driver != "kubernetes" and not any(survey.uses_sqlite for survey in self.surveys)
+        return has_members and self.merge is None and self.adopted is None

@@ -31,6 +31,17 @@ def read_varint(data: bytes, offset: int) -> tuple[int, int]:
     raise damaged("unterminated varint")
 
 
+def encode_varint(number: int) -> bytes:
+    """Encode an int64 as protobuf does."""
+    number &= 0xFFFF_FFFF_FFFF_FFFF
+    encoded = bytearray()
+    while number > 0x7F:
+        encoded.append(number & 0x7F | 0x80)
+        number >>= 7
+    encoded.append(number)
+    return bytes(encoded)
+
+
 def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     """Yield each field's number and value in wire order: bytes for wire type 2, otherwise an unsigned integer."""
     offset, end = 0, len(data)

@@ -16,7 +16,6 @@ from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.base import EtcdCluster
-from holdfast.models.base import is_merged
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.command import Command
 from holdfast.models.comparison import CompareState, MemberHash
@@ -39,17 +38,13 @@ from holdfast.transports.base import Transport
 def compare_members(services: Services, state: CompareState, spec: ClusterSpec | None = None) -> CompareState:
     """Poll once. The returned state has `pending` set until all nodes have computed their hashes."""
     run = state.run
-    if is_merged(run.backup_id):  # the members have compacted that revision, or reused it after a restore
+    plan = load_plan(services, state)
+    if not plan.is_from_live_member:
         return state.model_copy(update={"pending": None})
-    spec, plan = spec or spec_of_run(services, run), load_plan(services, state)
-    if spec.objects_only:  # no member can be reached
-        return state.model_copy(update={"pending": None})
+    spec = spec or spec_of_run(services, run)
     snapshot_hash = load_report(services.reader, run.cluster_id, run.backup_id).database.hash_kv
     driver = distribution_of(spec.driver).for_cluster(spec)
-    if any(survey.uses_sqlite for survey in plan.surveys):  # SQLite has neither other members nor HashKV
-        return state.model_copy(update={"pending": None})
-    # An adopted snapshot may predate a restore, after which the same revision refers to different data.
-    if snapshot_hash is None or not spec.compare_members or plan.adopted or driver.backs_up_externally:
+    if snapshot_hash is None or not spec.compare_members or driver.backs_up_externally:
         return state.model_copy(update={"pending": None})
     revision, transport_spec = snapshot_hash.revision, node_transport(spec.transport)
     if transport_spec is None:

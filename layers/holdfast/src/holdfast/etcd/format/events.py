@@ -8,9 +8,12 @@ import re
 from typing import NamedTuple
 
 from holdfast.etcd.format.record import read_key_value
+from holdfast.objects.wire import encode_varint
 
 _KEY_TAG, _LEASE_TAG = 0x0A, 0x30
 _ENDS_LIKE_A_LEASE = re.compile(rb"\x30[\x80-\xff]{0,9}[\x00-\x7f]\Z")
+
+varint = encode_varint
 
 
 class Event(NamedTuple):
@@ -70,17 +73,6 @@ def lease_of(data: bytes) -> int:
     if end == len(data) or data[end] != _LEASE_TAG:
         return 0
     return sum((byte & 0x7F) << 7 * position for position, byte in enumerate(data[end + 1 :]))
-
-
-def varint(number: int) -> bytes:
-    """Encode an int64 as protobuf does."""
-    number &= 0xFFFF_FFFF_FFFF_FFFF
-    encoded = bytearray()
-    while number > 0x7F:
-        encoded.append(number & 0x7F | 0x80)
-        number >>= 7
-    encoded.append(number)
-    return bytes(encoded)
 
 
 def _key_field(key: bytes) -> bytes:

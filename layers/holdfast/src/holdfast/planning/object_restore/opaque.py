@@ -1,6 +1,6 @@
 """Restore built-in kinds that Holdfast cannot decode, by sending their stored protobuf to the API server."""
 
-from holdfast.objects.wire import fields
+from holdfast.objects.wire import encode_varint, fields
 from holdfast.planning.object_restore.manifest import Object
 
 _MAGIC = b"k8s\0"
@@ -34,14 +34,6 @@ def _object_meta(metadata: Object) -> bytes:
 
 def _field(number: int, value: int | str | bytes) -> bytes:
     if isinstance(value, int):
-        return _varint(number << 3) + _varint(value)
+        return encode_varint(number << 3) + encode_varint(value)
     data = value.encode() if isinstance(value, str) else value
-    return _varint(number << 3 | 2) + _varint(len(data)) + data
-
-
-def _varint(number: int) -> bytes:
-    encoded = bytearray()
-    while number > 0x7F:
-        encoded.append(number & 0x7F | 0x80)
-        number >>= 7
-    return bytes((*encoded, number))
+    return encode_varint(number << 3 | 2) + encode_varint(len(data)) + data
