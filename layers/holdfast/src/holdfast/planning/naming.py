@@ -28,6 +28,8 @@ OBJECT_HISTORY = "objects.history"
 INDEX_FILES = (OBJECT_INDEX, OBJECT_HISTORY)
 # A backup's files in removal order. The manifest goes first, because a backup exists only while it has one.
 FILES = (MANIFEST, SIGNATURE, VERIFIED, DAMAGED, ACCEPTED, RUNBOOK, *INDEX_FILES, SNAPSHOT, GZIPPED_SNAPSHOT)
+# In a run's folder. A restore stores the plan of its emergency backup beside its own.
+RUN_PLAN, EMERGENCY_PLAN = "plan.json", "emergency.json"
 _NODE_FILES = ("bundle.tar", "certificates.pem")
 # Used instead of a node name in the key of a secrets bundle that contains only a server token.
 TOKEN_BUNDLE = "server-token"  # noqa: S105 - the name of a folder

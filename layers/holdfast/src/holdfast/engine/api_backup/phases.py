@@ -7,7 +7,6 @@ it on in wrapped form, and Secrets unwraps it and stores it as the backup's secr
 import base64
 import errno
 import gzip
-import hashlib
 import io
 import json
 import shutil
@@ -22,17 +21,17 @@ from holdfast.engine.api_backup.client import PacedClient
 from holdfast.engine.api_backup.listing import list_cluster
 from holdfast.engine.api_backup.spool import Spool
 from holdfast.engine.backups.transfer import transfer_snapshot
+from holdfast.engine.catalogue.bundles import store_one_file_bundle
 from holdfast.engine.live.backup_access import open_backup_api
 from holdfast.engine.progress import ProgressReporter
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
-from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.listing import ApiListing
 from holdfast.models.run import BackupRun, BackupState
 from holdfast.objects.listed import KEY_NAME
 from holdfast.planning.backups.parts import part_size
-from holdfast.planning.naming import KEY_BUNDLE, SNAPSHOT, backup_key, backup_prefix, bundle_key
+from holdfast.planning.naming import KEY_BUNDLE, SNAPSHOT, backup_key, backup_prefix
 from holdfast.planning.text.figures import human_bytes
 from holdfast.planning.text.listing import listing_warnings
 
@@ -92,18 +91,8 @@ def bundle_data_key(services: Services, state: BackupState) -> BackupState:
     """Store the snapshot's key in the secrets bucket, as an EncryptionConfiguration that kube-apiserver accepts."""
     run = state.run
     body = _key_archive(services.data_keys.unwrap(base64.b64decode(state.wrapped_key), _key_owner(run)))
-    key = bundle_key(run.cluster_id, run.backup_id, KEY_BUNDLE)
-    services.secrets_writer.put(key, body, content_type="application/x-tar")
-    bundle = SecretsBundle(
-        node=KEY_BUNDLE,
-        key=key,
-        size=len(body),
-        object_sha256=hashlib.sha256(body).hexdigest(),
-        compression="gzip",
-        files=1,
-        encryption_keys=(f"aesgcm:{KEY_NAME}",),
-        lists_all_keys=True,
-    )
+    stored = store_one_file_bundle(services.secrets_writer, run, KEY_BUNDLE, body)
+    bundle = stored.model_copy(update={"encryption_keys": (f"aesgcm:{KEY_NAME}",), "lists_all_keys": True})
     return state.model_copy(update={"bundles": (bundle,), "wrapped_key": ""})
 
 

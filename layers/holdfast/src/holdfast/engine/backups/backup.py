@@ -37,6 +37,7 @@ from holdfast.planning.backups.own_snapshots import require_same_cluster
 from holdfast.planning.backups.version_watch import reported_release
 from holdfast.planning.naming import (
     MANIFEST,
+    RUN_PLAN,
     SNAPSHOT,
     backup_id_of_run,
     backup_key,
@@ -47,7 +48,7 @@ from holdfast.planning.naming import (
 )
 from holdfast.version import release
 
-PLAN = "plan.json"
+PLAN = RUN_PLAN
 _POSSIBLY_DIRTY_WARNING = (
     "the backup was forced and is possibly dirty: the cluster may have been changing, so the database and static "
     "resources may not match; it never counts as verified"

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
-from holdfast.engine.restore.observe import load_backup_for_display
+from holdfast.engine.catalogue.plans import describe_unchecked
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
@@ -24,7 +24,7 @@ def store_runbook(services: Services, run: BackupRun) -> tuple[str, ...]:
     """Store the runbook and return any error as a warning. Backups taken directly from etcd get no runbook."""
     try:
         spec = spec_of_run(services, run)
-        backup = load_backup_for_display(services, run.cluster_id, run.backup_id)
+        backup = describe_unchecked(services.reader, run.cluster_id, run.backup_id)
         page = runbook_of_backup(spec, backup, backup.manifest.sealed_at, services.buckets(spec.id))
         if page is not None:
             key = backup_key(spec.id, run.backup_id, RUNBOOK)

@@ -6,8 +6,9 @@ import shutil
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
-from tempfile import NamedTemporaryFile
+from tempfile import NamedTemporaryFile, TemporaryFile
 from typing import BinaryIO
 
 from holdfast.engine.backups.inspect import unpack_stream
@@ -68,6 +69,17 @@ def read_as_etcd(
         file.truncate(expected.raw_size - TRAILER_BYTES)
         found = convert(Path(file.name), out)
     _require_equal("manifest_mismatch", "the database's state", str(found), str(expected.sqlite), expected)
+
+
+@contextmanager
+def open_database(
+    reader: ObjectReader, snapshot: SnapshotObject, work_dir: Path, progress: Callable[[int], None] | None = None
+) -> Iterator[FileSource]:
+    """Read a snapshot back into an unnamed temporary file. Raises `disk_short`, or any error from `read_back`."""
+    require_disk_space(work_dir, snapshot.raw_size)
+    with TemporaryFile(dir=work_dir) as file:
+        read_as_etcd(reader, snapshot, file, work_dir, progress=progress)
+        yield database_in(file)
 
 
 def database_in(file: BinaryIO) -> FileSource:

@@ -11,6 +11,7 @@ from datetime import datetime
 from holdfast.distributions.base import Distribution
 from holdfast.engine.backups.node_snapshot import URL_LIFETIME_S, survey_of
 from holdfast.engine.backups.urls import script_variables
+from holdfast.engine.catalogue.bundles import backups_with_secrets, secret_keys, with_own_secrets
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_short_steps
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, HoldfastError, TransientError
@@ -20,14 +21,7 @@ from holdfast.models.command import Command
 from holdfast.models.node import BundleReport, NodeStep
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupState, Pending
-from holdfast.planning.naming import (
-    backup_of_bundle_key,
-    backup_of_folder,
-    backup_prefix,
-    backups_prefix,
-    bundle_key,
-    certificates_key,
-)
+from holdfast.planning.naming import backup_prefix, bundle_key, certificates_key
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport
 
@@ -159,32 +153,18 @@ class _BundleUploads:
 
 def secrets_of(services: Services, cluster_id: str, backup: str) -> list[str]:
     """Return the object keys of a backup's secrets, ignoring objects that Holdfast did not create."""
-    objects = services.secrets_reader.list(backup_prefix(cluster_id, backup))
-    return [entry.key for entry in objects if backup_of_bundle_key(entry.key) == backup]
-
-
-def has_bundle(services: Services, cluster_id: str, backup: str) -> bool:
-    keys = secrets_of(services, cluster_id, backup)
-    return any(key == bundle_key(cluster_id, backup, key.split("/")[2]) for key in keys)
+    return secret_keys(services.secrets_reader, cluster_id, backup)
 
 
 def remove_secrets(services: Services, cluster_id: str, backup: str) -> None:
     services.secrets_remover.remove(secrets_of(services, cluster_id, backup))
 
 
-def backups_with_secrets(services: Services, cluster_id: str) -> frozenset[str]:
-    """Return the ids of the backups that have a folder in the secrets bucket."""
-    folders = services.secrets_reader.folders(backups_prefix(cluster_id))
-    return frozenset(backup for folder in folders if (backup := backup_of_folder(cluster_id, folder)))
-
-
-def find_orphaned_secrets(
-    services: Services, cluster_id: str, *, known: AbstractSet[str], stored: AbstractSet[str] | None = None
-) -> tuple[str, ...]:
+def find_orphaned_secrets(services: Services, cluster_id: str, *, known: AbstractSet[str]) -> tuple[str, ...]:
     """Return the ids of backups that have secrets but no other objects.
 
     `known` has the ids of the backups with objects in the snapshots bucket. Secrets are orphaned when a removal is
-    interrupted, or when a node uploads them after its run was cleaned up. `stored` is `backups_with_secrets`, if known.
+    interrupted, or when a node uploads them after its run was cleaned up.
     """
-    stored = backups_with_secrets(services, cluster_id) if stored is None else stored
-    return tuple(backup for backup in sorted(stored - known) if secrets_of(services, cluster_id, backup))
+    secrets = services.secrets_reader
+    return with_own_secrets(secrets, cluster_id, backups_with_secrets(secrets, cluster_id) - known)

@@ -6,16 +6,16 @@ from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from holdfast.engine.backups.readback import open_database
 from holdfast.engine.backups.server_token import unverifiable_error
-from holdfast.engine.catalogue.catalog import load_manifest, parse_report, read_or_none
+from holdfast.engine.catalogue.catalog import load_manifest, read_report
 from holdfast.engine.catalogue.catalog_index import mark_verified
 from holdfast.engine.catalogue.damage import doubtful_backups, record_damage, withdraw_damage, withdrawable_damage
 from holdfast.engine.catalogue.signing import signature_state
 from holdfast.engine.objects.indexing import IndexDraft, index_verified_backup
-from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError
+from holdfast.errors import DamagedError, HoldfastError, PermanentError, RefusedError, none_on
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import PageSource
 from holdfast.models.backup import Manifest, VerificationReport
@@ -154,7 +154,7 @@ def _read_and_check(
     manifest, body = load_manifest(reader, cluster_id, backup)
     signature = signature_state(reader, signing, cluster_id, backup, body)
     with (
-        download_snapshot(reader, manifest.snapshot, work_dir, progress) as source,
+        open_database(reader, manifest.snapshot, work_dir, progress) as source,
         closing(IndexDraft(work_dir)) if run_id and run_id == manifest.run_id else nullcontext() as draft,
     ):
         summary = read_summary(
@@ -191,21 +191,16 @@ def compare(manifest: Manifest, summary: DatabaseSummary) -> None:
 
 def load_report(reader: ObjectReader, cluster_id: str, backup: str) -> VerificationReport:
     """Return the stored report. Raises PermanentError `backup_not_verified` or `report_unreadable`."""
-    body = read_or_none(reader, backup_key(cluster_id, backup, VERIFIED))
-    if body is None:
+    report = read_report(reader, cluster_id, backup)
+    if report is None:
         raise PermanentError(
             "backup_not_verified",
             f"backup {backup} of {cluster_id} was never verified",
             hint=f"Verify it: holdfast backup verify {cluster_id} {backup}",
         )
-    return parse_report(body, cluster_id, backup)
+    return report
 
 
 def find_report(reader: ObjectReader, cluster_id: str, backup: str) -> VerificationReport | None:
     """Return the stored report, or None if it is missing or unreadable."""
-    try:
-        return load_report(reader, cluster_id, backup)
-    except PermanentError as error:
-        if error.code not in ("backup_not_verified", "report_unreadable"):
-            raise
-        return None
+    return none_on("report_unreadable", lambda: read_report(reader, cluster_id, backup))

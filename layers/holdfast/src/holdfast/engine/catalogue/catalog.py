@@ -220,6 +220,12 @@ def load_manifest(reader: ObjectReader, cluster_id: str, backup: str) -> tuple[M
     return _parse_manifest(body, cluster_id, backup), body
 
 
+def read_report(reader: ObjectReader, cluster_id: str, backup: str) -> VerificationReport | None:
+    """Return the stored verification report, or None if there is none. Raises PermanentError `report_unreadable`."""
+    body = read_or_none(reader, backup_key(cluster_id, backup, VERIFIED))
+    return None if body is None else parse_report(body, cluster_id, backup)
+
+
 def parse_report(body: bytes, cluster_id: str, backup: str) -> VerificationReport:
     """Parse `verified.json`. Raises PermanentError `report_unreadable`; the backup itself may be intact."""
     try:

@@ -3,20 +3,21 @@
 from contextlib import suppress
 from dataclasses import dataclass
 
-from holdfast.engine.backups.verification import find_report
+from holdfast.engine.catalogue.catalog import read_report
 from holdfast.engine.catalogue.copies import copy_state
 from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_report, load_damage
 from holdfast.engine.catalogue.holds import ObjectLockStatus, hold_of, lock_statuses
+from holdfast.engine.catalogue.listing import failed_drills_since
 from holdfast.engine.catalogue.presence import defect_of
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings
-from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, HoldfastError
+from holdfast.errors import DamagedError, HoldfastError, none_on
 from holdfast.models.backup import DamageReport, Doubt, Hold, Manifest, VerificationReport
 from holdfast.models.copies import CopyState
 from holdfast.models.signature import SignatureState
-from holdfast.planning.naming import backup_prefix, bundle_owner
+from holdfast.planning.naming import backup_prefix, bundle_owner, parse_backup_id
+from holdfast.storage.base import ObjectReader
 
 
 @dataclass(frozen=True)
@@ -55,13 +56,13 @@ def load_details(services: Services, cluster: str, backup: str) -> BackupDetails
     ranked = read_standings(services.reader, cluster, services.clock())
     return BackupDetails(
         signed.manifest,
-        find_report(services.reader, cluster, backup),
+        none_on("report_unreadable", lambda: read_report(services.reader, cluster, backup)),
         current_damage(services, signed.manifest),
         signed.signature,
         hold_of(services, cluster, backup),
         lock_statuses(services, cluster, backup, bundles_of=bundle_owner(signed.manifest)),
         _copy_state_or_unknown(services, cluster, backup),
-        failed_drill_of(services.reader, cluster, backup, services.clock()),
+        _failed_drill(services.reader, cluster, backup),
         next((each.doubts for each in ranked if each.backup_id == backup), ()),
     )
 
@@ -75,7 +76,15 @@ def unchecked_parts(services: Services, manifest: Manifest) -> UncheckedParts:
             keys = {each.key for each in services.secrets_reader.list(backup_prefix(cluster, bundle_owner(manifest)))}
             lost = tuple(each.node for each in manifest.bundles if each.key not in keys)
     unchecked = tuple(each.node for each in manifest.bundles if each.node not in lost)
-    return UncheckedParts(unchecked, lost, failed_drill_of(services.reader, cluster, backup, services.clock()))
+    return UncheckedParts(unchecked, lost, _failed_drill(services.reader, cluster, backup))
+
+
+def _failed_drill(reader: ObjectReader, cluster: str, backup: str) -> str:
+    """Return the failed drill that `backup list` shows, or "" if there is none or the drills cannot be listed."""
+    try:
+        return failed_drills_since(reader, cluster, parse_backup_id(backup)[0]).get(backup, "")
+    except HoldfastError:
+        return ""
 
 
 def current_damage(services: Services, manifest: Manifest) -> DamageReport | None:

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from itertools import takewhile
 
@@ -116,14 +117,18 @@ def with_failed_drills(reader: ObjectReader, entries: Sequence[BackupEntry]) -> 
     """Return one cluster's entries with `failed_drill` set. Makes one LIST call per 1,000 drills since the oldest."""
     if not entries:
         return []
-    since = min(entry.taken_at for entry in entries) - CLOCK_SKEW
-    drills = list(takewhile(lambda drill: drill.requested_at >= since, list_drills(reader, entries[0].cluster_id)))
-    suspect = {drill.backup_id for drill in drills if drill.result == "failed"}
-    failed = failed_drills(confirmed(reader, drill) for drill in drills if drill.backup_id in suspect)
+    failed = failed_drills_since(reader, entries[0].cluster_id, min(entry.taken_at for entry in entries))
     return [
         each.model_copy(update={"failed_drill": failed[each.backup_id]}) if each.backup_id in failed else each
         for each in entries
     ]
+
+
+def failed_drills_since(reader: ObjectReader, cluster: str, since: datetime) -> dict[str, str]:
+    """Map each backup whose last conclusive drill failed to that drill's id, ignoring the drills before `since`."""
+    drills = list(takewhile(lambda drill: drill.requested_at >= since - CLOCK_SKEW, list_drills(reader, cluster)))
+    suspect = {drill.backup_id for drill in drills if drill.result == "failed"}
+    return failed_drills(confirmed(reader, drill) for drill in drills if drill.backup_id in suspect)
 
 
 def _unindexed_notes(cluster: str, count: int) -> list[str]:

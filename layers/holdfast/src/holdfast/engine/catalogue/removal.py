@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from functools import partial
 
-from holdfast.engine.backups.secrets import remove_secrets, secrets_of
+from holdfast.engine.catalogue.bundles import secret_keys
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.catalogue.catalog_index import remove_catalog_keys
 from holdfast.engine.catalogue.damage import doubtful_damage
-from holdfast.engine.evidence.recording import record
+from holdfast.engine.evidence.recording import record, recorded_labels
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError, none_on
 from holdfast.models.audit import Removal
@@ -101,6 +101,11 @@ def _record_removal(services: Services, cluster_id: str, verdict: Verdict, locks
     record(services, removal, verdict.backup_id)
 
 
+def begun_removals(services: Services, cluster_id: str) -> set[str]:
+    """Return the ids of the backups whose removal has begun or ended, according to the audit trail."""
+    return recorded_labels(services, Removal, cluster_id)
+
+
 def _change_since_plan(services: Services, cluster_id: str, verdict: Verdict) -> str:
     backup = verdict.backup_id
     reason = _hold_reason(services, cluster_id, backup)
@@ -127,7 +132,7 @@ def _locks(services: Services, cluster_id: str, backup: str) -> Iterator[LockSta
     """Yield the lock of every object, because an interrupted run may have locked only some."""
     for key in _existing_keys(services, cluster_id, backup):
         yield lock_state(services.locks, key)
-    for key in secrets_of(services, cluster_id, backup):
+    for key in secret_keys(services.secrets_reader, cluster_id, backup):
         yield lock_state(services.secrets_locks, key)
 
 
@@ -156,13 +161,17 @@ def remove_backup(services: Services, cluster_id: str, backup: str, *, was_locke
     remove_catalog_keys(services, cluster_id, backup)
     manifest, *others = (backup_key(cluster_id, backup, name) for name in FILES)
     services.remover.remove([manifest])
-    remove_secrets(services, cluster_id, backup)
+    _remove_secrets(services, cluster_id, backup)
     services.remover.remove(others)
+
+
+def _remove_secrets(services: Services, cluster_id: str, backup: str) -> None:
+    services.secrets_remover.remove(secret_keys(services.secrets_reader, cluster_id, backup))
 
 
 def remove_orphan(services: Services, cluster_id: str, backup: str) -> str:
     """Remove orphaned secrets. Return why they were kept, or "" if they were removed."""
-    return _remove_unless_locked(remove_secrets, services, cluster_id, backup)
+    return _remove_unless_locked(_remove_secrets, services, cluster_id, backup)
 
 
 def remove_superseded(services: Services, keys: Iterable[str]) -> None:

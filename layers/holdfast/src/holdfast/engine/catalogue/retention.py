@@ -10,12 +10,18 @@ from datetime import datetime, timedelta
 from functools import cache, partial
 from itertools import islice
 
-from holdfast.engine.backups.secrets import backups_with_secrets, find_orphaned_secrets, has_bundle
+from holdfast.engine.catalogue.bundles import backups_with_secrets, has_bundle, with_own_secrets
 from holdfast.engine.catalogue.damage import damage_if_readable
 from holdfast.engine.catalogue.in_use import backups_in_use
 from holdfast.engine.catalogue.listing import with_failed_drills
 from holdfast.engine.catalogue.merged_retention import with_merged_backups
-from holdfast.engine.catalogue.removal import locks_of, remove_if_still_eligible, remove_orphan, remove_superseded
+from holdfast.engine.catalogue.removal import (
+    begun_removals,
+    locks_of,
+    remove_if_still_eligible,
+    remove_orphan,
+    remove_superseded,
+)
 from holdfast.engine.catalogue.retention_facts import (
     MAX_SPOT_CHECKS,
     RetentionFacts,
@@ -28,11 +34,9 @@ from holdfast.engine.catalogue.standing_facts import find_future_dated, is_dated
 from holdfast.engine.catalogue.uploads import remove_uploads
 from holdfast.engine.continuous.retention import plan_log_retention, record_trim, remove_log_files
 from holdfast.engine.drills.history import drill_results
-from holdfast.engine.evidence import trail
 from holdfast.engine.progress import enter_phase
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
-from holdfast.models.audit import Removal
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import is_merged
 from holdfast.models.cluster import ClusterSpec
@@ -96,7 +100,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     drills = drill_results(services.reader, cluster_id, now)
     if drills.newest_failure:
         findings += (failure_finding(drills.newest_failure),)
-    with_secrets = backups_with_secrets(services, cluster_id)
+    with_secrets = backups_with_secrets(services.secrets_reader, cluster_id)
     listed = with_failed_drills(services.reader, _with_lost_bundles(services, cluster, facts.entries, with_secrets))
     future_dated = _future_dated(services.reader, listed, current, now)
     entries = with_checked_fallbacks(services.reader, spec, listed, future_dated)
@@ -118,9 +122,8 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
         log_bases=log.bases if log else None,
         unknown=omitted,
     )
-    secrets_only = find_orphaned_secrets(
-        services, cluster_id, known=facts.folders | {each.backup_id for each in facts.entries}, stored=with_secrets
-    )
+    known = facts.folders | {each.backup_id for each in facts.entries}
+    secrets_only = with_own_secrets(services.secrets_reader, cluster_id, with_secrets - known)
     orphans = removable_orphans(secrets_only, facts)
     plan = RetentionPlan(
         cluster_id=cluster_id,
@@ -176,7 +179,7 @@ def _with_lost_bundles(
     if not (with_secrets and cluster.transport.can_restore):
         return entries
     lost = {each.backup_id for each in entries if not each.bundle_gaps and each.backup_id not in with_secrets}
-    is_stored = cache(partial(has_bundle, services, cluster.id))
+    is_stored = cache(partial(has_bundle, services.secrets_reader, cluster.id))
     for _ in range(MAX_SPOT_CHECKS):
         whole = [each for each in entries if not each.bundle_gaps and each.backup_id not in lost]
         stripped = {each.backup_id for each in floor(whole, cluster.retention) if not is_stored(each.backup_id)}
@@ -224,9 +227,7 @@ def _omitted(services: Services, cluster_id: str, facts: RetentionFacts) -> froz
 
     An interrupted removal also leaves a backup without an entry, but the audit trail has a record of it.
     """
-    if facts.uncatalogued and hasattr(services, "audit_trail"):
-        return facts.uncatalogued - {each.label for each in trail.entries(services.audit_trail, Removal, cluster_id)}
-    return facts.uncatalogued
+    return facts.uncatalogued and facts.uncatalogued - begun_removals(services, cluster_id)
 
 
 def _catalog_findings(cluster_id: str, facts: RetentionFacts, uncatalogued: Collection[str]) -> tuple[Finding, ...]:

@@ -5,7 +5,7 @@ Until an operator accepts a suspicious backup, retention removes none of the clu
 
 from collections.abc import Sequence
 
-from holdfast.engine.catalogue.catalog import find_backup
+from holdfast.engine.catalogue.catalog import find_backup, read_report
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry, VerificationReport
@@ -37,19 +37,19 @@ def _check_vanished_resources(
     Returns () if either backup's verification report has been removed.
     """
     # Imported here, since most checks read no report and `holdfast status` must start quickly.
-    from holdfast.engine.backups.verification import load_report
     from holdfast.objects.listed import is_in_gaps
 
     reports: list[VerificationReport] = []
     for entry in (before, after):
         try:
-            reports.append(load_report(reader, entry.cluster_id, entry.backup_id))
+            report = read_report(reader, entry.cluster_id, entry.backup_id)
         except PermanentError as error:
-            if error.code == "backup_not_verified":
-                return ()
             if error.code != "report_unreadable":
                 raise
             return (warn(error.code, error.message, error.hint),)
+        if report is None:
+            return ()
+        reports.append(report)
     reported = {(finding.level, finding.code) for finding in findings}
     vanished = vanished_resources(reports[0].database, reports[1].database)
     candidates = vanished_findings(

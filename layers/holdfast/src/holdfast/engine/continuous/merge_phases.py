@@ -11,6 +11,7 @@ from tempfile import TemporaryFile
 from holdfast.engine.backups.backup import load_plan, open_run, refuse_sealed, run_of_request, save_plan
 from holdfast.engine.backups.packed_database import PackedDatabase
 from holdfast.engine.backups.transfer import transfer_packed
+from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.continuous.damage import marking_damage
 from holdfast.engine.continuous.merged import (
@@ -26,7 +27,6 @@ from holdfast.engine.leases import lease_cluster
 from holdfast.engine.objects.stored_backup import download_snapshot
 from holdfast.engine.optional_services import pin_storage
 from holdfast.engine.progress import ProgressReporter, enter_phase
-from holdfast.engine.restore.observe import load_backup_plan
 from holdfast.engine.services import Services
 from holdfast.errors import InvalidInputError, PermanentError, RefusedError
 from holdfast.etcd.format.inventory import read_summary
@@ -78,7 +78,7 @@ def start_merge(
 def _plan(services: Services, run: BackupRun, origin: MergeOrigin) -> BackupPlan:
     base = _signed_manifest(services, run.cluster_id, origin.point.base, origin)
     require_mergeable_size(base)
-    layout, source = load_backup_plan(services, base), base.source
+    layout, source = read_backup_plan(services.reader, base), base.source
     reason = f"merged from backup {base.backup_id} and the continuous log"
     return BackupPlan(
         cluster_id=run.cluster_id,

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from holdfast.engine.catalogue.catalog import load_manifest
+from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.drills.records import list_drills, load_record
-from holdfast.engine.restore.observe import load_backup_plan
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import Manifest
@@ -21,7 +21,7 @@ def kubernetes_version_of(services: Services, manifest: Manifest) -> str:
     """Return the highest Kubernetes version that the nodes reported at backup time, or "" if no node reported one."""
     if manifest.listing:
         return upstream_version(manifest.listing.kubernetes_version)
-    plan = load_backup_plan(services, manifest)
+    plan = read_backup_plan(services.reader, manifest)
     versions = (
         upstream_version(survey.apiserver.version if survey.apiserver else "")
         or upstream_version(survey.kubernetes_version)

@@ -86,6 +86,13 @@ def expected_subjects(services: Services, subject: str = "") -> set[str]:
     return {name for name, entry in newest.items() if name == ACCESS or not is_removal(entry)}
 
 
+def recorded_labels(services: Services, kind: type[AuditRecord], subject: str) -> set[str]:
+    """Return the labels that were passed to `record` for a subject, using only LIST calls."""
+    if not hasattr(services, "audit_trail"):
+        return set()
+    return {entry.label for entry in entries(services.audit_trail, kind, subject)}
+
+
 def is_removal(entry: TrailEntry) -> bool:
     """Return whether a configuration record says that its subject was removed on purpose."""
     return entry.label == _digest(None)

@@ -7,13 +7,13 @@ from holdfast.distributions import ALL
 from holdfast.distributions.base import CertificateRequests
 from holdfast.engine.nodes.host_query import query_host
 from holdfast.engine.nodes.node_steps import parse_step_report
-from holdfast.engine.restore.observe import transport_of
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.csr import CsrPage, CsrReport, Verdict
 from holdfast.models.run import Pending
 from holdfast.planning.restores.member_planner import csrs_unsupported_error
+from holdfast.planning.restores.restore_transport import require_restore_transport
 from holdfast.transports.base import Transport
 
 
@@ -43,7 +43,7 @@ def inspect_csrs(
     requests.
     """
     csrs = _csrs(spec)
-    with closing(services.nodes(transport_of(spec))) as transport:
+    with closing(services.nodes(require_restore_transport(spec))) as transport:
         last_error: HoldfastError | None = None
         for host in transport.nodes:
             try:

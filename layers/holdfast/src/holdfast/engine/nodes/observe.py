@@ -6,11 +6,12 @@ from typing import cast
 
 from holdfast.distributions import distribution_of
 from holdfast.distributions.base import Distribution
-from holdfast.engine.backups.server_token import load_etcd_tls, token_findings
+from holdfast.engine.nodes.etcd_access import check_server_token, etcd_secret_name
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes, query_nodes
 from holdfast.engine.services import Services
 from holdfast.etcd.base import EtcdCluster
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport, Transport
+from holdfast.models.credentials import EtcdTls
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info
@@ -60,9 +61,9 @@ def observe_cluster(
         return ClusterObservation(EtcdFacts(cluster_id="", statuses=()), notes, (), {}, {}, api_server=server)
     transport_spec = node_transport(spec.transport)
     if transport_spec is None:
-        etcd = etcd_of(services, spec)
+        etcd, tls = _connect(services, spec)
         facts = etcd.facts()
-        findings = (*backup_findings(facts), *token_findings(services, spec, etcd, facts), *_no_bundle_findings())
+        findings = (*backup_findings(facts), *check_server_token(spec, tls, etcd, facts), *_no_bundle_findings())
         return ClusterObservation(etcd=facts, findings=findings, surveys=(), nodes={}, unusable={})
     driver = distribution_of(spec.driver).for_cluster(spec)
     with closing(services.nodes(transport_spec)) as transport:
@@ -107,8 +108,12 @@ def node_transport(transport: Transport) -> NodeTransport | None:
 
 
 def etcd_of(services: Services, spec: ClusterSpec) -> EtcdCluster:
-    tls = load_etcd_tls(services, spec)  # raises for a transport that does not connect to etcd
-    return services.etcd(cast("EtcdTransport | KubernetesTransport", spec.transport), tls)
+    return _connect(services, spec)[0]
+
+
+def _connect(services: Services, spec: ClusterSpec) -> tuple[EtcdCluster, EtcdTls]:
+    tls = services.credentials.etcd_tls(etcd_secret_name(spec))
+    return services.etcd(cast("EtcdTransport | KubernetesTransport", spec.transport), tls), tls
 
 
 def _no_bundle_findings() -> tuple[Finding, ...]:

@@ -21,6 +21,7 @@ from functools import cached_property, partial
 from itertools import accumulate, groupby, takewhile
 from pathlib import Path
 from tempfile import gettempdir
+from typing import Literal, Protocol
 
 from holdfast.engine.catalogue.damage import reporting_damage
 from holdfast.engine.catalogue.signing import load_signed
@@ -44,7 +45,6 @@ from holdfast.engine.object_restore.writer import (
 from holdfast.engine.objects.encryption_keys import keyring_from_bundles
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import download_snapshot, open_backup
-from holdfast.engine.restore.journal import Journal, Status
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
@@ -88,6 +88,21 @@ _DEFINITION = "CustomResourceDefinition"
 _VERDICTS = ("objects_not_restored", "objects_not_ready")
 
 
+class _Attempt(Protocol):
+    @property
+    def attempt(self) -> int: ...
+
+
+class StepJournal(Protocol):
+    """The part of a run's journal that the steps use."""
+
+    def __iter__(self) -> Iterator[_Attempt]: ...
+
+    def records(self) -> tuple[StepRecord, ...]: ...
+
+    def append(self, record: StepRecord) -> None: ...
+
+
 @dataclass
 class _Batch:
     attempt: int
@@ -105,7 +120,7 @@ class ObjectSteps:
         services: Services,
         state: PhaseState,
         plan: ObjectPlan,
-        journal: Journal,
+        journal: StepJournal,
         manifest_sha256: str = "",
         *,
         before_batch: Callable[[RestoreStep], None] = lambda _: None,
@@ -351,7 +366,7 @@ class ObjectSteps:
         self._records.append(started)
         batch = _Batch(attempt, cursor)
 
-        def record(status: Status, error: ErrorInfo | None = None) -> None:
+        def record(status: Literal["again", "done", "failed"], error: ErrorInfo | None = None) -> None:
             report = ObjectReport(
                 objects=batch.results, cursor=batch.cursor, saved=batch.saved, outstanding=batch.outstanding
             )

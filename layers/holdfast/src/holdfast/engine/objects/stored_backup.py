@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
-from tempfile import TemporaryFile, gettempdir
+from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
-from holdfast.engine.backups.readback import database_in, read_as_etcd, require_disk_space
+from holdfast.engine.backups.readback import open_database
 from holdfast.engine.backups.stored_head import check_size
 from holdfast.engine.catalogue.damage import has_damage_report, reporting_damage
 from holdfast.engine.catalogue.signing import load_signed
@@ -70,10 +70,8 @@ def download_snapshot(
     reader: ObjectReader, snapshot: SnapshotObject, work_dir: Path, progress: Callable[[int], None] | None = None
 ) -> Iterator[FileSource]:
     """Unpack a snapshot into an unnamed temporary file. Raises `disk_short`, or any error from `read_back`."""
-    require_disk_space(work_dir, snapshot.raw_size)
-    with TemporaryFile(dir=work_dir) as file:
-        read_as_etcd(reader, snapshot, file, work_dir, progress=progress)
-        yield database_in(file)
+    with open_database(reader, snapshot, work_dir, progress) as source:
+        yield source
 
 
 class _ReportingFrames:

@@ -7,30 +7,18 @@ every cluster and access file that was stored, and every cluster that was remove
 import logging
 from collections.abc import Collection
 
-from holdfast.engine.evidence.recording import expected_subjects
-from holdfast.engine.optional_services import access_of
+from holdfast.engine.evidence.access_file import checked_access
 from holdfast.engine.registry.lookup import cluster_lost, look_up_clusters
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError
+from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.access import AccessSpec
-from holdfast.models.audit import ACCESS
 
 _LOG = logging.getLogger(__name__)
 
 
 def access_unless_lost(services: Services) -> AccessSpec | None:
-    """Return the access file, or None if the installation never had one.
-
-    Fails closed: raises RefusedError `access_denied` if the file is lost, and a storage error if that is unknown.
-    """
-    access = access_of(services)
-    if access is None and expected_subjects(services, ACCESS):
-        raise RefusedError(
-            "access_denied",
-            "this installation had an access file, but it is missing from the table",
-            hint="Bring it back: holdfast recover. Or store it again: holdfast access apply -f FILE",
-        )
-    return access
+    """Return the access file, or None if there never was one. Raises the same errors as `checked_access`."""
+    return checked_access(services)
 
 
 def lost_clusters(services: Services, registered: Collection[str]) -> dict[str, PermanentError]:

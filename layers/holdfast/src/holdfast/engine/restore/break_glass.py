@@ -6,7 +6,7 @@ has had time to abort the run.
 
 from datetime import datetime, timedelta
 
-from holdfast.engine.recovery.losses import access_unless_lost
+from holdfast.engine.evidence.access_file import checked_access
 from holdfast.engine.services import Services
 from holdfast.errors import RefusedError
 from holdfast.models.access import AccessSpec, BreakGlass
@@ -35,7 +35,7 @@ def break_glass_reason(
     `approval_requester_unknown` or `approval_approver_unknown`. During the waiting period, raises `approval_waits`.
     Raises `access_denied` if the access file is lost, because it says which identities are the same person.
     """
-    access = access_unless_lost(services)
+    access = checked_access(services)
     rule = _rule(access, plan, approved_by, reason)
     if rule is None:
         return ""

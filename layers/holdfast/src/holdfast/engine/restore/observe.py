@@ -1,23 +1,18 @@
 """The first half of the Started state: collect facts about the nodes, their etcd members and the backup."""
 
-import hashlib
-import json
 from contextlib import closing
 from dataclasses import replace
-from typing import cast
 
 from holdfast.distributions import distribution_of
-from holdfast.engine.backups.verification import find_report
-from holdfast.engine.catalogue.catalog import find_backup, load_manifest, read_or_none
-from holdfast.engine.catalogue.signing import SignedManifest, load_signed
+from holdfast.engine.catalogue.plans import describe_backup, describe_unchecked, read_backup_plan
+from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
 from holdfast.engine.restore.diagnosis import diagnose_cluster
-from holdfast.engine.restore.run_state import EMERGENCY, PLAN
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, RefusedError, TransientError
+from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Manifest
 from holdfast.models.cluster import ClusterSpec, SshTransport, SsmTransport
 from holdfast.models.command import Command
@@ -26,9 +21,9 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
-from holdfast.planning.naming import run_key
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_transport import require_restore_transport
 from holdfast.planning.waiting import next_wait
 
 PHASE = "Started"
@@ -45,21 +40,7 @@ _UNUSABLE_BACKUP_CODES = (
 
 def transport_of(spec: ClusterSpec) -> SshTransport | SsmTransport:
     """Return the transport. Raises RefusedError `restore_needs_nodes` unless it is ssh or ssm."""
-    if spec.transport.can_restore:
-        return cast("SshTransport | SsmTransport", spec.transport)
-    text = f"a restore runs commands on the nodes, but Holdfast reaches {spec.id} only through etcd's port"
-    extra_hint = ""
-    if spec.transport.api_secret:
-        text = f"Holdfast reaches {spec.id} through its Kubernetes API, which is down during a restore"
-        extra_hint = f" If Rancher provisioned the cluster: holdfast rancher restore {spec.id}."
-        if spec.transport.hosted_namespace:
-            extra_hint = " For a control plane that runs as pods, see docs/distributions/gke-kubeception.md."
-    raise RefusedError(
-        "restore_needs_nodes",
-        text,
-        hint="Set transport ssh or ssm in the cluster file, then: holdfast cluster apply -f FILE. Existing backups "
-        f"remain usable.{extra_hint}",
-    )
+    return require_restore_transport(spec)
 
 
 def observe_for_restore(
@@ -177,7 +158,7 @@ def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> C
 
     Raises PermanentError `backup_unknown`, and the same errors as `load_signed`.
     """
-    backup = _build_chosen_backup(services, load_signed(services, cluster_id, backup_id))
+    backup = describe_backup(services.reader, load_signed(services, cluster_id, backup_id))
     return replace(backup, failed_drill=failed_drill_of(services.reader, cluster_id, backup_id, services.clock()))
 
 
@@ -191,31 +172,7 @@ def load_backup_for_plan(services: Services, cluster_id: str, backup_id: str) ->
 
 def load_backup_for_display(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
     """Load a backup for display, without verifying its signature."""
-    manifest, body = load_manifest(services.reader, cluster_id, backup_id)
-    return _build_chosen_backup(services, SignedManifest(manifest, body, "unchecked"))
-
-
-def _build_chosen_backup(services: Services, signed: SignedManifest) -> ChosenBackup:
-    manifest = signed.manifest
-    cluster_id, backup_id = manifest.cluster_id, manifest.backup_id
-    entry = find_backup(services.reader, cluster_id, backup_id)
-    if entry is None:
-        raise PermanentError(
-            "backup_unknown",
-            f"cluster {cluster_id} has no backup {backup_id}",
-            hint=f"List the backups: holdfast backup list {cluster_id}",
-        )
-    report = find_report(services.reader, cluster_id, backup_id)
-    return ChosenBackup(
-        state=entry.state if entry.size == manifest.snapshot.size else "damaged",
-        manifest=manifest,
-        # A verification report is valid only for the manifest that was verified.
-        verified=report if report and report.manifest_sha256 == signed.sha256 else None,
-        plan=load_backup_plan(services, manifest),
-        signature=signed.signature,
-        manifest_sha256=signed.sha256,
-        point=manifest.merge.point if manifest.merge else None,
-    )
+    return describe_unchecked(services.reader, cluster_id, backup_id)
 
 
 def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> ChosenBackup | None:
@@ -236,33 +193,5 @@ def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> Ch
 
 
 def load_backup_plan(services: Services, manifest: Manifest) -> BackupPlan | None:
-    """Load a backup's plan. For an emergency backup, the plan is in the restore's `emergency.json`.
-
-    Raises RefusedError `backup_plan_changed` if the plan does not match the manifest. This matters because a restore
-    reads the file locations of lost nodes from the plan.
-    """
-    has_plan_object = False
-    for name, parse in ((PLAN, _parse_backup_plan), (EMERGENCY, _parse_emergency_plan)):
-        body = read_or_none(services.reader, run_key(manifest.cluster_id, manifest.run_id, name))
-        if body is None:
-            continue
-        has_plan_object = True
-        if manifest.plan_sha256 in (None, hashlib.sha256(body).hexdigest()) and (plan := parse(body)):
-            return plan
-    if has_plan_object and manifest.plan_sha256:
-        raise RefusedError(
-            "backup_plan_changed",
-            f"{run_key(manifest.cluster_id, manifest.run_id, PLAN)} does not match the manifest of backup "
-            f"{manifest.backup_id}",
-            hint="Check who wrote to the bucket. Use another backup, or an older version of this object.",
-        )
-    return None
-
-
-def _parse_backup_plan(body: bytes) -> BackupPlan | None:
-    """Parse a backup's plan. Return None for a restore's plan, which has the field `job`."""
-    return None if "job" in json.loads(body) else BackupPlan.model_validate_json(body)
-
-
-def _parse_emergency_plan(body: bytes) -> BackupPlan:
-    return BackupPlan.model_validate(json.loads(body)["backup"])
+    """Load a backup's plan. Raises the same errors as `read_backup_plan`."""
+    return read_backup_plan(services.reader, manifest)

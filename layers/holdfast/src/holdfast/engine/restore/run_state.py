@@ -24,12 +24,12 @@ from holdfast.models.approval import Approval, RunDecision
 from holdfast.models.base import Model
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StepRecord
 from holdfast.models.run import Progress, RunRecord
-from holdfast.planning.naming import cluster_of_run, run_key
+from holdfast.planning.naming import EMERGENCY_PLAN, RUN_PLAN, cluster_of_run, run_key
 from holdfast.planning.restores.restore_advice import start_command
 
 # Includes the phases of the emergency backup.
 BEFORE_APPROVAL = ("Started", "Snapshot", "Secrets", "Seal", "Approval")
-PLAN, RUNBOOK, APPROVAL, EMERGENCY, REPORT = "plan.json", "runbook.md", "approval.json", "emergency.json", "report.json"
+PLAN, RUNBOOK, APPROVAL, EMERGENCY, REPORT = RUN_PLAN, "runbook.md", "approval.json", EMERGENCY_PLAN, "report.json"
 GATE = "gate.json"
 # Every poll renews the lease. The time between polls is at most a minute plus the duration of one Lambda invocation.
 # A run that awaits approval holds no lease, so that backups can continue.

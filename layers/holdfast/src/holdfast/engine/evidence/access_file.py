@@ -1,0 +1,23 @@
+"""Reading the access file. Only the audit trail shows whether a missing one was lost."""
+
+from holdfast.engine.evidence.recording import expected_subjects
+from holdfast.engine.optional_services import access_of
+from holdfast.engine.services import Services
+from holdfast.errors import RefusedError
+from holdfast.models.access import AccessSpec
+from holdfast.models.audit import ACCESS
+
+
+def checked_access(services: Services) -> AccessSpec | None:
+    """Return the access file, or None if the installation never had one.
+
+    Fails closed: raises RefusedError `access_denied` if the file is lost, and a storage error if that is unknown.
+    """
+    access = access_of(services)
+    if access is None and expected_subjects(services, ACCESS):
+        raise RefusedError(
+            "access_denied",
+            "this installation had an access file, but it is missing from the table",
+            hint="Bring it back: holdfast recover. Or store it again: holdfast access apply -f FILE",
+        )
+    return access
