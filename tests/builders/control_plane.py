@@ -122,8 +122,17 @@ def control_plane(
         assert server.poll() is None, (folder / "kube-apiserver.log").read_text()[-2000:]
         stack.callback(plane.api.close)
         if controllers:
-            _start(stack, folder, "kube-controller-manager", *_CONTROLLER_FLAGS, "--controllers", ",".join(controllers))
+            stack.enter_context(running_controllers(plane, controllers))
         yield plane
+
+
+@contextmanager
+def running_controllers(plane: ControlPlane, controllers: Sequence[str], log: str = "") -> Iterator[None]:
+    """Run a controller manager until the block ends. A second one needs another name for its `log`."""
+    with ExitStack() as stack:
+        flags = (*_CONTROLLER_FLAGS, "--controllers", ",".join(controllers))
+        _start(stack, plane.folder, "kube-controller-manager", *flags, log=log)
+        yield
 
 
 _CONTROLLER_FLAGS = (
@@ -166,15 +175,16 @@ def _write_credentials(plane: ControlPlane) -> None:
         "clusters": [{"name": "test", "cluster": cluster}],
         "users": [{"name": "admin", "user": {"token": TOKEN}}],
     }
-    (plane.folder / "accounts.key").write_bytes(key)
+    if not (plane.folder / "accounts.key").exists():  # a restored cluster keeps its key
+        (plane.folder / "accounts.key").write_bytes(key)
     (plane.folder / "tokens").write_text(f"{TOKEN},admin,admin,system:masters\n")
     (plane.folder / "kubeconfig").touch(mode=0o600)
     (plane.folder / "kubeconfig").write_text(json.dumps(kubeconfig))
 
 
-def _start(stack: ExitStack, folder: Path, program: str, *arguments: str) -> subprocess.Popen[bytes]:
-    log = stack.enter_context((folder / f"{program}.log").open("wb"))
+def _start(stack: ExitStack, folder: Path, program: str, *arguments: str, log: str = "") -> subprocess.Popen[bytes]:
+    output = stack.enter_context((folder / f"{log or program}.log").open("wb"))
     command = [str(PROGRAMS / program), *arguments]
-    process = stack.enter_context(subprocess.Popen(command, cwd=folder, stdout=log, stderr=log))
+    process = stack.enter_context(subprocess.Popen(command, cwd=folder, stdout=output, stderr=output))
     stack.callback(process.kill)
     return process

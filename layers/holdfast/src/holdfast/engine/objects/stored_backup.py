@@ -35,12 +35,15 @@ def open_backup(
     work_dir: Path | None = None,
     on_unindexed: Callable[[Manifest], None] = lambda _: None,
     report_frames: bool = False,
+    report_download: bool = True,
+    progress: Callable[[int], None] | None = None,
 ) -> Iterator[Snapshot]:
     """Open a backup. The snapshot's compressed frames are fetched on demand.
 
     With `full_download`, the snapshot is downloaded to `work_dir` and compared with the signed manifest. Partial reads
     do not allow that comparison. A snapshot without a usable index is also downloaded in full, after a call to
-    `on_unindexed`. A download reports the damage that it finds. Partial reads do so with `report_frames`.
+    `on_unindexed`. A download calls `progress`, and reports the damage that it finds unless `report_download` is
+    false. Partial reads report damage with `report_frames`.
     An SQLite database is always downloaded, because it must be converted.
 
     Raises the same errors as `load_signed` and `read_back`.
@@ -58,9 +61,9 @@ def open_backup(
             return
         on_unindexed(manifest)
     with ExitStack() as stack:
-        with reporting():
+        with reporting() if report_download else nullcontext():
             source = stack.enter_context(
-                download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir()))
+                download_snapshot(services.reader, manifest.snapshot, work_dir or Path(gettempdir()), progress)
             )
         yield Snapshot(source, None, load_keyring, command, damaged, gaps)
 

@@ -175,9 +175,13 @@ def later_backup_notes(services: Services, run: ChangeRun) -> tuple[str, ...]:
     )
     return failed + tuple(
         f"the cluster's writes since the plan was made are in a later emergency backup: {backup}"
-        for backup in _later_backups(services, run)
-        if _is_sealed(services, run.cluster_id, backup)
+        for backup in later_backups(services, run)
     )
+
+
+def later_backups(services: Services, run: ChangeRun) -> list[str]:
+    """Return the ids of the later emergency backups that were completed, oldest first."""
+    return [backup for backup in _later_backups(services, run) if _is_sealed(services, run.cluster_id, backup)]
 
 
 def _later_backups(services: Services, run: ChangeRun) -> list[str]:
