@@ -197,6 +197,7 @@ def test_retention_after_every_backup_keeps_the_last_good_one_and_stays_bounded(
     [
         ((GOOD, GOOD), [1]),
         ((GOOD, GOOD, EMPTY, EMPTY), [1, 3]),
+        ((NO_BUNDLE, {"imported_at": START}), [0, 1]),
         ((GOOD, NO_BUNDLE, NO_BUNDLE | FAILED, NO_BUNDLE | EMPTY, DAMAGED), [0, 1, 2, 3]),
         ((GOOD, SMALL | ACCEPTED | INCOMPLETE, SMALL | INCOMPLETE, SMALL | INCOMPLETE), [0, 1, 3]),
     ],

@@ -200,6 +200,8 @@ def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundle
     fallbacks = (
         (each for each in usable if each.can_be_latest),
         (each for each in usable if each.can_be_latest and not each.has("failed_drill")),
+        (each for each in usable if each.can_be_latest and each.backup_id in with_bundles),
+        (each for each in usable if each.can_be_latest and not each.entry.imported_at),
         (each for each in usable if not each.doubts),
         (each for each in usable if not each.doubts and each.backup_id in with_bundles),
         (each for each in usable if not each.shortcomings),
