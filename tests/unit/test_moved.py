@@ -1,21 +1,18 @@
-"""Everything that the first release exported can still be imported from the same module."""
+"""Everything that a release exported can still be imported from the same module."""
 
 import importlib
 import inspect
 import re
 import sys
 import warnings
-from pathlib import Path
 from pkgutil import resolve_name
 from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
 
+from builders.public_names import PUBLIC
 from holdfast import moved
-
-# One `module:name` per line, or `module:` for the module itself. `holdfast.cli` and `holdfast.local` are not public.
-PUBLIC = Path(__file__).parents[1] / "data/public-names-v1.txt"
 
 
 def names_by_module() -> dict[str, list[str]]:
@@ -26,7 +23,7 @@ def names_by_module() -> dict[str, list[str]]:
     return found
 
 
-def test_every_public_name_of_the_first_release_can_be_imported() -> None:
+def test_every_released_name_can_be_imported() -> None:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)
         missing = [
