@@ -1,6 +1,7 @@
 """Conventions of the source that the import linter's contracts cannot express."""
 
 import re
+import tomllib
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
@@ -28,6 +29,15 @@ def test_no_modules_import_each_other() -> None:
         TopologicalSorter(imports).prepare()
     except CycleError as error:
         pytest.fail(" is imported by ".join(error.args[1]))
+
+
+def test_the_architecture_shows_the_enforced_order_of_the_engine() -> None:
+    root = Path(__file__).parents[2]
+    contracts = tomllib.loads((root / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    (order,) = (each["layers"] for each in contracts if each.get("containers") == ["holdfast.engine"])
+
+    assert set(order) == {path.parent.name for path in PACKAGE.glob("engine/*/__init__.py")}
+    assert ", ".join(order) in " ".join((root / "docs/architecture.md").read_text().split())
 
 
 def test_transports_are_told_apart_by_their_properties() -> None:
