@@ -23,7 +23,7 @@ def only_better_backups_displace(world: World, model: ClusterModel, backup: Back
     doubts = model.possible_doubts(backup, world.now)
     if backup.is_held:
         yield "held", f"{backup.id} is removed although it is held"
-    if backup.is_imported and world.now - backup.sealed_at < 6.9 * DAY:
+    if backup.is_imported and not backup.damaged_at and world.now - backup.sealed_at < 6.9 * DAY:
         yield "just-imported", f"{backup.id} is removed within a week of its import"
     if doubts & {"damaged", "unverified"} or backup.kind == "p":
         return
