@@ -33,6 +33,9 @@ def demo(
         ),
     ] = DEFAULT,
     keep: Annotated[bool, typer.Option("--keep", help="Keep the stack running, and show how to use it.")] = False,
+    shell: Annotated[
+        bool, typer.Option("--shell", help="Only start the stack and kubeadm nodes, and open a shell for the tutorial.")
+    ] = False,
 ) -> None:
     """Back up, destroy and restore a cluster on this machine.
 
@@ -42,9 +45,15 @@ def demo(
     """
     from holdfast.cli.files.spec_file import load_cluster_spec
     from holdfast.cli.learn.demo_view import ConsoleView
-    from holdfast.local.demo.story import run_demo
+    from holdfast.local.demo.story import run_demo, run_demo_shell
 
     session = session_of(context)
+    if shell:
+        if keep or distribution != DEFAULT or session.as_json:
+            context.fail("--shell cannot be combined with --keep, another distribution, or -o json or yaml")
+        with ConsoleView(console()) as view:
+            run_demo_shell(view)
+        return
     with ConsoleView(console(stderr=session.as_json)) as view:
         demo_run = run_demo(view, load_cluster_spec, keep=keep, distribution=distribution)
     kept = (
@@ -88,6 +97,7 @@ def _summary(demo_run: "DemoResult") -> "Iterable[RenderableType]":
     suggestions = {
         f"holdfast snapshot inspect {shlex.quote(str(snapshot))}": "show the contents of a snapshot",
         f"holdfast demo{option} --keep": "run the demo again, and keep the stack running",
+        "holdfast demo --shell": "back up and restore it yourself (holdfast explain tutorial)",
         "holdfast local up": "start a stack of your own",
     }
     width = min(60, max(map(len, suggestions)))  # capped, because the snapshot path can be very long

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
+from typing import cast
 
 import boto3
 
@@ -17,6 +18,7 @@ from holdfast.engine.evidence.issue import report_file, request_report
 from holdfast.engine.overview.report import fleet_report
 from holdfast.engine.registry.clusters import apply_cluster
 from holdfast.engine.services import Services
+from holdfast.errors import PermanentError
 from holdfast.local import stack
 from holdfast.local.demo import user_namespace, workspace
 from holdfast.local.demo.backups import back_up, back_up_again
@@ -24,9 +26,11 @@ from holdfast.local.demo.continuous import restore_from_log
 from holdfast.local.demo.distributions import DEFAULT, DemoDistribution, scene_of
 from holdfast.local.demo.drill import drill_newest
 from holdfast.local.demo.figures import DemoFigures
+from holdfast.local.demo.kubeadm import KubeadmScene
 from holdfast.local.demo.measurements import figures_of
 from holdfast.local.demo.recovery import destroy_and_restore
 from holdfast.local.demo.scene import MEMBERS, Scene
+from holdfast.local.demo.shell import run_shell
 from holdfast.local.demo.signals import signals_ignored, termination_as_interrupt
 from holdfast.local.demo.source import Source, SourceCluster
 from holdfast.local.demo.view import DemoView
@@ -106,6 +110,31 @@ def run_demo(
                 keep_stack.enabled = True
     figures = figures_of(scene, backup, recovery, backup_after, drill, no_nodes_reason, time.monotonic() - started)
     return DemoResult(figures.model_copy(update={"point": point}), page, folder, stack_info if keep else None)
+
+
+def run_demo_shell(view: DemoView) -> None:
+    """Start the stack and the kubeadm nodes, and run a shell for the user. Call this from the main thread.
+
+    Raises `demo_busy`, `demo_incomplete`, and any error from `workspace.prepare`, `stack.up` or the nodes.
+    """
+    folder = workspace.prepare(view.note)
+    user_namespace.become_root()
+    if reason := user_namespace.why_no_nodes():
+        raise PermanentError(
+            "demo_incomplete",
+            f"the demo cannot create its nodes: {reason}",
+            hint="Run the demo as root, or on a system that allows user namespaces.",
+        )
+    with termination_as_interrupt(), workspace.exclusive(folder), _cleanup(folder, view):
+        _announce_start(view, KubeadmScene, "")
+        workspace.unpack(folder)
+        with SourceCluster(folder.work / "source", folder.raw_snapshot, KubeadmScene) as source_cluster:
+            stack_info = stack.up(folder.home, view.progress)
+            scene = cast("KubeadmScene", source_cluster.wait())
+            view.step(workspace.give_access(folder, stack_info, scene))
+            view.step("Open a shell; exit deletes the stack and the nodes")
+            view.note("to continue: holdfast explain tutorial")
+            run_shell(folder, stack_info, scene)
 
 
 def _write_evidence(view: DemoView, services: Services, folder: Folder) -> None:

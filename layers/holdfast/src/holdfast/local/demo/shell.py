@@ -1,0 +1,59 @@
+"""The shell of `holdfast demo --shell`, in which the user follows the tutorial on the demo's machines."""
+
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from holdfast.local.demo.kubeadm import KubeadmScene
+from holdfast.local.demo.workspace import CLUSTER_ID, Folder
+from holdfast.local.stack import StackInfo
+
+# It has no schedule, which would start backups in the middle of the tutorial.
+CLUSTER_YAML = f"""\
+id: {CLUSTER_ID}
+driver: kubeadm
+transport:
+  kind: ssm
+  nodes:
+"""
+# These would point a command at another installation than the demo's.
+_OTHER_INSTALLATIONS = ("AWS_", "HOLDFAST_CONTEXT", "HOLDFAST_STACK")
+
+
+def cluster_file(instances: Mapping[str, str]) -> str:
+    """Return the cluster file for these node names, by instance id."""
+    return CLUSTER_YAML + "".join(f"    - {{name: {name}, instance: {each}}}\n" for each, name in instances.items())
+
+
+def shell_environment(inherited: Mapping[str, str], stack: StackInfo, work: Path) -> dict[str, str]:
+    kept = {name: value for name, value in inherited.items() if not name.startswith(_OTHER_INSTALLATIONS)}
+    path = os.pathsep.join((str(work / "bin"), str(Path(sys.executable).parent), inherited.get("PATH", os.defpath)))
+    # Without its startup files, bash would truncate the user's own history to the default length.
+    return kept | stack.environment | {"PATH": path, "PS1": f"({CLUSTER_ID}) $ ", "HISTFILE": str(work / "history")}
+
+
+def run_shell(folder: Folder, stack: StackInfo, scene: KubeadmScene) -> None:
+    """Run a shell on this process's terminal until the user leaves it."""
+    directory = folder.work / "shell"
+    directory.mkdir()
+    instances = {instance: node.name for instance, node in scene.instances().items()}
+    (directory / "cluster.yaml").write_text(cluster_file(instances))
+    _install_disaster(folder.work / "bin", scene)
+    # The user's startup files could set AWS_PROFILE or PATH again.
+    command = [bash, "--noprofile", "--norc"] if (bash := shutil.which("bash")) else ["/bin/sh"]
+    environment = shell_environment(os.environ, stack, folder.work)
+    subprocess.run(command, cwd=directory, env=environment, check=False)  # noqa: S603 - our own arguments
+
+
+def _install_disaster(programs: Path, scene: KubeadmScene) -> None:
+    first = scene.nodes[0]
+    values = {"machines": str(first.folder.parent), "api": first.api_url, "cluster": CLUSTER_ID}
+    header = "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
+    programs.mkdir()
+    program = programs / "disaster"
+    program.write_text(f"#!/bin/sh\n{header}{Path(__file__).with_name('disaster.sh').read_text()}")
+    program.chmod(0o755)
