@@ -39,7 +39,7 @@ TESTS = $(BIN)/pytest --quiet --numprocesses $(PROCESSES) --no-loadscope-reorder
 # The unit tests, except those that run shells, nodes and stacks.
 QUICK = $(filter-out tests/unit/node tests/unit/transports tests/unit/local %__pycache__,$(wildcard tests/unit/*))
 
-.PHONY: help setup system requirements proto iam-page openapi commands-page lint lint-quick lint-types lint-template check format test test-all suite slow-checks before-tests compile-tests programs page-test newest-etcd simulate e2e demo recording picture local bench build clean
+.PHONY: help setup system requirements proto iam-page openapi commands-page lint lint-quick lint-types lint-template check format test test-all suite slow-checks before-tests compile-tests programs page-test newest-etcd simulate e2e demo recording samples picture local bench build clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -173,6 +173,10 @@ demo: setup system ## run locally: schedule and verify a backup, destroy the clu
 
 recording: setup ## record the demo as docs/demo.svg
 	$(BIN)/python -m bench.recording
+
+samples: SYSTEM = $(NODES)
+samples: setup system ## follow docs/tutorial.md and docs/emergency.md on the demo's machines, and update their samples
+	HOLDFAST_UPDATE_SAMPLES=1 $(BIN)/pytest --quiet -m exhaustive tests/e2e/test_tutorial.py
 
 picture: SYSTEM = $(BROWSER)
 picture: setup system $(AXE) ## save a screenshot of the fleet page as docs/fleet.png

@@ -15,6 +15,7 @@ PROJECT_FILES = (
     *(f"docs/{each}" for each in ("distributions", "examples", "how-to", "reference", "runbooks")),  # holdfast explain
     *(f"docs/{each}.md" for each in ("guarantees", "install", "security", "tested")),
     *(f"docs/{each}.md" for each in ("architecture", "decisions", "glossary")),
+    *(f"docs/{each}.md" for each in ("README", "emergency", "tutorial")),
     "functions",
     "hatch_build.py",
     "layers/dependencies",

@@ -1,0 +1,24 @@
+"""A new user follows the tutorial and the emergency page on the demo's machines.
+
+With HOLDFAST_UPDATE_SAMPLES=1 (`make samples`), the pages' samples are rewritten from this run.
+"""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from builders.demo_shell import demo_shell
+from builders.embedded import PROJECT
+from builders.manual_samples import PAGES, follow
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(2400)
+def test_the_tutorial_and_the_emergency_page_work_on_the_demos_machines(tmp_path: Path) -> None:
+    homes = {"HOLDFAST_LOCAL_HOME": str(tmp_path), "HOLDFAST_LOCAL_ENVS": str(PROJECT / ".local" / "env")}
+    update = os.environ.get("HOLDFAST_UPDATE_SAMPLES") == "1"
+    with demo_shell(PROJECT, os.environ | homes) as run:
+        differences = [each for page in PAGES for each in follow(page, run, update=update)]
+    assert not differences, "\n".join(differences)
+    assert not (tmp_path / "demo" / "work").exists()
