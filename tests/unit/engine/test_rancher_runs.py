@@ -11,10 +11,11 @@ import pytest
 from builders.command_line import CliResult
 from builders.gated_cluster import ALL_NODES
 from builders.http_api import HttpApi
+from builders.machine import BackupMachine
 from builders.messages import mentions
 from builders.rancher_runs import NEW, OLD, PLACE, RancherCluster, rancher_cluster, with_memory_nodes
 from builders.rancher_scene import RancherScene, rancher_scene
-from builders.restore_machine import ChangeMachine, approve_plan
+from builders.restore_machine import ChangeMachine, Stopped, approve_plan
 from builders.stepped_runs import SteppedRuns, stepped_runs
 from doubles.rancher.clusters import MANAGED, PROVISIONED, SNAPSHOTS
 from doubles.rancher.planner import RESTORES, Planner, add_snapshot
@@ -138,6 +139,50 @@ def test_the_catalogue_records_which_backups_the_restore_undid(cluster: RancherC
     assert execute(cluster.scene).status == "succeeded"
     undone = {each.backup_id: each.undone for each in list_backups(reader, "prod-1")}
     assert undone == {before.backup_id: False, cluster.gated.emergency_backups[0]: True}
+
+
+def test_a_late_resume_undoes_no_later_backup_and_its_marker_can_be_rebuilt(cluster: RancherCluster) -> None:
+    def stop_once_requested() -> None:
+        if cluster.requested:
+            raise Stopped
+
+    services = cluster.scene.services
+    execute(cluster.scene, on_wait=stop_once_requested)
+    cluster.gated.wait(hours=1)
+    later = BackupMachine(services).execute("prod-1", services.clock()).backup_id
+    cluster.gated.wait(hours=1)
+    assert execute(cluster.scene, name="run-1-2", resume="run-1").status == "succeeded"
+    entries = list_backups(services.reader, "prod-1")
+    assert [each.backup_id for each in entries if not each.undone] == [later]
+    services.bucket.remove([key for key in services.bucket.objects if "/catalog/" in key])
+    cluster.scene.run("backup", "index", "prod-1", "--no-objects")
+    assert list_backups(services.reader, "prod-1") == entries
+
+
+@pytest.mark.parametrize(
+    ("was_down", "minutes", "refusal"), [(False, 5, ""), (False, 60, "plan_outdated"), (True, 5, "plan_outdated")]
+)
+def test_a_resume_sends_a_lost_request_only_while_its_approval_fits(
+    cluster: RancherCluster, was_down: bool, minutes: int, refusal: str
+) -> None:
+    rancher, bucket = cluster.scene.rancher, cluster.scene.services.bucket
+    walk = rancher.on_request
+
+    def fail_from_the_request_on(_request: str) -> None:
+        rancher.down = any("request-restore" in key for key in bucket.objects)
+
+    rancher.on_request, cluster.gated.nodes.etcd_down = fail_from_the_request_on, ALL_NODES if was_down else frozenset()
+    assert code(execute(cluster.scene, allow=["no_emergency_snapshot"])) == "rancher_unavailable"
+    rancher.on_request, rancher.down, cluster.gated.nodes.etcd_down = walk, False, frozenset()
+    cluster.gated.wait(minutes=minutes, writes=50)
+    resumed = execute(cluster.scene, name="run-1-2", resume="run-1")
+    assert (code(resumed), cluster.requested is None) == (refusal, bool(refusal))
+
+
+def test_a_run_without_a_plan_does_not_suggest_another_kind_of_restore(cluster: RancherCluster) -> None:
+    execute(cluster.scene, rancher={"snapshot": "nothing"})
+    error = cluster.scene.run("restore", "resume", "run-1", "--cluster", "prod-1", "-o", "json").error
+    assert (error["code"], "restore run" in error["hint"]) == ("nothing_to_resume", False)
 
 
 def test_a_declined_run_is_not_resumed_as_approved(cluster: RancherCluster, runs: SteppedRuns) -> None:

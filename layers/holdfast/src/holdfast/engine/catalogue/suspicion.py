@@ -4,6 +4,7 @@ Until an operator accepts a suspicious backup, retention removes none of the clu
 """
 
 from collections.abc import Sequence
+from datetime import datetime
 
 from holdfast.engine.catalogue.catalog import find_backup, read_report
 from holdfast.engine.services import Services
@@ -58,10 +59,13 @@ def _check_vanished_resources(
     return tuple(finding for finding in candidates if (finding.level, finding.code) not in reported)
 
 
-def mark_restored(services: Services, cluster_id: str, backup: str) -> tuple[str, ...]:
-    """Record a restore, so that new backups are compared with the restored one. Return a warning if that fails."""
+def mark_restored(services: Services, cluster_id: str, backup: str, at: datetime | None = None) -> tuple[str, ...]:
+    """Record a restore, so that new backups are compared with the restored one. Return a warning if that fails.
+
+    The restore undid the backups until `at` (default: now).
+    """
     try:
-        services.writer.put(restore_key(cluster_id, backup, services.clock()), b"", content_type="text/plain")
+        services.writer.put(restore_key(cluster_id, backup, at or services.clock()), b"", content_type="text/plain")
     except HoldfastError as error:
         return (f"the next backup may be reported as suspicious, because the restore was not catalogued: {error}",)
     return ()

@@ -127,9 +127,13 @@ class Gate:
         if verdict.action == "abort":
             raise aborted_error()
         if verdict.action == "refuse":
-            hint = f"Plan again for the cluster as it is now: {rerun_command(self._plan)}"
-            raise RefusedError(PLAN_OUTDATED, f"{self._plan.cluster_id} {verdict.reason}", hint=hint)
+            raise self.outdated_error(verdict.reason)
         return verdict
+
+    def outdated_error(self, reason: str) -> RefusedError:
+        """`reason` continues a sentence whose subject is the cluster."""
+        hint = f"Plan again for the cluster as it is now: {rerun_command(self._plan)}"
+        return RefusedError(PLAN_OUTDATED, f"{self._plan.cluster_id} {reason}", hint=hint)
 
     def _inspect(self) -> ChangePending | None:
         services, now = self._services, self._services.clock()

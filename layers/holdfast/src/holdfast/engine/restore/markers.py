@@ -1,14 +1,30 @@
 """Rebuilding the catalogue's restore markers from the restore history and the runs' reports."""
 
+from collections.abc import Sequence
 from datetime import datetime
 
+from pydantic import ValidationError
+
+from holdfast.engine.catalogue.catalog import read_or_none
 from holdfast.engine.restore.history import read_history
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.lost_record import reported_success
+from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
-from holdfast.models.restore import ChangeRun
+from holdfast.models.rancher_restore import RancherPlan
+from holdfast.models.restore import ChangeRun, RestorePlan, StepRecord
 from holdfast.models.run import Outcome
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix, is_restore_key, restore_key
+from holdfast.planning.naming import run_key
+from holdfast.planning.restores.rancher_plan import requested_at, snapshot_as_backup_id
+
+
+def rancher_marker(plan: RancherPlan, records: Sequence[StepRecord]) -> tuple[str | None, datetime | None]:
+    """Return the backup id and the time for the marker of a restore by Rancher.
+
+    Rancher finishes a restore even if the run is interrupted, so the backups since the request may already show it.
+    """
+    return snapshot_as_backup_id(plan), requested_at(records)
 
 
 def rebuild_restore_markers(services: Services, cluster_id: str) -> tuple[str, ...]:
@@ -17,18 +33,35 @@ def rebuild_restore_markers(services: Services, cluster_id: str) -> tuple[str, .
     rebuilt = []
     for past in read_history(services.reader, cluster_id):
         outcome = reported_success(services.reader, cluster_id, past.run_id)
-        if outcome is None or outcome.job != "restore" or not (backup := outcome.backup_id):
+        if outcome is None or outcome.job != "restore":
+            continue
+        backup, restored_at = (outcome.backup_id, None) if outcome.backup_id else _by_rancher(services, outcome)
+        if backup is None:
             continue
         first, last = (restore_key(cluster_id, backup, at) for at in (outcome.started_at, outcome.finished_at))
         if not any(first <= key <= last and key.endswith(backup) for key in markers):
-            key = restore_key(cluster_id, backup, _restored_at(services, outcome))
+            key = restore_key(cluster_id, backup, restored_at or _restored_at(services, outcome))
             services.writer.put(key, b"", content_type="text/plain")
             rebuilt.append(past.run_id)
     return tuple(rebuilt)
 
 
+def _by_rancher(services: Services, outcome: Outcome) -> tuple[str | None, datetime | None]:
+    """Return `rancher_marker`, or neither value if the run's plan is gone or unreadable."""
+    body = read_or_none(services.reader, run_key(outcome.cluster_id, outcome.run_id, PLAN))
+    try:
+        plan = RestorePlan.model_validate_json(body or b"").rancher
+    except ValidationError:
+        return None, None
+    return rancher_marker(plan, _records(services, outcome)) if plan else (None, None)
+
+
 def _restored_at(services: Services, outcome: Outcome) -> datetime:
     """Return the time of the last step. The run ends after it starts the next backup, which it did not undo."""
+    return max((record.at for record in _records(services, outcome)), default=outcome.finished_at)
+
+
+def _records(services: Services, outcome: Outcome) -> tuple[StepRecord, ...]:
     run = ChangeRun(
         run_id=outcome.run_id,
         execution=outcome.run_id,
@@ -37,4 +70,4 @@ def _restored_at(services: Services, outcome: Outcome) -> datetime:
         backup_id=outcome.backup_id,
         started_at=outcome.started_at,
     )
-    return max((record.at for record in Journal(services, run).records()), default=outcome.finished_at)
+    return Journal(services, run).records()

@@ -15,6 +15,7 @@ from holdfast.engine.restore.emergency import clear_urls, later_backup_notes
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.lost_record import run_without_record
+from holdfast.engine.restore.markers import rancher_marker
 from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import current_step_name, refuse_rolled_back
 from holdfast.engine.restore.run_state import (
@@ -58,7 +59,7 @@ from holdfast.models.restore import (
 from holdfast.models.run import UNKNOWN_CLUSTER, CaughtError, Outcome, Progress, StatusChangeEvent
 from holdfast.planning.naming import run_key
 from holdfast.planning.object_restore.summary import PREDICTIONS
-from holdfast.planning.restores.rancher_plan import rancher_notes, snapshot_as_backup_id
+from holdfast.planning.restores.rancher_plan import rancher_notes
 from holdfast.planning.restores.restore_advice import caught_error, failed_phase, rerun_command, with_advice, with_step
 
 
@@ -136,8 +137,10 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         manual_tasks = rancher_notes(run.cluster_id, plan.rancher)
     else:
         manual_tasks = distribution_of(plan.driver).follow_up_actions(plan) if plan else ()
-    source = snapshot_as_backup_id(plan.rancher) if plan and plan.rancher else run.backup_id
-    catalog_warnings = mark_restored(services, run.cluster_id, source) if run.job == "restore" and source else ()
+    source, at = run.backup_id, None
+    if plan and plan.rancher:
+        source, at = rancher_marker(plan.rancher, Journal(services, run).records())
+    catalog_warnings = mark_restored(services, run.cluster_id, source, at) if run.job == "restore" and source else ()
     follow_up, backup_warnings = start_backup_after(services, run, plan)
     outcome = Outcome(
         run_id=run.run_id,

@@ -22,6 +22,7 @@ from holdfast.models.rancher_restore import RancherPlan
 from holdfast.models.restore import ChangePending, PhaseState, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo
 from holdfast.models.text import sanitize
+from holdfast.planning.restores.gate import why_not_sent_again
 from holdfast.planning.restores.rancher_plan import (
     FOLLOW,
     RANCHER,
@@ -29,6 +30,7 @@ from holdfast.planning.restores.rancher_plan import (
     RECONNECT,
     RECONNECT_TIMEOUT_S,
     REQUEST,
+    requested_at,
 )
 from holdfast.planning.waiting import wait_in_restore
 from holdfast.rancher.base import Rancher
@@ -88,13 +90,16 @@ class RancherSteps:
 
     def _request(self, step: RestoreStep) -> ChangePending | None:
         services, rancher, cluster, run = self._services, self._rancher, self._cluster, self._state.run
-        earlier = requested_work(self._journal.records())
+        records = self._journal.records()
+        earlier = requested_work(records)
         if earlier and was_received(rancher, cluster, earlier):
             self._record(step, "done", earlier.model_dump())
             return None
         last_seen = Operation.model_validate(self._plan.last_request) if self._plan.last_request else None
         if last_request(rancher, cluster, "restore") != last_seen:
             raise concurrent_request(cluster.name)
+        if (first_at := requested_at(records)) and (reason := why_not_sent_again(first_at, services.clock())):
+            raise self._gate.outdated_error(reason)
         watch_command = f"holdfast rancher watch {run.cluster_id}"
         choice = choose_restore(rancher, cluster, self._plan.request, services.clock(), watch_command=watch_command)
         if choice.snapshot.name != self._plan.request.snapshot:  # a part of a name matches too

@@ -328,10 +328,13 @@ def plan_to_resume(services: Services, run: ChangeRun, record: RunRecord | None 
     """Return the plan. Raises RefusedError `nothing_to_resume` if the Started state never stored one."""
     plan = find_plan(services, run, record)
     if plan is None:
+        # Only the plan would show that the run was for a point, for Rancher's snapshot or for another cluster's backup.
+        is_unknown = run.job == "restore-objects" or (run.job == "restore" and run.backup_id is None)
+        command = "repeat its command" if is_unknown else start_command(run.job, run.cluster_id, run.backup_id)
         raise RefusedError(
             "nothing_to_resume",
             f"the run {run.run_id} ended before it had a plan, and has changed nothing",
-            hint=f"Start a new one: {start_command(run.job, run.cluster_id, run.backup_id)}",
+            hint=f"Start a new one: {command}",
         )
     return plan
 

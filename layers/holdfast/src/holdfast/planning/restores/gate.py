@@ -16,6 +16,7 @@ from holdfast.planning.restores.history import PastRestore
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.quorum import healthy_voters
 from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.text.figures import minute
 
 # A running cluster is written to all the time, so a restore always discards some writes that no backup has. A plan's
 # emergency backup is good enough until it is this old.
@@ -24,6 +25,8 @@ MAX_UNSAVED = timedelta(minutes=5)
 MAX_WAIT = timedelta(minutes=2)
 # A plan may already be this old when it is approved.
 _MAX_PAUSE = timedelta(hours=24)
+# Covers the retries of a function. Whoever resumes a run after that expects to follow a restore, not to start one.
+_MAX_RESEND_DELAY = timedelta(minutes=15)
 # More revisions than a cluster can use up between the gate and its shutdown.
 _REVISION_HEADROOM = MIN_REVISION_BUMP // 100
 # A wiped datastore that has gained more revisions than this, and overtaken the backup, probably has its old data again.
@@ -112,7 +115,8 @@ def decide(plan: RestorePlan, facts: GateFacts) -> Verdict:
         return Verdict("refuse", f"no longer has the key of the backup's Secrets: {', '.join(seen.lost_keys)}")
     if seen.datastore is None:
         return _while_down(plan, facts, seen)
-    if facts.stage == "irreversible":
+    # Rancher's restore comes here only while Rancher lacks the request, so the run has changed nothing.
+    if facts.stage == "irreversible" and not plan.rancher:
         return _past_no_return(plan, facts, seen, seen.datastore)
     if reason := _change(plan, facts, seen, seen.datastore):
         return Verdict("refuse", reason)
@@ -188,6 +192,13 @@ def _outlived(plan: RestorePlan, facts: GateFacts) -> str:
     if is_only_prepared and facts.now - pause.last_step_at > _MAX_PAUSE:
         return f"was not stopped by {plan.run_id}, whose last step was over a day ago"
     return ""
+
+
+def why_not_sent_again(first_attempt_at: datetime, now: datetime) -> str:
+    """Return why a request that never reached Rancher needs a new plan, or "" if it may still be sent."""
+    if now - first_attempt_at <= _MAX_RESEND_DELAY:
+        return ""
+    return f"was to be restored at {minute(first_attempt_at)}, which is too long ago to request that again"
 
 
 def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdict:

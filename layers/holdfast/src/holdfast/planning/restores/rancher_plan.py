@@ -1,11 +1,11 @@
 """The steps of a restore that Rancher carries out, and how its plan is described."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 
 from holdfast.models.rancher_restore import RancherPlan, RancherRequest
-from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep
+from holdfast.models.restore import ChangePhase, NodeCommand, RestoreStep, StepRecord
 from holdfast.planning.etcd_versions import is_newer
 from holdfast.planning.naming import backup_id
 from holdfast.planning.restores.restore_task import report_step
@@ -69,6 +69,11 @@ def rancher_arguments(request: RancherRequest) -> str:
 def snapshot_as_backup_id(plan: RancherPlan) -> str | None:
     """Return an id that places the snapshot among the cluster's backups, or None if its time is unknown."""
     return backup_id(plan.taken_at, "manual", plan.request.snapshot) if plan.taken_at else None
+
+
+def requested_at(records: Iterable[StepRecord]) -> datetime | None:
+    """Return when a run first tried to send its request, or None if it has not."""
+    return min((each.at for each in records if each.step == REQUEST), default=None)
 
 
 def rancher_notes(cluster_id: str, plan: RancherPlan) -> tuple[str, ...]:
