@@ -11,6 +11,8 @@ from builders.http_api import HttpApi
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.started_backups import run_started_backup
+from holdfast.engine.catalogue.listing import backups_of
+from holdfast.engine.chat.answers import backups_message
 from holdfast.engine.drills.drill import Runner, run_drill
 from holdfast.engine.restore.console import resolved_request
 from holdfast.engine.short_ids import resolve_backup_id
@@ -95,3 +97,18 @@ def test_the_api_and_the_console_take_names(tmp_path: Path) -> None:
     verified = BackupMachine(services, verify="before-upgrade").output("prod-1", services.clock(), "console")
     assert isinstance(verified, Outcome)
     assert (verified.status, verified.backup_id) == ("succeeded", named)
+
+
+def test_a_reused_name_releases_no_hold() -> None:
+    services = services_with()
+    back_up(services, "audit")
+    assert holdfast("backup", "unhold", "prod-1", "audit", services=services).code == 0
+    back_up(services, "audit")
+    result = holdfast("backup", "unhold", "prod-1", "audit", "-o", "json", services=services)
+    assert result.error["code"] == "id_ambiguous"
+
+
+def test_chat_lists_the_names() -> None:
+    services = services_with()
+    back_up(services, "before-upgrade")
+    assert "before-upgrade" in str(backups_message("prod-1", backups_of(services, "prod-1"), services.clock()).blocks)

@@ -68,7 +68,7 @@ def hold_backup(
 def unhold_backup(context: typer.Context, cluster: ClusterArgument, backup: BackupIdArgument) -> None:
     """Release the hold on a backup. Retention may then remove it."""
     from holdfast.engine.catalogue.holds import unhold
-    from holdfast.engine.short_ids import LATEST
+    from holdfast.engine.short_ids import LATEST, resolve_backup_id
 
     session = session_of(context)
     if backup == LATEST:
@@ -77,6 +77,15 @@ def unhold_backup(context: typer.Context, cluster: ClusterArgument, backup: Back
             'unhold needs a backup id: "latest" may now refer to a newer backup than the one that was held',
             hint=f"to see which backups are held: holdfast backup list {cluster}",
         )
+
+    def refuse_namesakes(older: Sequence[str]) -> None:
+        raise InvalidInputError(
+            "id_ambiguous",
+            f'unhold needs a backup id: {len(older) + 1} backups have the name "{backup}"',
+            hint=f"to see which backups are held: holdfast backup list {cluster}",
+        )
+
+    resolve_backup_id(session.services, cluster, backup, on_namesakes=refuse_namesakes)
     backup = resolve_backup(session, cluster, backup, mutating=True)
     outcome = unhold(session.services, cluster, backup)
     print_result(

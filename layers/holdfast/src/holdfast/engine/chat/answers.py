@@ -108,6 +108,7 @@ def backups_message(cluster: str, listing: Listing, now: datetime) -> Message:
     older = [last_good] if last_good and last_good not in shown else []
     for entry in (*shown, *older):
         marks = (", merged" if is_merged(entry.backup_id) else "") + (", held" if entry.held else "")
+        marks += f", named {entry.name}" if entry.name else ""
         marks += ", the last good backup" if entry in older else ""
         lines.append(
             format_markup(
