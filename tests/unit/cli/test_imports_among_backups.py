@@ -3,19 +3,26 @@
 from datetime import timedelta
 from pathlib import Path
 
+import pytest
+
 from builders.command_line import CliResult, holdfast
 from builders.continuous_log import logged_cluster
 from builders.dated_snapshots import OTHER_UID, dated_snapshot
+from builders.drills import drill_record
 from builders.log_proofs import proved_backup
 from builders.services import MemoryServices, services_with
+from builders.specs import cluster_spec
 from builders.started_backups import run_started_backup
-from holdfast.engine.catalogue.catalog import list_backups
+from holdfast.engine.catalogue.catalog import list_backups, stored_backup_ids
 from holdfast.engine.catalogue.retention import plan_retention
+from holdfast.engine.drills.records import write_record
 from holdfast.engine.evidence.recording import record_configuration
 from holdfast.engine.evidence.report import build_report
 from holdfast.engine.objects.find import find_objects, recent_deletions
 from holdfast.engine.overview.freshness import check_freshness
+from holdfast.models.drill import DrillResult
 from holdfast.models.evidence import Period
+from holdfast.notify.message import body
 from holdfast.planning.lifecycle.backup_days import backup_days
 from holdfast.planning.naming import backup_id, bundle_key
 from holdfast.storage.memory import MemoryBucket
@@ -156,3 +163,59 @@ def test_evidence_expects_no_proof_of_an_import(tmp_path: Path) -> None:
     (evidence,) = build_report(services, Period(start=start, end=services.clock())).facts.clusters
     assert evidence.log
     assert evidence.log.without_proof == (own,)
+
+
+@pytest.mark.parametrize("has_failed", [True, False])
+def test_the_drill_of_an_import_does_not_expose_the_last_proven_backup(tmp_path: Path, has_failed: bool) -> None:
+    services = services_with(cluster_spec(retention={"keep_last": 2, "keep_at_least": 1}))
+
+    def drill_newest(result: DrillResult) -> None:
+        services.clock.advance(timedelta(hours=1))
+        newest = list_backups(services.reader, "prod-1")[0].backup_id
+        write_record(services.writer, drill_record("prod-1", newest, services.clock(), result))
+
+    proven = back_up(services)
+    drill_newest("passed")
+    back_up(services)
+    drill_newest("failed" if has_failed else "inconclusive")
+    import_file(services, tmp_path, timedelta(minutes=1))
+    drill_newest("passed")
+    assert ("drill_failed" in findings(services)) is has_failed
+    for _ in range(3):
+        back_up(services)
+    assert proven in stored_backup_ids(services.reader, "prod-1")
+
+
+def test_an_import_keeps_its_week_if_the_catalogue_is_lost(tmp_path: Path) -> None:
+    services = services_with(cluster_spec(retention={"keep_last": 1, "keep_at_least": 1}))
+    import_file(services, tmp_path, timedelta(days=90))
+    (imported,) = stored_backup_ids(services.reader, "prod-1")
+    services.bucket.remove([each for each in services.bucket.objects if "/catalog/" in each])
+    holdfast("retention", "accept", "prod-1", back_up(services), services=services)
+    for days, is_kept in ((6, True), (1, False)):
+        services.clock.advance(timedelta(days=days))
+        back_up(services)
+        assert (imported in stored_backup_ids(services.reader, "prod-1")) is is_kept
+
+
+def test_an_import_does_not_hide_that_the_last_backup_failed(tmp_path: Path) -> None:
+    services = services_with()
+    back_up(services)
+    services.member.snapshot_file = b"junk"
+    holdfast("backup", "run", "prod-1", services=services)
+    run_started_backup(services)
+    import_file(services, tmp_path, timedelta(days=90))
+    assert body(services.notifier.outcomes[-1]).startswith("The import of a backup of prod-1 succeeded")
+    assert "backup_failed" in holdfast("status", services=services).stdout
+
+
+@pytest.mark.parametrize("age", [timedelta(minutes=1), timedelta(days=10)])
+def test_an_import_fills_no_gap_in_the_evidence(tmp_path: Path, age: timedelta) -> None:
+    services = services_with(cluster_spec(schedule={"cron": "0 3 * * *"}))
+    start = services.clock()
+    record_configuration(services, "prod-1", services.clusters.get("prod-1"))
+    services.clock.advance(timedelta(hours=13) + age)
+    import_file(services, tmp_path, age)
+    services.clock.advance(timedelta(days=1))
+    (evidence,) = build_report(services, Period(start=start, end=start + timedelta(days=1))).facts.clusters
+    assert (len(evidence.backups), evidence.backed_up, evidence.coverage.missing) == (1, False, 1)

@@ -1,5 +1,6 @@
 """An object restore works in rounds, writes gates last, and completes what an earlier run left undone."""
 
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -7,8 +8,9 @@ import pytest
 from builders.command_line import holdfast
 from builders.listed_cluster import back_up, listed_services, listing_server
 from builders.live_cluster import MemoryApiServer, Object, failure
+from builders.machine import BackupMachine
 from builders.object_restores import ObjectScene, scene_with, stored_object
-from builders.restore_machine import ChangeMachine
+from builders.restore_machine import ChangeMachine, Stopped
 from builders.single_backup import CLUSTER
 from holdfast.engine.restore.run_state import load_plan, put_with_hash
 from holdfast.models.restore import ChangeRequest, ChangeRun
@@ -82,6 +84,34 @@ def test_a_conversion_webhook_that_stays_down_is_named_and_holds_up_only_its_kin
         ChangeRequest(cluster=CLUSTER, resume=first.run_id) if resume else scene.request(namespace="shop")
     )
     assert (again.status, again.warnings, owners(scene, "Secret", "a")) == ("succeeded", (), ["Coupon"])
+
+
+def test_a_resumed_run_waits_again_and_still_writes_a_quota_last() -> None:
+    def stop() -> None:
+        raise Stopped
+
+    scene = scene_with(COUPON, stored_object("v1", "ResourceQuota", "ration"))
+    reject(scene, "Coupon", WEBHOOK_DOWN, polls=1)
+    scene.on_wait = stop
+    stopped = scene.restore(namespace="shop")
+    scene.services.clock.advance(timedelta(hours=1))
+    reject(scene, "Coupon", WEBHOOK_DOWN, polls=3)
+    outcome = scene.execute(ChangeRequest(cluster=CLUSTER, resume=stopped.run_id))
+    assert (outcome.status, created(scene)) == ("succeeded", ["Coupon", "ResourceQuota"])
+
+
+def test_a_completed_restore_ends_only_the_failures_of_object_restores() -> None:
+    scene = scene_with(COUPON)
+    services = scene.services
+    services.clock.advance(timedelta(hours=1))
+    services.member.snapshot_file = b"junk"
+    BackupMachine(services).execute(CLUSTER, services.clock())
+    reject(scene, "Coupon", failure(403, "denied"), polls=99)
+    assert scene.restore(namespace="shop").status == "failed"
+    reject(scene, "Coupon", failure(403, "denied"), polls=0)
+    scene.restore(namespace="shop")
+    status = holdfast("status", services=services).stdout
+    assert ("backup_failed" in status, "change_failed" in status) == (True, False)
 
 
 def test_a_webhook_whose_back_end_never_starts_is_not_written() -> None:

@@ -1,6 +1,7 @@
 """An object restore writes only to the planned cluster, and saves what it overwrites."""
 
 import json
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -14,11 +15,14 @@ from builders.services import START
 from builders.single_backup import CLUSTER
 from builders.specs import cluster_spec
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.engine.evidence.recording import record_configuration
+from holdfast.engine.evidence.report import build_report
 from holdfast.engine.object_restore.steps import MAX_BATCH_TIME
 from holdfast.engine.objects.index import open_index, read_entries, write_index
 from holdfast.engine.registry.unfinished import find_unfinished
 from holdfast.errors import PermanentError
 from holdfast.models.access import AccessSpec
+from holdfast.models.evidence import Period
 from holdfast.models.object_restore import ObjectPlan, ObjectRequest
 from holdfast.models.restore import ChangeRequest
 from holdfast.models.run import Outcome
@@ -119,6 +123,25 @@ def test_a_cluster_that_cannot_be_identified_is_pinned_by_its_route() -> None:
     assert code(scene.restore(namespace="shop", before_approval=lambda: connect(scene, other))) == "cluster_mismatch"
     assert (scene.plan(namespace="shop")["Secret/login"].dry_run, other.received) == ("deferred", "")
     assert "cannot confirm" in scene.restore(namespace="shop").warnings[0]
+
+
+def test_the_source_keeps_the_backup_of_a_restore_into_another_cluster_and_the_evidence_names_it() -> None:
+    scene = scene_with(SETTINGS)
+    services = scene.services
+    services.clusters.put(cluster_spec(retention={"keep_last": 1, "keep_at_least": 1}), replace=True)
+    with_staging(scene)
+    record_configuration(services, STAGING, services.clusters.get(STAGING))
+
+    def back_up_after_two_days() -> None:
+        services.clock.advance(timedelta(days=2))
+        BackupMachine(services).execute(CLUSTER, services.clock())
+
+    run, request = start_into_staging(scene)
+    assert code(scene.execute(request, name=run, before_approval=back_up_after_two_days)) == ""
+    back_up_after_two_days()
+    assert scene.backup not in (each.backup_id for each in list_backups(services.reader, CLUSTER))
+    clusters = build_report(services, Period(start=START, end=services.clock())).facts.clusters
+    assert [each.selection for cluster in clusters for each in cluster.restores] == ["-n shop, from cluster prod-1"]
 
 
 def test_a_restore_into_another_cluster_is_audited_and_sends_no_secret_before_the_approval() -> None:

@@ -73,6 +73,7 @@ def finish(services: Services, run: BackupRun, warnings: tuple[str, ...] = ()) -
             started_at=run.started_at,
             finished_at=services.clock(),
             read_again=is_reverification,
+            imported=run.imported,
             figures=None if is_reverification else _figures(manifest, report),
             lost_data=lost_data,
             warnings=(*diagnosis, *manifest.warnings, *warnings, *notes),
@@ -131,6 +132,7 @@ def fail(services: Services, event: FailedEvent) -> Outcome:
         finished_at=services.clock(),
         error=error,
         read_again=_is_reverification(event.input),
+        imported=bool(run and run.imported),
         warnings=_clean_up(services, run) if run else (),
     )
     return _conclude(services, outcome)

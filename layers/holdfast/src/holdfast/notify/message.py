@@ -68,6 +68,8 @@ def _job(outcome: Outcome) -> str:
 
 
 def _title(outcome: Outcome) -> str:
+    if outcome.imported:
+        return "import of a backup"
     return f"{outcome.kind} backup" if _job(outcome) == "backup" else _job(outcome)
 
 

@@ -165,8 +165,19 @@ def upload_key(cluster_id: str, run: str) -> str:
     return f"{uploads_prefix(cluster_id)}{run}.import"
 
 
-def reveal_key(cluster_id: str, moment: datetime, digest: str) -> str:
-    return f"{cluster_id}/reveals/{moment.astimezone(UTC):%Y%m%dT%H%M%SZ}-{digest[:12]}.json"
+def reveals_prefix(cluster_id: str) -> str:
+    return f"{cluster_id}/reveals/"
+
+
+def reveal_key(cluster_id: str, moment: datetime, digest: str, copied: str = "") -> str:
+    """`copied` is a backup that a run of another cluster is about to read. A listing then shows that it is in use."""
+    name = "-".join((f"{moment.astimezone(UTC):%Y%m%dT%H%M%SZ}", *([copied] if copied else ()), digest[:12]))
+    return f"{reveals_prefix(cluster_id)}{name}.json"
+
+
+def copied_backup(key: str) -> str:
+    """Return the `copied` of a key from `reveal_key`."""
+    return key.rpartition("/")[2].partition("-")[2].rpartition("-")[0]
 
 
 def snapshot_name(compression: Compression) -> str:

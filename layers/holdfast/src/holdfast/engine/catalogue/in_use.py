@@ -3,6 +3,8 @@
 from datetime import datetime, timedelta
 
 from holdfast.engine.services import Services
+from holdfast.planning.naming import copied_backup, reveal_key, reveals_prefix
+from holdfast.storage.base import ObjectReader
 
 # How long a run that has not succeeded keeps its backup, so that it can be resumed or planned again.
 _KEPT_FOR = timedelta(days=3)
@@ -19,3 +21,10 @@ def backups_in_use(services: Services, cluster_id: str, now: datetime) -> dict[s
         and run.status != "succeeded"
         and now - (run.outcome.finished_at if run.outcome else run.started_at) < _KEPT_FOR
     }
+
+
+def backups_being_copied(reader: ObjectReader, cluster_id: str, now: datetime) -> dict[str, str]:
+    """Like `backups_in_use`, for restores into other clusters. Here, such a run leaves only its audit record."""
+    first = reveal_key(cluster_id, now - _KEPT_FOR, "")
+    recent = (copied_backup(each.key) for each in reader.list(reveals_prefix(cluster_id)) if each.key >= first)
+    return {backup: "recently chosen for a restore into another cluster" for backup in recent if backup}

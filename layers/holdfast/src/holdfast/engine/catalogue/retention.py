@@ -12,7 +12,7 @@ from itertools import islice
 
 from holdfast.engine.catalogue.bundles import backups_with_secrets, has_bundle, with_own_secrets
 from holdfast.engine.catalogue.damage import damage_if_readable
-from holdfast.engine.catalogue.in_use import backups_in_use
+from holdfast.engine.catalogue.in_use import backups_being_copied, backups_in_use
 from holdfast.engine.catalogue.listing import with_failed_drills
 from holdfast.engine.catalogue.merged_retention import with_merged_backups
 from holdfast.engine.catalogue.removal import (
@@ -29,6 +29,7 @@ from holdfast.engine.catalogue.retention_facts import (
     current_entries,
     removable_orphans,
     with_checked_fallbacks,
+    with_import_times,
 )
 from holdfast.engine.catalogue.standing_facts import find_future_dated, is_dated_after_upload
 from holdfast.engine.catalogue.uploads import remove_uploads
@@ -97,7 +98,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     now = services.clock()
     omitted = _omitted(services, cluster_id, facts)
     findings = _suspicions(facts.entries, current, now) + _catalog_findings(cluster_id, facts, omitted)
-    drills = drill_results(services.reader, cluster_id, now)
+    drills = drill_results(services.reader, cluster_id, now, backups=facts.entries)
     if drills.newest_failure:
         findings += (failure_finding(drills.newest_failure),)
     with_secrets = backups_with_secrets(services.secrets_reader, cluster_id)
@@ -107,6 +108,8 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     newly_damaged = facts.newly_damaged | {
         new.backup_id for old, new in zip(listed, entries, strict=True) if new != old
     }
+    if not any(each.level == "refuse" for each in findings):
+        entries = with_import_times(services.reader, entries, omitted)
     findings += rewind_findings(find_rewinds(entries, future_dated))
     last_restored = _last_restored(services.reader, drills, entries)
     log = plan_log_retention(services.reader, cluster, entries, future_dated, now) if facts.has_log else None
@@ -137,6 +140,8 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     damage_times = dict.fromkeys(_kept_if_intact(newly_damaged, entries, decide_verdicts), now)
     damage_times |= _damage_times(services.reader, cluster_id, plan.removals, now)
     in_use = backups_in_use(services, cluster_id, now) if plan.removals else {}
+    if plan.removals and facts.has_reveals:
+        in_use |= backups_being_copied(services.reader, cluster_id, now)
     if locks or damage_times or in_use:
         verdicts = decide_verdicts(entries, locks=locks, damage_times=damage_times, in_use=in_use)
         plan = plan.model_copy(update={"verdicts": verdicts})

@@ -8,19 +8,22 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from holdfast.engine.catalogue.catalog import (
+    UNUSABLE_MANIFEST,
     current_entry,
     find_backup,
     inspect_backup,
+    load_manifest,
     read_catalog,
     scan_objects,
 )
+from holdfast.errors import PermanentError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.base import is_merged
 from holdfast.models.retention import RetentionSpec
 from holdfast.planning.continuous.keys import log_prefix
 from holdfast.planning.lifecycle.retention import floor, successors
 from holdfast.planning.lifecycle.standing import is_verified, standings
-from holdfast.planning.naming import backup_of_folder, uploads_prefix
+from holdfast.planning.naming import backup_of_folder, reveals_prefix, uploads_prefix
 from holdfast.storage.base import ObjectReader
 
 # The maximum number of backups to check individually. Beyond that, all objects are listed.
@@ -45,6 +48,7 @@ class RetentionFacts:
     has_log: bool = False
     merged: frozenset[str] = frozenset()  # the ids of the merged backups, which are not among `entries`
     has_uploads: bool = False
+    has_reveals: bool = False
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -71,7 +75,15 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
     uncatalogued = unlisted & {entry.backup_id for entry in entries if is_verified(entry.state)}
     has_log, has_uploads = log_prefix(cluster_id) in names, uploads_prefix(cluster_id) in names
     return RetentionFacts(
-        entries, folders, catalog.superseded, damaged & verified, uncatalogued, has_log, stored - folders, has_uploads
+        entries,
+        folders,
+        catalog.superseded,
+        damaged & verified,
+        uncatalogued,
+        has_log,
+        stored - folders,
+        has_uploads,
+        has_reveals=reveals_prefix(cluster_id) in names,
     )
 
 
@@ -90,6 +102,26 @@ def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[st
         return ()
     oldest = min(entry.backup_id for entry in stored)
     return tuple(backup for backup in orphans if backup > oldest)
+
+
+def with_import_times(
+    reader: ObjectReader, entries: Sequence[BackupEntry], omitted: Collection[str]
+) -> Sequence[BackupEntry]:
+    """Mark the imports among the backups that the catalogue omits, with one GET for each manual backup.
+
+    An import is often older than every rule allows, and only this mark gives it its grace period.
+    """
+
+    def marked(entry: BackupEntry) -> BackupEntry:
+        try:
+            manifest, _ = load_manifest(reader, entry.cluster_id, entry.backup_id)
+        except PermanentError as error:
+            if error.code not in UNUSABLE_MANIFEST:
+                raise
+            return entry
+        return entry.model_copy(update={"imported_at": manifest.snapshot.started_at}) if manifest.imported else entry
+
+    return [marked(each) if each.backup_id in omitted and each.kind == "manual" else each for each in entries]
 
 
 def current_entries(reader: ObjectReader, entries: Sequence[BackupEntry]) -> tuple[BackupEntry, ...]:

@@ -4,8 +4,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.drills.records import confirmed, entries_below, find_record, list_drills, load_record
 from holdfast.errors import HoldfastError
+from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.drill import DrillEntry, DrillRecord
 from holdfast.planning.drills.record_key import period_prefixes
@@ -28,10 +30,18 @@ def recent_drills(reader: ObjectReader, cluster_id: str, now: datetime, period: 
         yield from (each for each in entries_below(reader, cluster_id, prefix) if each.requested_at > now - period)
 
 
-def drill_results(reader: ObjectReader, cluster_id: str, now: datetime, *, with_points: bool = False) -> DrillResults:
+def drill_results(
+    reader: ObjectReader,
+    cluster_id: str,
+    now: datetime,
+    *,
+    with_points: bool = False,
+    backups: Iterable[BackupEntry] = (),
+) -> DrillResults:
     """Summarize a cluster's drills. Older records are listed only if no recent drill passed.
 
     The record of each pass that counts is read, which is usually one. `with_points` adds the drills of points.
+    `backups` is as for `summarize`.
     """
     period = POINT_RESULT_LASTS if with_points else OVERDUE_AFTER
     recent: Iterable[DrillEntry] = recent_drills(reader, cluster_id, now, period)
@@ -42,7 +52,7 @@ def drill_results(reader: ObjectReader, cluster_id: str, now: datetime, *, with_
         yield from recent
         yield from (each for each in list_drills(reader, cluster_id) if each.requested_at <= now - period)
 
-    results = summarize(confirmed(reader, each) for each in drills() if not each.is_of_point)
+    results = summarize((confirmed(reader, each) for each in drills() if not each.is_of_point), backups)
     return with_point_results(results, recent) if with_points else results
 
 
@@ -64,7 +74,7 @@ def failed_decryption(reader: ObjectReader, cluster_id: str, now: datetime) -> D
 
     Raises the same errors as `load_record`.
     """
-    results = drill_results(reader, cluster_id, now)
+    results = drill_results(reader, cluster_id, now, backups=list_backups(reader, cluster_id))
     failure = results.newest_failure or results.older_failure
     if failure is None:
         return None

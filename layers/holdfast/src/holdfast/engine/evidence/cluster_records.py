@@ -84,7 +84,10 @@ class _RestoreRequest(StoredModel):
     def selection(self) -> str:
         if self.rancher:
             return rancher_arguments(self.rancher.request)
-        return cli_arguments(self.objects.request) if self.objects else ""
+        if self.objects is None:
+            return ""
+        source = self.objects.request.from_cluster
+        return cli_arguments(self.objects.request) + (f", from cluster {source}" if source else "")
 
 
 def read_trail(

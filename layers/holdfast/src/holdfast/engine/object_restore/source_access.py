@@ -25,7 +25,15 @@ def record_source_access(services: Services, request: ChangeRequest, run_id: str
             f" --into {request.cluster}" * bool(objects.from_cluster),
         )
         subject, backup = f"the Secrets of {cli_arguments(objects)}{into}", request.backup or "continuous log"
-        record_reveal(services, source, backup, subject, caller=request.requested_by, tag=_tag(request, run_id))
+        record_reveal(
+            services,
+            source,
+            backup,
+            subject,
+            caller=request.requested_by,
+            tag=_tag(request, run_id),
+            is_for_other_cluster=bool(objects.from_cluster),
+        )
 
 
 def require_source_access(services: Services, request: ChangeRequest, run_id: str) -> None:

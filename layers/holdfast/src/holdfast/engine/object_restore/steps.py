@@ -185,8 +185,10 @@ class ObjectSteps:
         return 10 if self._waiting_for and self._services.clock() - self._since > timedelta(seconds=30) else 2
 
     def _waited_s(self, step: RestoreStep) -> float:
+        """Return how long the step has run. The time before the run was resumed does not count."""
         now = self._services.clock()
-        return (now - min((each.at for each in self._records if each.step == step.name), default=now)).total_seconds()
+        began_at = min((each.at for each in self._records if each.step == step.name), default=now)
+        return (now - max(began_at, self._since)).total_seconds()
 
     def _part_at(self, position: int) -> int:
         return min(bisect_right(self._starts, position), len(self._starts) - 1) - 1

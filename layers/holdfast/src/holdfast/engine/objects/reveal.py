@@ -31,11 +31,12 @@ def record_reveal(
     action: Literal["reveal", "decrypt"] = "reveal",
     caller: str | None = None,
     tag: str = "",
+    is_for_other_cluster: bool = False,
 ) -> str:
     """Record who accessed `subject`, and return the record's key. Call this before anything is disclosed.
 
     `caller` defaults to the owner of the credentials. A `tag` becomes part of the key, so that a listing finds the
-    record. Raises RefusedError `reveal_denied`.
+    record. So does the backup, if it `is_for_other_cluster`. Raises RefusedError `reveal_denied`.
     """
     now = services.clock()
     record = {
@@ -47,7 +48,7 @@ def record_reveal(
         "at": now.isoformat().replace("+00:00", "Z"),
     }
     body = json.dumps(record, indent=2).encode()
-    key = reveal_key(cluster_id, now, tag or hashlib.sha256(body).hexdigest())
+    key = reveal_key(cluster_id, now, tag or hashlib.sha256(body).hexdigest(), backup if is_for_other_cluster else "")
     try:
         services.writer.put(key, body)
     except PermanentError as error:

@@ -162,7 +162,7 @@ def _check_cluster(
     findings += _bundle_findings(present, complete)
     log, log_findings = check_log(spec, present)
     findings += log_findings
-    drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None)
+    drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None, backups=entries)
     findings += drill_findings(spec, with_causes(reader, spec, drills, now), now)
     # A backup that has lost objects still shows what the cluster held, so it takes part in the comparisons.
     judged = [each.model_copy(update={"state": "damaged"}) if each.backup_id in defects else each for each in entries]

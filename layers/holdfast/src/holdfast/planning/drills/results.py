@@ -38,8 +38,13 @@ class DrillResults:
     point_inconclusive: DrillEntry | None = None  # set if the last one was scheduled and inconclusive
 
 
-def summarize(drills: Iterable[DrillEntry]) -> DrillResults:
-    """Summarize drills, which must be sorted newest first. Stops reading as soon as the result is known."""
+def summarize(drills: Iterable[DrillEntry], backups: Iterable[BackupEntry] = ()) -> DrillResults:
+    """Summarize drills, which must be sorted newest first. Stops reading as soon as the result is known.
+
+    The drill of an import among `backups` does not show whether the cluster's own backups work. It neither ends their
+    failure nor takes the place of their last pass.
+    """
+    imports = {each.backup_id for each in backups if not each.is_witness}
     latest = None
     verdicts: dict[str, DrillEntry] = {}
     for drill in (each for each in drills if not each.is_of_point):
@@ -47,18 +52,20 @@ def summarize(drills: Iterable[DrillEntry]) -> DrillResults:
         if drill.result == "inconclusive" or drill.backup_id is None or drill.backup_id in verdicts:
             continue
         verdicts[drill.backup_id] = drill
-        if drill.result == "passed" and drill.reason in ("newest", "version-change"):
+        if drill.result == "passed" and drill.reason in ("newest", "version-change") and drill.backup_id not in imports:
             break  # every earlier drill tested this backup or an older one
     if not verdicts:
         return DrillResults(latest)
-    last = next(iter(verdicts.values()))
-    by_backup = sorted(verdicts.values(), key=_taken_at, reverse=True)
+    conclusive = list(verdicts.values())
+    own = [each for each in conclusive if each.backup_id not in imports] or conclusive
+    last_failure = next((each for each in (own[0], conclusive[0]) if each.result == "failed"), None)
+    by_backup = sorted(own, key=_taken_at, reverse=True)
     newest_failure = by_backup[0] if by_backup[0].result == "failed" else None
     return DrillResults(
         latest=latest,
         restored=next((each for each in by_backup if each.result == "passed"), None),
         newest_failure=newest_failure,
-        older_failure=last if last.result == "failed" and newest_failure is None else None,
+        older_failure=None if newest_failure else last_failure,
     )
 
 

@@ -48,7 +48,7 @@ class StoreRecords:
     reveals: Sequence[Reveal] = ()
     misdated: frozenset[str] = frozenset()  # the ids of runs whose report reached the store before the time in it
     log: LogRecords = field(default_factory=LogRecords)
-    imported: frozenset[str] = frozenset()  # the ids of stored imports, which are never compared with the log
+    imported: frozenset[str] = frozenset()  # the ids of stored imports, which cover no firing and need no proof
 
 
 @dataclass(frozen=True)
@@ -80,9 +80,11 @@ def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, 
     settings, schedules = history.last_settings(cluster_id, period.end), history.schedules(cluster_id, period)
     removals = [each for each in trail.removals if each.backup_id not in store.existing]
     backups = [*_backups(store, removals, history)]
-    own_backups = [each for each in backups if each.backup_id not in store.imported]
+    imported = store.imported | {run.backup_id for run in store.runs if run.imported}
+    own_backups = [each for each in backups if each.backup_id not in imported]
+    own_runs = [run for run in store.runs if not (run.imported or run.backup_id in imported)]
     started_by = {each.run_id: each.by for each in trail.manual_runs}
-    attempts = attempts_of(store.runs, backups, started_by, misdated=store.misdated)
+    attempts = attempts_of(own_runs, own_backups, started_by, misdated=store.misdated)
     expected = tuple(Population(attempts, trail.alerts, trail.exceptions).expected(schedules, period, audit.now))
     drills = sorted((each for each in store.drills if each.requested_at in period), key=lambda each: each.drill_id)
     failed = (run for run in store.runs if run.error and run.started_at in period)
@@ -94,7 +96,7 @@ def cluster_evidence(audit: AuditContext, cluster_id: str, store: StoreRecords, 
         removed_at=removed_at,
         unknown_until=unknown_until,
         schedules=schedules,
-        backed_up=any(each.is_verified and each.taken_at in period for each in backups),
+        backed_up=any(each.is_verified and each.taken_at in period for each in own_backups),
         coverage=coverage(expected),
         expected=expected,
         backups=tuple(each for each in backups if each.taken_at in period),

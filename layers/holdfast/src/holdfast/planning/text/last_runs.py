@@ -37,10 +37,15 @@ def last_gaps(records: Iterable[RunRecord]) -> tuple[Finding, ...]:
 def _failed_since_success(outcomes: Iterable[Outcome]) -> Iterator[Outcome]:
     """Yield the failures since the last success, newest first.
 
-    Runs that only verify an existing backup or merge a point are skipped, because they never contact the cluster.
+    Runs that only verify an existing backup, merge a point or import a file are skipped, because they never contact
+    the cluster. An object restore repairs neither backups nor the control plane, so it ends only failures of its kind.
     """
+    are_objects_restored = False
     for outcome in outcomes:
-        if outcome.read_again or outcome.is_merge:
+        if outcome.read_again or outcome.is_merge or outcome.imported:
+            continue
+        if outcome.job == "restore-objects" and (are_objects_restored or outcome.status == "succeeded"):
+            are_objects_restored = True
             continue
         if outcome.status == "succeeded":
             if outcome.job == "backup" and outcome.backup_id is None:
