@@ -101,6 +101,14 @@ def test_a_lost_catalogue_is_reported_and_its_backups_still_count(site: BackupSt
     assert (found.state, found.backup_id, codes(found)) == ("fresh", newest, ("catalog_incomplete",))
 
 
+def test_a_truncated_newest_backup_is_reported_although_the_catalogue_is_lost(site: BackupStore) -> None:
+    *_, newest = week(site)
+    bucket = site.services.bucket
+    bucket.remove([key for key in bucket.objects if key.startswith(catalog_prefix(CLUSTER))])
+    bucket.put(backup_key(CLUSTER, newest, SNAPSHOT), b"short")
+    assert "backup_object_gone" in codes(check(site))
+
+
 def test_empty_and_unlistable_clusters_are_distinguished(site: BackupStore) -> None:
     assert codes(check(site)) == ("never_backed_up",)
     week(site)

@@ -294,8 +294,14 @@ def _damage_findings(
         return _is_loss(report) and (report.backup_id in held or not is_old)
 
     damaged = sorted((each for each in entries if each.state == "damaged"), key=lambda each: not each.held)
-    reports = (damage_if_readable(reader, cluster_id, each.backup_id) for each in damaged[:MAX_BACKUPS_CHECKED])
-    gone = {each.backup_id: each.message for each in reports if each and is_open_loss(each)} | dict(defects)
+    gone: dict[str, str] = {}
+    for entry in damaged[:MAX_BACKUPS_CHECKED]:
+        report = damage_if_readable(reader, cluster_id, entry.backup_id)
+        if report and is_open_loss(report):
+            gone[entry.backup_id] = report.message
+        elif report is None and newest is not None and entry.taken_at > newest:  # found while the catalogue was lost
+            gone[entry.backup_id] = "its snapshot does not match its manifest"
+    gone |= defects
     findings = _missing_findings(cluster_id, dict(sorted(gone.items(), reverse=True)))
     if others := [each for each in damaged if each.backup_id not in gone]:
         first = others[0]
