@@ -105,6 +105,11 @@ resume prod-1 number=0
 # Losses
 rotate-encryption-key prod-1 old=kept
 etcd-crashes prod-1 hosts=3
+request-restore prod-1 backup=latest mode=etcd allow=none
+lose-prepared-files prod-1
+abort prod-1 number=0
+restore prod-1 backup=latest mode=etcd
+etcd-crashes prod-1 hosts=3
 repair prod-1
 mass-deletion prod-1 what=most
 back-up prod-1

@@ -24,7 +24,10 @@ _INSTALLED = ("namespaces/kube-system", "namespaces/default", "configmaps/kube-s
 
 @dataclass
 class Host:
-    """`aside` maps each stopped pod to the run that moved its manifest. `work` has each run's files."""
+    """`aside` maps each stopped pod to the run that moved its manifest. `work` has each run's files.
+
+    `prepared` has the files that a run has built before its approval, and not taken over yet.
+    """
 
     name: str
     data: Etcd | None = None
@@ -32,6 +35,7 @@ class Host:
     encryption_keys: tuple[str, ...] = ()
     aside: dict[str, str] = field(default_factory=dict)
     work: dict[str, "RunFolder"] = field(default_factory=dict)
+    prepared: dict[str, "RunFolder"] = field(default_factory=dict)
 
     def runs(self, pod: str) -> bool:
         return pod not in self.aside and self.data is not None and not self.crashed
@@ -43,6 +47,7 @@ class RunFolder:
 
     snapshot: bytes = b""
     new: Etcd | None = None
+    built_with: tuple[str, ...] = ()  # the values that `new` depends on
     swapped: bool = False
     bundle_keys: tuple[str, ...] | None = None
     old_keys: tuple[str, ...] | None = None

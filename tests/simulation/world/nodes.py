@@ -81,6 +81,12 @@ class Nodes(MemoryTransport):
         self.polls = self._polls.get(script_name(command), 0)
         return super().run(node, key, command, handle)
 
+    def cancel(self, node: str, key: str) -> None:
+        super().cancel(node, key)
+        run, _, step = key.partition(".")
+        if not step or ".prepare." in step:
+            self.cluster.hosts[node].prepared.pop(run, None)
+
     def _run_script(self, node: str, command: Command) -> CommandResult:
         name, host = script_name(command), self.cluster.hosts[node]
         if self._must_fail(name, node):
@@ -164,15 +170,32 @@ class Nodes(MemoryTransport):
             "unfinished": sorted(set(host.aside.values())),
         }
 
+    def _prepare(self, host: Host, values: Values) -> Report:
+        run, folder = _run_of(values), RunFolder(self._download(values))
+        if run in host.work:
+            raise ScriptError("restore_data_in_the_way")
+        report = self._build(folder, values)
+        host.prepared[run] = folder
+        return report
+
     def _fetch(self, host: Host, values: Values) -> Report:
+        run = _run_of(values)
+        prepared = host.prepared.pop(run, None)
+        if prepared and run not in host.work and _is_snapshot(prepared.snapshot, values):
+            host.work[run] = prepared
+            self._notify("prepared files are used", cluster=self.cluster, run=run)
+            return {"bytes": len(prepared.snapshot), "prepared": True}
+        snapshot = _folder(host, values).snapshot = self._download(values)
+        return {"bytes": len(snapshot)}
+
+    def _download(self, values: Values) -> bytes:
         response = self._services().grants.receive(values["snapshot_url"], method="GET")
         if response.status != 200:
             raise ScriptError("download_gone")
         snapshot = decompress(response.body)
-        if hashlib.sha256(snapshot[:-32]).hexdigest() != values["sha256"]:
+        if not _is_snapshot(snapshot, values):
             raise ScriptError("restore_snapshot_differs")
-        _folder(host, values).snapshot = snapshot
-        return {"bytes": len(snapshot)}
+        return snapshot
 
     def _fetch_bundle(self, host: Host, values: Values) -> Report:
         response = self._services().secrets_grants.receive(values["bundle_url"], method="GET")
@@ -182,13 +205,18 @@ class Nodes(MemoryTransport):
         return {"files": 7}
 
     def _rebuild(self, host: Host, values: Values) -> Report:
-        folder, token, bump = _folder(host, values), values["token"], int(values["bump"] or 0)
+        return self._build(_folder(host, values), values)
+
+    def _build(self, folder: RunFolder, values: Values) -> Report:
+        token, bump = values["token"], int(values["bump"] or 0)
         if not folder.snapshot:
             raise ScriptError("restore_snapshot_differs")
         members = tuple(each.partition("=")[0] for each in values["initial_cluster"].split(","))
-        etcd = Etcd.restored(folder.snapshot, members, token, bump)
-        folder.new = self._rebuilt.setdefault(f"{token} {etcd.revision}", etcd)
-        ids = sorted(f"{etcd.member_id(name):x}" for name in members)
+        asked = tuple(values[name] for name in ("sha256", "name", "peer_urls", "initial_cluster", "token", "bump"))
+        if folder.new is None or folder.built_with != asked:
+            etcd = Etcd.restored(folder.snapshot, members, token, bump)
+            folder.new, folder.built_with = self._rebuilt.setdefault(f"{token} {etcd.revision}", etcd), asked
+        ids = sorted(f"{folder.new.member_id(name):x}" for name in members)
         return {"members": ids, "tool": "etcdutl", "bumped": bump, "owner": "0:0", "mode": "700"}
 
     def _forget_new(self, host: Host, values: Values) -> Report:
@@ -277,6 +305,10 @@ def _range(etcd: Etcd, prefix: str, header: Report) -> str:
     found = [value.data for key, value in sorted(etcd.keys.items()) if key.startswith(prefix)]
     first = [{"value": base64.b64encode(data).decode()} for data in found[:1]]
     return json.dumps({"header": header, "kvs": first, "count": len(found)})
+
+
+def _is_snapshot(snapshot: bytes, values: Values) -> bool:
+    return hashlib.sha256(snapshot[:-32]).hexdigest() == values["sha256"]
 
 
 def _url(node: str, port: int) -> str:

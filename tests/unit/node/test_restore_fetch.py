@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import shutil
 import signal
 import subprocess
 import tarfile
@@ -69,7 +70,7 @@ def test_downloaded_snapshot_matches_what_etcd_wrote(
     url = {"snapshot_url": store.put(compress(raw, compression))}
     assert node.run_ok("fetch", url, **snapshot_values(raw, compression)) == {"bytes": len(raw)}
     assert (node.keep / "snapshot.db").read_bytes() == raw
-    assert [path.name for path in node.keep.iterdir()] == ["snapshot.db"]
+    assert sorted(path.name for path in node.keep.iterdir()) == ["snapshot.db", "snapshot.db-checked"]
     assert (node.keep.stat().st_mode & 0o777, (node.keep / "snapshot.db").stat().st_mode & 0o777) == (0o700, 0o600)
 
 
@@ -84,6 +85,18 @@ def test_damaged_local_snapshot_is_downloaded_again(node: RestoreNode, store: Ob
     (node.keep / "snapshot.db").write_bytes(raw[:-1] + b"x")
     node.run_ok("fetch", {"snapshot_url": store.put(compress(raw, "zstd"))}, **snapshot_values(raw))
     assert (node.keep / "snapshot.db").read_bytes() == raw
+
+
+def test_a_download_is_hashed_once_unless_it_changes(dash: RestoreNode, store: ObjectStore, raw: bytes) -> None:
+    calls, url = dash.folder / "hashed", {"snapshot_url": store.put(compress(raw, "zstd"))}
+    dash.stubs = {"sha256sum": f"echo >>{calls}; exec {shutil.which('sha256sum')}"}
+    for _ in range(2):
+        dash.run_ok("fetch", url, **snapshot_values(raw))
+    dash.run_ok("rebuild", sha256=raw[-32:].hex())
+    assert calls.read_text() == "\n"
+    with (dash.keep / "snapshot.db").open("r+b") as file:
+        file.write(b"x")
+    assert dash.run("rebuild", sha256=raw[-32:].hex(), token="another").code == "restore_snapshot_differs"
 
 
 def test_wrong_or_invalid_snapshot_is_discarded(node: RestoreNode, store: ObjectStore, raw: bytes) -> None:
@@ -162,7 +175,7 @@ def test_killed_download_starts_over(dash: RestoreNode, store: ObjectStore, raw:
         process.communicate(timeout=20)
     dash.stubs = {}
     dash.run_ok("fetch", url, **snapshot_values(raw))
-    assert [path.name for path in dash.keep.iterdir()] == ["snapshot.db"]
+    assert sorted(path.name for path in dash.keep.iterdir()) == ["snapshot.db", "snapshot.db-checked"]
 
 
 @dataclass

@@ -62,6 +62,14 @@ def test_a_pod_in_crash_loop_back_off_is_started_by_restarting_kubelet(node: Res
     assert calls.read_text() == "restart kubelet\n"
 
 
+def test_pods_that_were_crashing_start_without_waiting_for_the_back_off(node: RestoreNode) -> None:
+    calls = node.crash_loop("etcd")
+    node.run_ok("stop_pods")
+    for _ in range(2):
+        node.run_ok("start_pods", was_crashing="1")
+    assert calls.read_text() == "restart kubelet\n"
+
+
 def test_kubelet_is_restarted_only_once_for_a_pod_that_stays_down(node: RestoreNode) -> None:
     calls = node.crash_loop()
     node.stubs |= {"crictl": "exit 0", "ctr": "exit 0"}

@@ -236,6 +236,23 @@ def test_killed_script_reports_its_exit_code_and_leaves_no_files(node: Node, tmp
     assert not (node.steps / "s" / "work").exists()
 
 
+def test_staged_files_outlive_their_step_until_it_is_cancelled_or_swept(node: Node, tmp_path: Path) -> None:
+    for key in ("cancelled", "swept"):
+        node.finish(key, Command('echo "$file" >staged; : >"$file"', {"file": str(tmp_path / f"{key}.db")}))
+    assert len([*tmp_path.glob("*.db")]) == 2
+    node.cancel("cancelled")
+    os.utime(node.steps / "swept", (time.time() - 3 * DAY_S,) * 2)
+    wait_for(lambda: not processes_of(node.session("swept")), "the session to end")
+    node.finish("next", Command("exit 0"))
+    assert not [*tmp_path.glob("*.db")]
+
+
+def test_only_an_urgent_step_runs_at_normal_priority(node: Node) -> None:
+    script = "cut -d ' ' -f 19 /proc/$$/stat"
+    usual, urgent = node.finish("usual", Command(script)), node.finish("urgent", Command(script, is_urgent=True))
+    assert (int(usual.stdout), int(urgent.stdout)) == (min(19, os.nice(0) + 10), os.nice(0))
+
+
 def test_timeout_runs_the_trap_of_the_step(node: Node, tmp_path: Path) -> None:
     command = endless_step(tmp_path)
     result = node.run("s", Command(command.script, command.values, timeout_s=1), wait=True, grace_s=1)

@@ -17,6 +17,7 @@ class Command:
     `script` is a constant without interpolated values. `values` are quoted when rendered, and `secrets` are passed as
     variables without being logged or stored. After `timeout_s`, the node kills the script (exit code 124). On
     transports that contact the node directly, a poll waits up to `poll_wait_s` seconds for the script to finish.
+    A script runs under `nice`, so that it does not slow etcd down, unless it `is_urgent`.
     """
 
     script: str
@@ -24,6 +25,7 @@ class Command:
     secrets: Mapping[str, SecretStr] = field(default_factory=dict)
     timeout_s: int = 60
     poll_wait_s: int = 0
+    is_urgent: bool = False
 
 
 @dataclass(frozen=True)

@@ -259,6 +259,8 @@ class RestorePlan(Model):
     assumes: Assumptions | None = Field(default=None, exclude_if=lambda value: value is None)
     # How the cluster differs from the backup's. None unless a backup is restored, and in plans of earlier releases.
     comparison: ClusterComparison | None = Field(default=None, exclude_if=lambda value: value is None)
+    # What the nodes do while the run waits for approval, if the cluster is down (planning/restores/preparation.py).
+    preparation: RestoreStep | None = Field(default=None, exclude_if=lambda value: value is None)
 
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores
 
@@ -320,6 +322,8 @@ class StartedPoll(Model):
     planned: int = Field(default=0, exclude_if=lambda value: not value)
     merging: bool = Field(default=False, exclude_if=lambda value: not value)  # before all that, a target is merged
     requested_by: SafeText = Field(default="", exclude_if=lambda value: not value)  # the signer of the request's proof
+    # Set after all that, while the plan's preparation is being sent to the nodes in `steps`.
+    preparing: ChangeRun | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def pending(self) -> Pending:

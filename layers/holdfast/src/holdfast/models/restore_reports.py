@@ -51,13 +51,14 @@ class UnitReport(StoredModel):
 
 
 class FetchReport(StoredModel):
-    """Report of fetch: the size of the verified snapshot."""
+    """Report of fetch: the size of the verified snapshot, and whether it was `prepared` before the approval."""
 
     bytes: int = Field(gt=32)
+    prepared: bool = Field(default=False, exclude_if=lambda value: not value)
 
 
 class RebuildReport(StoredModel):
-    """Report of rebuild."""
+    """Report of rebuild and prepare."""
 
     # The ids of all members of the new cluster, sorted. Every node must report the same ids.
     members: tuple[HexId, ...] = Field(min_length=1)
@@ -194,6 +195,7 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "enable_units": UnitReport,
     "fetch": FetchReport,
     "rebuild": RebuildReport,
+    "prepare": RebuildReport,
     "forget_new": ForgetReport,
     "swap": OldDataReport,
     "put_aside": OldDataReport,

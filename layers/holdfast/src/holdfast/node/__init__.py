@@ -4,10 +4,12 @@ A distribution's own scripts are in its scripts/ folder, and are named "<distrib
 scripts/functions/ are prepended, in name order, to every script in its scripts/restore/.
 """
 
+import re
 from functools import cache
 from importlib import resources
 
 _PACKAGE = resources.files("holdfast")
+_INCLUDE = re.compile(r"^\t*true # include: (\w+)\n", re.MULTILINE)
 
 
 @cache
@@ -82,9 +84,9 @@ def runbook_script(name: str) -> str:
 
 @cache
 def step_script(name: str) -> str:
-    """Return a step's script without the shared functions."""
+    """Return a step's script without the shared functions. A line `true # include: NAME` stands for that script."""
     owner, slash, basename = name.rpartition("/")
-    return script(f"{owner}{slash}restore/{basename}")
+    return _INCLUDE.sub(lambda line: step_script(line[1]), script(f"{owner}{slash}restore/{basename}"))
 
 
 def _functions(distribution: str) -> str:

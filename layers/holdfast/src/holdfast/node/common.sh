@@ -18,6 +18,9 @@ fi
 exec 9>&1 1>&2 # reserve descriptor 9 for the result, and send all other output to stderr
 : "${retry_pause_s:=2}" "${renew_pause_s:=60}" "${environment_file:=/etc/environment}"
 MAX_ATTEMPTS=5
+CURL_LIMITS='connect-timeout = 20
+speed-limit = 1000
+speed-time = 60'
 warnings=""
 : "${store_ca:=}" "${store_proxy:=}" "${put_headers:=}"
 store_options=""
@@ -183,9 +186,7 @@ request() { # URL NAME CURL-CONFIG: try once; sets http and curl_code, writes NA
 	http=$(
 		curl -q -sS -g -K - -o "$2.answer" -w '%{http_code}' 2>"$2.error" <<-END
 			url = "$1"
-			connect-timeout = 20
-			speed-limit = 1000
-			speed-time = 60
+			$CURL_LIMITS
 			$store_options
 			$3
 		END

@@ -14,14 +14,21 @@ download() { # URL FILE WHAT: fails with download_* codes instead of upload_*
 	rm -f "$2.error" "$2.refused"
 }
 
+stream() { # URL: print the unpacked object, in one attempt; the caller must check the output
+	load_proxy_settings
+	(check_url "$1") 9>/dev/null || return 1
+	curl -q -sS -f -g -K - 2>/dev/null <<-END | decompress 2>/dev/null
+		url = "$1"
+		$CURL_LIMITS
+		$store_options
+	END
+}
+
+decompress() {
+	case $compression in zstd) zstd -q -d -c ;; gzip) gzip -d -c ;; *) cat ;; esac
+}
+
 unpack() { # FILE DESTINATION ERROR-CODE
-	case $compression in
-	zstd) set -- "$@" zstd -q -d -c ;;
-	gzip) set -- "$@" gzip -d -c ;;
-	*) set -- "$@" cat ;;
-	esac
-	object=$1 out=$2 code=$3
-	shift 3
-	need "$1"
-	output=$({ "$@" <"$object" >"$out"; } 2>&1) || stopped_by "$code" "$1" "$output"
+	case $compression in zstd | gzip) need "$compression" ;; esac
+	output=$({ decompress <"$1" >"$2"; } 2>&1) || stopped_by "$3" "$compression" "$output"
 }

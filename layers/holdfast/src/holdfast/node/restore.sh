@@ -99,10 +99,27 @@ body_sha256() { # FILE BYTES: hash the first BYTES bytes
 		sha256sum | cut -d ' ' -f 1
 }
 
+trailer_of() { # FILE: print its last 32 bytes in hex
+	tail -c 32 "$1" | od -An -v -t x1 | tr -d ' \n'
+}
+
 snapshot_is() { # FILE SHA256: whether the content hashes to SHA256, and the 32-byte trailer holds the same hash
 	bytes=$(($(wc -c <"$1") - 32))
 	[ $bytes -gt 0 ] && [ $((bytes % 512)) -eq 0 ] && [ "$(body_sha256 "$1" $bytes)" = "$2" ] &&
-		[ "$(tail -c 32 "$1" | od -An -v -t x1 | tr -d ' \n')" = "$2" ]
+		[ "$(trailer_of "$1")" = "$2" ]
+}
+
+fingerprint() { # DIRECTORY NAME...: print what changes whenever one of these files, or a file below them, is written
+	(cd "$1" && shift && find "$@" -type f -exec stat -c '%n %i %s %y %z' {} \; | sort) 2>/dev/null
+}
+
+snapshot_stamp() { # SHA256: the boot id is included, because a crash can lose a file's content but keep its times
+	echo "$1 $(cat /proc/sys/kernel/random/boot_id) $(fingerprint "$keep" snapshot.db)"
+}
+
+kept_snapshot_is() { # SHA256: like snapshot_is for $keep/snapshot.db, but does not hash an unchanged download again
+	[ -f "$keep/snapshot.db" ] || return 1
+	[ "$(cat "$keep/snapshot.db-checked" 2>/dev/null)" = "$(snapshot_stamp "$1")" ] || snapshot_is "$keep/snapshot.db" "$1"
 }
 
 # The files in a secrets bundle.
@@ -226,6 +243,14 @@ every_pod_runs() {
 clear_back_off() { # restart kubelet once if a pod is still down patience_s after the first call
 	clear_at_s=${clear_at_s:-$(($(uptime_s) + ${patience_s:-25}))}
 	[ "$clear_at_s" != never ] && [ "$(uptime_s)" -ge "$clear_at_s" ] && ! every_pod_runs || return 0
+	restart_for_back_off
+}
+
+avoid_back_off() { # call it before the manifests move, so that kubelet is not interrupted while it creates a pod
+	[ -z "${was_crashing:-}" ] || every_pod_runs || restart_for_back_off
+}
+
+restart_for_back_off() {
 	clear_at_s=never
 	say "restarting kubelet, which may be holding the pod in CrashLoopBackOff"
 	systemctl restart kubelet </dev/null >&2 || true

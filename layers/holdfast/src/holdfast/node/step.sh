@@ -8,6 +8,7 @@
 #   secrets              shell assignments
 #   sealed, sealed_pass  replace `secrets`: the assignments, encrypted with the public key from the action `key`
 #   timeout_s, grace_s   the step's timeout, and the cleanup time after it
+#   niceness             added to the script's nice value (default 10)
 #   stay_s               how long to wait for the step before responding
 #   limit, err_limit     how many bytes of stdout and stderr to return
 set -u
@@ -56,10 +57,11 @@ strays='strays() { # SIGNAL SESSION
 }'
 eval "$strays"
 
-forget() { # DIRECTORY: remove it, and the leftovers that the step recorded
-	if [ -f "$1/leftovers" ]; then
-		while IFS= read -r path; do rm -rf -- "$path"; done <"$1/leftovers"
-	fi
+# A script lists paths in ./leftovers to have them removed when it ends, and in ./staged to keep them for a later step.
+forget() { # DIRECTORY: remove it, and the paths in both lists
+	for list in "$1/leftovers" "$1/staged"; do
+		[ ! -f "$list" ] || while IFS= read -r path; do rm -rf -- "$path"; done <"$list"
+	done
 	rm -rf -- "$1" "$1.key"
 }
 
@@ -113,8 +115,8 @@ show() {
 
 wait_briefly() { # wait up to a second for the step to finish; checking for the file is cheap
 	tries=0
-	while [ ! -f "$dir/code" ] && [ $tries -lt 5 ]; do
-		sleep 0.2 2>/dev/null || { sleep 1 && return; }
+	while [ ! -f "$dir/code" ] && [ $tries -lt 20 ]; do
+		sleep 0.05 2>/dev/null || { sleep 1 && return; }
 		tries=$((tries + 1))
 	done
 }
@@ -162,7 +164,7 @@ launch() {
 		}
 		eval "$5"
 		trap : TERM
-		nice sh ./script >out 2>err </dev/null &
+		nice -n "$6" sh ./script >out 2>err </dev/null &
 		child=$!
 		# The watchdog outlives a hung script. Both share a session, so one signal stops everything.
 		(
@@ -186,7 +188,7 @@ launch() {
 		tidy
 		[ -f expired ] && code=124
 		echo $code >code.new && mv code.new code
-	' holdfast-step "$dir" "$timeout_s" "$boot_id" "${grace_s:-10}" "$strays" </dev/null >/dev/null 2>&1 &)
+	' holdfast-step "$dir" "$timeout_s" "$boot_id" "${grace_s:-10}" "$strays" "${niceness:-10}" </dev/null >/dev/null 2>&1 &)
 }
 
 make_key() { # print the step's public key, or its state if it has started; concurrent callers get the same key

@@ -35,7 +35,7 @@ class Running:
     `handle` is passed to the next poll (for example an SSM command id). It is JSON-safe, at most 2,000 characters long,
     and never secret. `done` and `total` are byte counts; both are 0 if the step reports no progress. `last_line` is the
     step's latest output line. `silent_since` is set while a service such as SSM waits for the node to accept the
-    command, which may mean that the node is down.
+    command, which may mean that the node is down. Unless `is_sent`, the step starts only if it is polled again.
     """
 
     handle: str = ""
@@ -43,6 +43,7 @@ class Running:
     total: int = 0
     last_line: str = ""
     silent_since: datetime | None = None
+    is_sent: bool = True
 
 
 class Transport(Protocol):

@@ -63,6 +63,8 @@ def start_script(
     secrets = "" if sealed else assignments({name: each.get_secret_value() for name, each in command.secrets.items()})
     values = {"body": body, "secrets": secrets, "timeout_s": str(command.timeout_s)}
     values["stay_s"] = str(_FOREVER_S if wait else command.poll_wait_s)
+    if command.is_urgent:
+        values["niceness"] = "0"
     if sealed:
         values |= {"sealed": sealed.data, "sealed_pass": sealed.password}
     return _script("start", key, steps, values)

@@ -40,6 +40,12 @@ def plan_view(plan: "RestorePlan", *, commands: bool = False, brief: bool = Fals
         return
     if commands:
         yield from _shared_functions(plan)
+    if plan.preparation:
+        yield from ("", Text("Approval", style="bold"))
+        if brief:
+            yield _indented(_title(0, plan.preparation), 2)
+        else:
+            yield from _step(0, plan.preparation, past_no_return=False, commands=commands)
     numbers = {step.name: number for number, step in enumerate(plan.steps, start=1)}
     past_no_return = False
     for phase in CHANGE_PHASES:
@@ -178,7 +184,8 @@ SHARED_LIBRARIES = ("common", "containers", "restore", "download")
 
 def scripts_of(plan: "RestorePlan") -> dict[str, str]:
     """Return the full text of each script as sent to a node, without its variables."""
-    names = {name for step in plan.steps for name in (step.script, step.undo) if name}
+    steps = (*plan.steps, plan.preparation) if plan.preparation else plan.steps
+    names = {name for step in steps for name in (step.script, step.undo) if name}
     return {name: node.restore_script(name) for name in sorted(names)}
 
 

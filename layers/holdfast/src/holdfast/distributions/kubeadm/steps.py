@@ -107,7 +107,10 @@ def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[R
         phase="RestartCluster",
         title="Start etcd" if len(nodes) == 1 else "Start etcd on all nodes at once: it needs a quorum to become ready",
         script="start_pods",
-        commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,), starting=True)) for each in pods),
+        commands=tuple(
+            node_command(each, values.pods(run_id, each, (CONTAINER,), starting=True), values.back_off(each, CONTAINER))
+            for each in pods
+        ),
         timeout_s=PODS_S + TIMEOUT_MARGIN_S,
         done_when="the etcd container is running",
     )
@@ -131,7 +134,7 @@ def start_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Start the API servers",
             script="start_api",
             commands=tuple(
-                node_command(each, values.api_start(run_id, each, API))
+                node_command(each, values.api_start(run_id, each, API), values.back_off(each, API))
                 for each in nodes_with(nodes, (API,), desired=True)
             ),
             timeout_s=PODS_S + API_READY_S + TIMEOUT_MARGIN_S,

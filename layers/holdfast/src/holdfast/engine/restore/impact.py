@@ -14,6 +14,7 @@ from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.object_restore.summary import impact
 from holdfast.planning.restores.backup_doubts import standing_facts
 from holdfast.planning.restores.differences import describe_comparison
+from holdfast.planning.restores.preparation import describe_preparation
 from holdfast.planning.restores.rancher_plan import rancher_impact
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
@@ -51,6 +52,8 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     yield from (("newer", f"{each.text}. {each.hint}") for each in plan.findings if each.code == NEWER_IN_LOG)
     if plan.job in ("restore", "restore-quorum"):
         yield "downtime", _downtime(plan)
+    if plan.preparation:
+        yield "meanwhile", describe_preparation(plan.preparation)
     yield from describe_comparison(plan.comparison) if plan.comparison else ()
 
 

@@ -22,6 +22,7 @@ from holdfast.engine.restore.observe import (
 )
 from holdfast.engine.restore.plan_signature import sign_plan
 from holdfast.engine.restore.point import poll_merge, preview_point, with_log_facts
+from holdfast.engine.restore.preparation import poll_preparation, start_preparation
 from holdfast.engine.restore.rancher_planner import poll_rancher_plan
 from holdfast.engine.restore.run_state import (
     LEASE_DURATION,
@@ -49,6 +50,7 @@ from holdfast.planning.restores.differences import check_comparison
 from holdfast.planning.restores.gate import assumptions_of
 from holdfast.planning.restores.lost_data import with_lost_data
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
+from holdfast.planning.restores.preparation import with_preparation
 from holdfast.planning.restores.restore_findings import emergency_backup_failed, emergency_findings, override_and_sort
 from holdfast.planning.restores.restore_loss import written_since
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
@@ -64,6 +66,8 @@ def start(
     """
     if isinstance(request.task, ResumeRun | AbortRun):
         return resume_or_abort(services, request, execution, rebuilt_record(services, request, execution))
+    if poll and poll.preparing:
+        return ChangeState(run=poll.preparing, look=poll_preparation(services, poll.preparing, poll))
     request = resolved_request(services, request, execution, poll)
     state = _start_new(services, request, execution, started_at, poll)
     if state.look is None or not request.proof:
@@ -198,7 +202,7 @@ def plan_of(
     assumes = assumptions_of(observed, plan, backup) if _changes_etcd(request) else None
     comparison = _comparison(spec, observed, backup, request)
     plan = plan.model_copy(update={"requested_by": request.requested_by, "assumes": assumes, "comparison": comparison})
-    return _with_point(plan, backup, request) if isinstance(request.task, RestoreBackup) else plan
+    return _with_point(with_preparation(plan), backup, request) if isinstance(request.task, RestoreBackup) else plan
 
 
 def _with_point(plan: RestorePlan, backup: ChosenBackup | None, request: ChangeRequest) -> RestorePlan:
@@ -359,4 +363,4 @@ def _ready_for_approval(services: Services, run: ChangeRun, plan: RestorePlan) -
     """Store the plan and release the lease, so that backups can run while the plan awaits approval."""
     _store_plan(services, run, plan)
     services.leases.release(run.cluster_id, run.run_id)
-    return ChangeState(run=run)
+    return ChangeState(run=run, look=start_preparation(services, run, plan))

@@ -20,7 +20,8 @@ from holdfast.models.node import NodeStep
 from holdfast.models.restore import ChangePending, ChangeRun, RestorePlan, RestoreStep, StepRecord
 from holdfast.models.run import ErrorInfo
 from holdfast.planning.naming import step_key
-from holdfast.planning.waiting import wait_in_restore
+from holdfast.planning.restores.preparation import is_urgent
+from holdfast.planning.waiting import MIN_WAIT_S, wait_in_restore
 from holdfast.storage.base import UrlSettings
 from holdfast.transports.base import Transport
 from holdfast.transports.steps import assignments
@@ -130,7 +131,9 @@ class StepRunner:
     def _pending(
         self, steps: tuple[NodeStep, ...], since: datetime, now: datetime, progress_lines: dict[str, str]
     ) -> ChangePending:
-        wait = wait_in_restore((now - since).total_seconds(), self.poll_count)
+        # The time that this poll has blocked counts towards the interval.
+        blocked_s = max(0, int((self.services.clock() - now).total_seconds()))
+        wait = max(MIN_WAIT_S, wait_in_restore((now - since).total_seconds(), self.poll_count) - blocked_s)
         return ChangePending(step=self.step.name, wait_s=wait, since=since, steps=steps, said=progress_lines)
 
     def _steps(self, nodes: tuple[str, ...], pending: ChangePending | None, now: datetime) -> tuple[NodeStep, ...]:
@@ -170,19 +173,7 @@ class StepRunner:
         return journal.undo_attempt(name, node_name) if self.undo else journal.attempt(name, node_name)
 
     def _command(self, node_name: str) -> Command:
-        secrets: dict[str, SecretStr] = {}
-        values = self._values(node_name)
-        if self.step.grant and not self.undo:
-            secrets, url_settings = self._grant(node_name)
-            values = {**values, **script_variables(url_settings)}
-        return Command(node.restore_script(self.script), values, secrets, self.step.timeout_s)
-
-    def _grant(self, node_name: str) -> tuple[dict[str, SecretStr], UrlSettings]:
-        if self.step.grant == "snapshot":
-            grants, key, name = self.services.grants, self.plan.snapshot_key, "snapshot_url"
-        else:
-            grants, key, name = self.services.secrets_grants, self.plan.bundle_keys[node_name], "bundle_url"
-        return {name: grants.read_url(key, expires_s=URL_LIFETIME_S)}, grants.url_use(key)
+        return step_command(self.services, self.plan, self.step, node_name, self._values(node_name), undo=self.undo)
 
     def _values(self, node_name: str) -> dict[str, str]:
         values = next(each.values for each in self.step.commands if each.node == node_name)
@@ -232,6 +223,35 @@ class StepRunner:
             started_at=step.since,
             command=assignments(self._values(step.node)) + node.runbook_script(self.script),
         )
+
+
+def step_command(
+    services: Services,
+    plan: RestorePlan,
+    step: RestoreStep,
+    node_name: str,
+    values: dict[str, str],
+    *,
+    undo: bool = False,
+) -> Command:
+    """Build a step's command for one node, with a new presigned URL if the step has a grant."""
+    if undo:
+        return Command(node.restore_script(step.undo), values, timeout_s=step.timeout_s)
+    secrets: dict[str, SecretStr] = {}
+    if step.grant:
+        secrets, url_settings = _grant(services, plan, step, node_name)
+        values = {**values, **script_variables(url_settings)}
+    return Command(node.restore_script(step.script), values, secrets, step.timeout_s, is_urgent=is_urgent(plan, step))
+
+
+def _grant(
+    services: Services, plan: RestorePlan, step: RestoreStep, node_name: str
+) -> tuple[dict[str, SecretStr], UrlSettings]:
+    if step.grant == "snapshot":
+        grants, key, name = services.grants, plan.snapshot_key, "snapshot_url"
+    else:
+        grants, key, name = services.secrets_grants, plan.bundle_keys[node_name], "bundle_url"
+    return {name: grants.read_url(key, expires_s=URL_LIFETIME_S)}, grants.url_use(key)
 
 
 def _step_on(steps: tuple[NodeStep, ...], node_name: str) -> NodeStep:

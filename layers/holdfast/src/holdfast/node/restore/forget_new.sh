@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Remove the restore's temporary files: the snapshot, unused new data, and the unpacked bundle.
 # Variables: keep, data_dir.
+rm -rf "$keep.prepared" # still there if the data directory was mounted after the preparation
 keep_dir
 close_image
 removed=false

@@ -7,7 +7,7 @@ asked="$sha256 $name $peer_urls $initial_cluster $token $bump"
 if [ "$(cat "$keep/new/asked" 2>/dev/null)" != "$asked" ]; then
 	check_data_layout
 	[ -f "$keep/snapshot.db" ] || give_up restore_snapshot_missing "$keep/snapshot.db does not exist"
-	snapshot_is "$keep/snapshot.db" "$sha256" ||
+	kept_snapshot_is "$sha256" ||
 		give_up restore_snapshot_differs "$keep/snapshot.db does not have the SHA-256 $sha256"
 	rm -rf "$keep"/new "$keep"/new.*
 	# etcd may still be running on this disk. Leave room for its next WAL file, besides the new data and its WAL.
@@ -36,5 +36,11 @@ if [ "$(cat "$keep/new/asked" 2>/dev/null)" != "$asked" ]; then
 			"${ids%,}" "$tool_version" "$bumped" "$owner" "$mode" >"$fresh/report" &&
 			printf '%s\n' "$asked" >"$fresh/asked" && sync && mv "$fresh" "$keep/new"
 	} 2>&1) || stopped_by restore_tool_failed "finishing $fresh" "$output"
+	result "$(cat "$keep/new/report")"
+elif [ -d "$keep/new/member" ]; then # it may have been built hours ago, and the data directory changed since
+	check_data_layout
+	copy_ownership "$keep/new/member"
+	result "$(sed 's/"owner".*//' "$keep/new/report")\"owner\":\"$owner\",\"mode\":\"$mode\"}"
+else
+	result "$(cat "$keep/new/report")"
 fi
-result "$(cat "$keep/new/report")"

@@ -1,5 +1,6 @@
 """Build a restore plan: every step, where it runs, and how to undo it."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from holdfast.models.cluster import ClusterSpec
@@ -8,6 +9,7 @@ from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
 from holdfast.objects.etcd_key import DEFAULT_PREFIXES
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.quorum import healthy_voters
 from holdfast.planning.restores.restore_nodes import restore_nodes
 from holdfast.planning.restores.restore_task import MemberRestorer, RestoreTask, TaskNode
 from holdfast.planning.restores.restored_hash import hash_after_restore
@@ -38,7 +40,10 @@ def plan_restore(
 ) -> RestorePlan:
     """Build the plan. `token` identifies the new cluster, and must be unique to the run."""
     manifest = backup.manifest
-    nodes = restore_nodes(driver, observed, backup, request.mode)
+    nodes = tuple(
+        replace(node, was_crashing=_was_crashing(observed, node))
+        for node in restore_nodes(driver, observed, backup, request.mode)
+    )
     revision = manifest.database.revision
     bump = _bump(observed, nodes, revision, now)
     task = RestoreTask(
@@ -107,6 +112,12 @@ def plan_from_backup(
         raised=hash_after_restore(summary, bump) if summary and bump else None,
         backup_after=backup_after,
     )
+
+
+def _was_crashing(observed: ObservedCluster, node: TaskNode) -> bool:
+    if observed.etcd is None or observed.lost_data or not observed.voters().has_quorum:
+        return True
+    return node.member is not None and node.node not in map(observed.nodes.get, healthy_voters(observed.etcd))
 
 
 def _expected_counts(summary: DatabaseSummary) -> dict[str, int]:

@@ -28,6 +28,7 @@ class TaskNode:
         boot_units: The kubelet and runtime units that systemd started at boot.
         etcd_unit: The files of etcd's systemd unit, if they are known.
         events_unit: The same for a second etcd that stores events.
+        was_crashing: Its control plane's pods have probably been crashing, so kubelet would delay their start.
     """
 
     node: str
@@ -45,6 +46,7 @@ class TaskNode:
     boot_units: tuple[str, ...] = ()
     etcd_unit: EtcdUnit | None = None
     events_unit: EtcdUnit | None = None
+    was_crashing: bool = False
 
     @property
     def desired_unit(self) -> str:

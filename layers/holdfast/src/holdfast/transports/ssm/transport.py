@@ -88,7 +88,8 @@ class SsmNodes:
             case "unknown" | "waiting" | "running":
                 limit_s = {"unknown": MAX_UNKNOWN_S, "running": MAX_SILENCE_S}.get(invocation.state, OFFLINE_LIMIT_S)
                 if age <= limit_s:
-                    return Running(previous.text(), silent_since=self._silent_since(previous, invocation.state))
+                    silent_since = self._silent_since(previous, invocation.state)
+                    return Running(previous.text(), silent_since=silent_since, is_sent=previous.phase == "step")
                 return self._start_or_poll(node, key, command)
             case "expired":
                 # The command timed out; the step's directory has the real outcome.
@@ -187,7 +188,7 @@ class SsmNodes:
             script = start_script(key, command, steps=self._steps, wait=wait)
             handle = self._send(node, key, script, "step", command.timeout_s if wait else POLL_TIMEOUT_S)
         handle = handle.model_copy(update={"away_since": away_since, "failures": failures})
-        return replace(progress, handle=handle.text())
+        return replace(progress, handle=handle.text(), is_sent=handle.phase == "step")
 
     def _send(self, node: str, key: str, script: str, phase: Phase, timeout_s: int) -> Handle:
         now = int(self._clock())
