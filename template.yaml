@@ -1218,6 +1218,18 @@ Resources:
             Action: [ssm:CancelCommand, ssm:GetCommandInvocation]
             Resource: "*"
 
+  # For the functions with ClusterAccessPolicy that take no part in restores. Secrets Manager adds six characters to ARNs.
+  NoRestoreTokenPolicy:
+    Type: AWS::IAM::ManagedPolicy
+    Properties:
+      Description: Deny the tokens with which objects are restored
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Effect: Deny
+            Action: secretsmanager:GetSecretValue
+            Resource: !Sub arn:${AWS::Partition}:secretsmanager:${AWS::Region}:${AWS::AccountId}:secret:holdfast/*/restore-token-??????
+
   # EKS clusters know Holdfast by these two roles, through access entries. They have no permissions in AWS, because a
   # token only proves who signed it. A trust policy that names a role of the same account needs no further grant.
   EksBackupRole:
@@ -1241,11 +1253,7 @@ Resources:
         Version: "2012-10-17"
         Statement:
           - Effect: Allow
-            Principal:
-              AWS:
-                - !GetAtt RestoreStartedRole.Arn
-                - !GetAtt RestorePhaseRole.Arn
-                - !If [HasApi, !GetAtt ApiReachRole.Arn, !Ref AWS::NoValue]
+            Principal: {AWS: [!GetAtt RestoreStartedRole.Arn, !GetAtt RestorePhaseRole.Arn]}
             Action: sts:AssumeRole
 
   # For functions that access objects, if clusters may use other stores (docs/reference/storage.md).
@@ -1383,6 +1391,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
@@ -1478,7 +1487,9 @@ Resources:
                 Resource: !GetAtt SnapshotsBucket.Arn
               - Effect: Allow
                 Action: [s3:GetObject, s3:DeleteObjectVersion]
-                Resource: !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
+                Resource:
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.segment
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*.upload
               - Effect: Allow
                 Action: [s3:GetObject, s3:PutObject, s3:GetObjectRetention, s3:PutObjectRetention]
                 Resource:
@@ -1531,6 +1542,7 @@ Resources:
         - !Ref ReadTimelinesPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
@@ -1609,6 +1621,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
@@ -1685,6 +1698,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyReadPolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -2075,6 +2089,7 @@ Resources:
         - !Ref ReadTimelinesPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
@@ -2203,6 +2218,7 @@ Resources:
         # This role reads no objects, but S3 may need kms:Decrypt to write with a bucket key.
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]
         - !If [HasStoreRoles, !Ref StoreRolesPolicy, !Ref AWS::NoValue]
@@ -3106,7 +3122,6 @@ Resources:
         !If [InVpc, {SubnetIds: !Ref SubnetIds, SecurityGroupIds: !Ref SecurityGroupIds}, !Ref AWS::NoValue]
       Environment:
         Variables:
-          HOLDFAST_EKS_ROLE_ARN: !GetAtt EksRestoreRole.Arn
           HOLDFAST_SECRETS_BUCKET: !Ref SecretsBucket
           HOLDFAST_SIGNING_KEY_ARN: !If [MakesSigningKey, !GetAtt SigningKey.Arn, !If [Signs, !Ref SigningKeyArn, ""]]
           HOLDFAST_TRUSTED_KEYS: !Ref TrustedKeys
@@ -3143,6 +3158,7 @@ Resources:
         - !Ref TelemetryPolicy
         - !Ref SnapshotsKeyUsePolicy
         - !Ref ClusterAccessPolicy
+        - !Ref NoRestoreTokenPolicy
         - !If [Signs, !Ref CheckSignaturesPolicy, !Ref AWS::NoValue]
         - !If [InVpc, !Ref VpcPolicy, !Ref AWS::NoValue]
         - !If [HasStoreCredentials, !Ref StoreCredentialsPolicy, !Ref AWS::NoValue]

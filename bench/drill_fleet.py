@@ -1,6 +1,6 @@
 """One simulated night of drills, with the product's own start times, retries and memory sizes."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 
@@ -16,15 +16,16 @@ from bench.fleet_night import (
     THROTTLED,
     VARIATION,
 )
+from holdfast.planning.continuous.cost import Usage, monthly_dollars
 from holdfast.planning.drills.schedule import TICK_MINUTES, slot_minute
 
 # Assumptions about what bench.drill does not measure: the download from S3, and fetching and unpacking etcd.
 COMPRESSION_RATIO, DOWNLOAD_MB_S, TOOLS_S = 0.124, 75, 2.0
 DISK_GB, TRANSITIONS = 9.5, 5
-DRILL_REQUESTS = {"S3 PUT, LIST": 6, "S3 GET, HEAD": 15, "KMS": 20, "DynamoDB read": 1}
+DRILL_REQUESTS = Usage(s3_writes=6, s3_reads=15, key_requests=20, table_reads=1)
 # Requests per cluster for the scheduler's hourly check, and the extra requests that drills add to each freshness check.
-CHECK_REQUESTS = {"S3 PUT, LIST": 3, "S3 GET, HEAD": 2, "KMS": 2, "DynamoDB read": 2}
-FRESHNESS_REQUESTS = {"S3 PUT, LIST": 1.2}
+CHECK_REQUESTS = Usage(s3_writes=3, s3_reads=2, key_requests=2, table_reads=2)
+FRESHNESS_REQUESTS = Usage(s3_writes=1.2)
 # Two metrics are each written for 60 minutes. That period spans two clock hours, and CloudWatch bills both.
 METRIC_HOURS = 4
 # One drill of the newest backup every night, and one of an older backup every week.
@@ -61,7 +62,7 @@ class DrillNight:
         self._clock.run()
         disk = self._busy_s * DISK_GB * limits.LAMBDA_DISK_GB_SECOND
         transitions = (TRANSITIONS * self._clusters + self._throttles) * limits.TRANSITION
-        per_drill = (self._lambda.dollars + disk + transitions) / self._clusters + _price(DRILL_REQUESTS)
+        per_drill = (self._lambda.dollars + disk + transitions) / self._clusters + monthly_dollars(DRILL_REQUESTS)
         return Figures(
             functions_allowed=self._concurrency,
             clusters=self._clusters,
@@ -97,9 +98,5 @@ class DrillNight:
         processor_s = (2 * 24 + freshness_checks / 2) * FRESHNESS_CHECK_S + ticks * CALL_S / self._clusters
         # Lambda allots one processor per 1,769 MB.
         compute = processor_s * 1769 / 1024 * limits.LAMBDA_GB_SECOND
-        requests = 24 * _price(CHECK_REQUESTS) + freshness_checks * _price(FRESHNESS_REQUESTS)
+        requests = monthly_dollars(CHECK_REQUESTS * 24 + FRESHNESS_REQUESTS * freshness_checks)
         return compute + requests + METRIC_HOURS * limits.METRIC_HOUR
-
-
-def _price(requests: Mapping[str, float]) -> float:
-    return sum(count * limits.REQUESTS[name] for name, count in requests.items())

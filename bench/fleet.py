@@ -3,7 +3,8 @@
 python -m bench.fleet -o json
 
 Takes no backups and makes no AWS calls. Retry lists, timeouts, memory sizes, alarms and the default schedule window
-come from the product's files. Quotas and prices are in bench/fleet_limits.py.
+come from the product's files, and a cluster's requests and slots from `cluster_demand`. Quotas are in
+bench/fleet_limits.py.
 """
 
 import argparse
@@ -32,6 +33,7 @@ _HEADINGS = {
     "throttles": "throttles",
     "retries": "retries",
     "failed_backups": "failed",
+    "dropped_captures": "dropped",
     "false_alarms": "alarms",
     "minutes_until_all_sealed": "minutes",
     "dollars_per_backup": "$ each",
@@ -39,9 +41,11 @@ _HEADINGS = {
 }
 
 
-def run(clusters: Sequence[int], accounts: Sequence[int], seed: int, window: int | None = None) -> dict[str, object]:
+def run(
+    clusters: Sequence[int], accounts: Sequence[int], seed: int, window: int | None = None, every: str | None = None
+) -> dict[str, object]:
     """Simulate one night for each combination of account limit and fleet size."""
-    product = Product(window)
+    product = Product(window, every)
     rows = [Night(product, size, concurrency, seed).run() for concurrency in accounts for size in clusters]
     return {
         "rows": [{**asdict(row), "missed": missed_goals(row)} for row in rows],
@@ -58,7 +62,8 @@ def run(clusters: Sequence[int], accounts: Sequence[int], seed: int, window: int
             "new_environment_s": night.NEW_ENVIRONMENT_S,
             "between_states_s": night.STATE_S,
             "durations_vary": night.VARIATION,
-            "requests_of_a_backup": night.REQUESTS,
+            "requests_of_a_backup": asdict(product.demand.backup),
+            "slots_of_a_cluster": product.demand.slots,
         },
         "seed": seed,
     }
@@ -68,6 +73,7 @@ def missed_goals(row: Figures) -> list[str]:
     """Return the goals that the night missed."""
     goals = {
         "no failed backup": row.failed_backups == 0,
+        "no dropped capture": row.dropped_captures == 0,
         "no false alarm": row.false_alarms == 0,
         f"at most ${MAX_DOLLARS} a backup": row.dollars_per_backup <= MAX_DOLLARS,
         "a restore is not starved": not row.restore_gave_up and row.restore_held_up_s <= STARVED_S,
@@ -91,11 +97,12 @@ def main() -> int:
         help="how many Lambda functions the account may run at once (default 1000, and 10 as in a new account)",
     )
     parser.add_argument("--window", type=int, metavar="MINUTES", help="flexible_minutes for every schedule")
+    parser.add_argument("--every", metavar="INTERVAL", help="continuous.every for every cluster (default: off)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
     try:
-        results = run(arguments.clusters, arguments.functions, arguments.seed, arguments.window)
+        results = run(arguments.clusters, arguments.functions, arguments.seed, arguments.window, arguments.every)
     except BenchError as error:
         Console(stderr=True).print(f"error: {error}", style="red", markup=False)
         return 1
@@ -118,7 +125,7 @@ def _report(results: dict[str, Any]) -> Group:
     table = Table(*_HEADINGS.values(), title=title, box=None, padding=(0, 1, 0, 0))
     notes = [
         "\nallowed: the account's Lambda concurrency; minutes: until all backups are sealed",
-        "delay: seconds that throttling adds to a restore",
+        "dropped: captures that expired while throttled; delay: seconds that throttling adds to a restore",
     ]
     for row in results["rows"]:
         table.add_row(*("-" if row[name] is None else str(row[name]) for name in _HEADINGS))

@@ -1,7 +1,7 @@
 """A simulated AWS account: a clock, token buckets, and Lambda with a concurrency limit."""
 
 import heapq
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Generator, Mapping
 from itertools import count
 
@@ -69,8 +69,12 @@ class Lambda:
         self._unreserved_running = 0
         self._idle: Counter[str] = Counter()
         self._scaling = {name: TokenBucket(NEW_ENVIRONMENTS) for name in functions}
-        self.dollars = 0.0
+        self.dollars_of: defaultdict[str, float] = defaultdict(float)
         self.peak_concurrency = 0
+
+    @property
+    def dollars(self) -> float:
+        return sum(self.dollars_of.values())
 
     def enter(self, name: str, now: float) -> bool | None:
         """Start an invocation. Return whether it needs a new environment, or None if it is throttled."""
@@ -90,4 +94,4 @@ class Lambda:
         self._running[name] -= 1
         self._unreserved_running -= not self._functions[name].reserved
         self._idle[name] += 1
-        self.dollars += LAMBDA_REQUEST + seconds * self._functions[name].memory_mb / 1024 * LAMBDA_GB_SECOND
+        self.dollars_of[name] += LAMBDA_REQUEST + seconds * self._functions[name].memory_mb / 1024 * LAMBDA_GB_SECOND

@@ -1,4 +1,4 @@
-"""All AWS quotas and prices that the simulation of a night of backups uses.
+"""The AWS quotas that the simulation of a night of backups uses, and the prices that the product's quotes lack.
 
 The quotas are the lower ones that apply in smaller regions. Most can be raised.
 """
@@ -44,14 +44,3 @@ SCHEDULER_INVOCATION = 1.00 / 1e6
 # CloudWatch prorates a custom metric by the hours in which it has data.
 METRIC_HOUR = 0.30 / 720
 LAMBDA_DISK_GB_SECOND = 0.0000000309
-REQUESTS = {
-    "S3 PUT, LIST": 0.005 / 1e3,
-    "S3 GET, HEAD": 0.0004 / 1e3,
-    "DynamoDB write": 0.625 / 1e6,
-    "DynamoDB read": 0.125 / 1e6,
-    "KMS": 0.03 / 1e4,
-    "KMS Sign": 0.15 / 1e4,
-    "Secrets Manager": 0.05 / 1e4,
-    "EventBridge event": 1.00 / 1e6,
-    "SNS message": 0.50 / 1e6,
-}

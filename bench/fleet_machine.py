@@ -12,6 +12,8 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any, cast
 
+from pydantic import ValidationError
+
 from bench.problem import BenchError
 from holdfast.aws import client_config
 from holdfast.engine.backups.start_backup import start_scheduled
@@ -117,11 +119,25 @@ def alarm(name: str) -> Alarm:
     return Alarm(properties["Period"] * properties["EvaluationPeriods"], properties["Threshold"])
 
 
-def default_window_minutes() -> int:
-    """Return the default window over which schedules are spread."""
+def capture_max_age_s() -> int:
+    """Return how long Lambda retries a throttled capture."""
+    properties = template.read(ROOT / "template.yaml")["Resources"]["CaptureFunction"]["Properties"]
+    return int(properties["EventInvokeConfig"]["MaximumEventAgeInSeconds"])
+
+
+def cluster_file(every: str | None = None) -> ClusterSpec:
+    """Return each simulated cluster's file. `every` turns on continuous backup."""
     transport = {"kind": "etcd", "endpoints": ["https://10.0.0.1:2379"], "credentials": "holdfast/bench/etcd"}
     fields = {"id": "bench", "driver": "kubeadm", "transport": transport, "schedule": {"cron": "0 0 * * *"}}
-    request = schedule_request(ClusterSpec.model_validate(fields))
+    try:
+        return ClusterSpec.model_validate(fields | {"continuous": every})
+    except ValidationError as error:
+        raise BenchError(f"continuous: {error.errors()[0]['msg']}") from None
+
+
+def default_window_minutes() -> int:
+    """Return the default window over which schedules are spread."""
+    request = schedule_request(cluster_file())
     if request is None:
         raise BenchError("no schedule request was generated for a cluster with a schedule")
     return request.flexible_minutes

@@ -2,12 +2,14 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 
 from bench import fleet_limits as limits
 from bench import fleet_machine as machines
 from bench.fleet_account import Clock, Lambda, Process, TokenBucket
+from holdfast.planning.continuous.cost import monthly_dollars
+from holdfast.planning.installation.demand import cluster_demand
 from holdfast.planning.schedules.freshness import GRACE
 from holdfast.planning.waiting import next_wait
 
@@ -40,24 +42,20 @@ FRESHNESS_CHECK_S, FRESHNESS_INTERVAL_S = 0.0076, 900
 RESTORE_PHASE_S = 27.2
 # Rate-limited APIs that a phase may call.
 APIS_BY_PHASE = {"Seal": ("Sign",)}
-# The requests of one backup. They count only toward its cost, not toward quotas.
-REQUESTS = {
-    "S3 PUT, LIST": 30,
-    "S3 GET, HEAD": 20,
-    "DynamoDB write": 12,
-    "DynamoDB read": 10,
-    "KMS": 50,
-    "KMS Sign": 1,
-    "Secrets Manager": 2,
-    "EventBridge event": 1,
-    "SNS message": 1,
-}
+CAPTURE = "CaptureFunction"
 
 
 class Product:
-    """What the simulation reads from the product's files. `window_minutes` overrides the default schedule window."""
+    """What the simulation reads from the product's files.
 
-    def __init__(self, window_minutes: int | None = None) -> None:
+    `window_minutes` overrides the default schedule window, and `every` turns on continuous backup for all clusters.
+    """
+
+    def __init__(self, window_minutes: int | None = None, every: str | None = None) -> None:
+        spec = machines.cluster_file(every)
+        self.demand = cluster_demand(spec)
+        self.capture_interval_s = max(60, spec.continuous.interval.total_seconds()) if spec.continuous else 0
+        self.capture_max_age_s = machines.capture_max_age_s()
         self.functions = machines.functions()
         self.backup = machines.backup_machine()
         self.failed = machines.read_task("backup", "Failed")
@@ -90,6 +88,7 @@ class Figures:
     throttles: int
     retries: int
     failed_backups: int
+    dropped_captures: int
     false_alarms: int
     minutes_until_all_sealed: float | None  # None if some backups never finished
     dollars_per_backup: float
@@ -111,6 +110,7 @@ class _Tally:
     throttles: int = 0
     retries: int = 0
     states: int = 0
+    dropped_captures: int = 0
     sealed: dict[int, float] = field(default_factory=dict)  # seconds after midnight, by cluster
     verified: dict[int, float] = field(default_factory=dict)
     failed: set[int] = field(default_factory=set)
@@ -134,6 +134,8 @@ class Night:
     def run(self) -> Figures:
         for cluster in range(self._clusters):
             self._clock.start(self._schedule(cluster))
+            if self._product.demand.slots:
+                self._clock.start(self._schedule_captures())
         self._clock.start(self._check_freshness())
         self._clock.run()
         tally = self._tally
@@ -144,6 +146,7 @@ class Night:
             throttles=tally.throttles,
             retries=tally.retries,
             failed_backups=len(tally.failed),
+            dropped_captures=tally.dropped_captures,
             false_alarms=self._false_alarms(),
             minutes_until_all_sealed=None if tally.failed else round(max(tally.sealed.values()) / 60, 1),
             dollars_per_backup=round(self._dollars() / self._clusters, 5),
@@ -152,9 +155,31 @@ class Night:
         )
 
     def _dollars(self) -> float:
-        requests = sum(number * limits.REQUESTS[name] for name, number in REQUESTS.items())
-        per_backup = limits.SCHEDULER_INVOCATION + requests
-        return self._lambda.dollars + self._tally.states * limits.TRANSITION + self._clusters * per_backup
+        """Return the cost of the backups. Their requests count only toward it, not toward quotas."""
+        requests = replace(self._product.demand.backup, invocations=0)  # those are simulated
+        per_backup = limits.SCHEDULER_INVOCATION + monthly_dollars(requests)
+        functions = self._lambda.dollars - self._lambda.dollars_of[CAPTURE]
+        return functions + self._tally.states * limits.TRANSITION + self._clusters * per_backup
+
+    def _schedule_captures(self) -> Process[None]:
+        yield self._random.uniform(0, self._product.capture_interval_s)
+        while self._unfinished:
+            self._clock.start(self._capture())
+            yield self._product.capture_interval_s
+
+    def _capture(self) -> Process[None]:
+        """Hold a slot for as long as the cluster's demand says. A throttled event is retried until it expires."""
+        expires_at, wait = self._clock.now + self._product.capture_max_age_s, limits.ASYNC_FIRST_WAIT_S
+        while self._lambda.enter(CAPTURE, self._clock.now) is None:
+            self._tally.throttles += 1
+            yield wait * self._random.uniform(0.5, 1)
+            wait *= 2
+            if self._clock.now > expires_at:
+                self._tally.dropped_captures += 1
+                return
+        seconds = self._product.demand.slots * self._product.capture_interval_s
+        yield seconds
+        self._lambda.leave(CAPTURE, seconds)
 
     def _schedule(self, cluster: int) -> Process[None]:
         """Simulate a schedule: it invokes start_backup, which starts a backup execution."""

@@ -2,6 +2,8 @@
 
 A grant is one action on one resource, as written in template.yaml. The stack has the same statements in the same order
 but with real names, so each call in the IAM log can be matched to the grants that it used.
+
+Each principal in a role's trust policy is a grant too: `sts:AssumeRole`, with the principal as its resource.
 """
 
 import json
@@ -78,13 +80,21 @@ class Records:
 
 
 def grants() -> frozenset[Grant]:
-    """Return all grants in the template, including conditional ones."""
-    return frozenset(
+    """Return all grants in the template, including conditional ones and those of trust policies."""
+    return frozenset(_trusts()) | frozenset(
         Grant(each.owner, action, text_of(resource))
         for each in statements()
         for action in each.actions
         for resource in each.resources
     )
+
+
+def _trusts() -> Iterator[Grant]:
+    for owner, role in resources("AWS::IAM::Role").items():
+        for declared in role["AssumeRolePolicyDocument"]["Statement"]:
+            statement = declared["Fn::If"][1] if "Fn::If" in declared else declared
+            for principals in statement["Principal"].values():
+                yield from (Grant(owner, "sts:AssumeRole", text_of(each)) for each in as_list(principals))
 
 
 def grant_usage(info: StackInfo, iam_log: Path) -> GrantUsage:
@@ -101,6 +111,9 @@ def grant_usage(info: StackInfo, iam_log: Path) -> GrantUsage:
             for caller, called_action, target in allowed
         )
     }
+    # A role's calls show that it was assumed, but not by whom. So trust in another of the stack's roles needs a reason.
+    active = {deployed.logical_id(role) for role, _, _ in allowed}
+    used |= {each for each in _trusts() if each.owner in active and not each.resource.endswith("Role.Arn")}
     return GrantUsage(frozenset(used), tuple(each for each in calls if each["decision"] != "allowed"))
 
 
@@ -112,6 +125,9 @@ class _DeployedPolicies:
         cloudformation = session_of(info).client("cloudformation", endpoint_url=info.endpoint)
         stack_resources = cloudformation.describe_stack_resources(StackName=STACK)["StackResources"]
         self._logical = {each["PhysicalResourceId"]: each["LogicalResourceId"] for each in stack_resources}
+
+    def logical_id(self, role: str) -> str | None:
+        return self._logical.get(role)
 
     def grants_of(self, role: str) -> Iterator[tuple[Grant, str]]:
         """Yield each grant of the role with its deployed resource pattern."""

@@ -253,8 +253,12 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "to merge the point of a restore (the demo does; its calls are not recorded)",
     ),
     UnusedGrant(
-        "RollupRole", "s3:(DeleteObjectVersion|ListBucketVersions)", ".*", "20 minutes after a roll-up was written"
+        "RollupRole", "s3:DeleteObjectVersion", r".*\.(segment|damaged)", "20 minutes after a roll-up was written"
     ),
+    # Trust policies. The embedded stack has no EKS cluster.
+    UnusedGrant(".*ReplicationRole", "sts:AssumeRole", r"s3\.amazonaws\.com", "only with copies"),
+    UnusedGrant("EksBackupRole", "sts:AssumeRole", r"Backup(Started|Snapshot)Role\.Arn", "to check and list a cluster"),
+    UnusedGrant("EksRestoreRole", "sts:AssumeRole", r"Restore(Started|Phase)Role\.Arn", "to plan and write objects"),
 )
 
 

@@ -12,6 +12,7 @@ import pytest
 from builders.http_client import HttpClient
 from builders.logged_objects import TERMINATING
 from builders.product import Product
+from builders.recorded_usage import recorded
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from builders.waiting import wait_for
 from holdfast.engine.continuous.log import list_log
@@ -26,7 +27,9 @@ from holdfast.engine.registry.clusters import apply_cluster, remove_cluster
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.continuous_spec import ContinuousSpec
 from holdfast.models.drill import DrillRequest
+from holdfast.planning.continuous.keys import upload_key
 from holdfast.planning.drills.record_key import new_drill_id
+from holdfast.planning.installation.demand import COMMON_SERVICES, cluster_demand
 from holdfast.wiring import AwsServices
 
 CLUSTER = "logged"
@@ -93,6 +96,27 @@ def test_the_log_is_rolled_up_signed_and_locked(logged: Logged) -> None:
     assert (len(records.timelines), bool(records.signature)) == (1, True)
     point = resolve_point(logged.person("Auditor", "ObjectReader"), CLUSTER, RecoveryTarget(revision=logged.revision))
     assert [(each.action, each.revision) for each in point.next_changes] == [("delete", logged.revision + 1)]
+
+
+def test_the_rollup_leaves_no_version_of_a_nodes_upload(logged: Logged) -> None:
+    s3, bucket, key = logged.product.client("s3"), logged.product.bucket, upload_key(CLUSTER, 0)
+    for body in (b"events with Secrets", b""):
+        s3.put_object(Bucket=bucket, Key=key, Body=body)
+
+    logged.invoke("rollup", {"cluster": CLUSTER})
+
+    assert not s3.list_object_versions(Bucket=bucket, Prefix=key).keys() & {"Versions", "DeleteMarkers"}
+
+
+def test_the_calls_of_captures_match_the_clusters_demand(logged: Logged) -> None:
+    demand = cluster_demand(logged.product.services.clusters.get(CLUSTER))
+    seen, expected = recorded(logged.product.iam_log, "Capture"), demand.continuous
+
+    assert seen.services - COMMON_SERVICES == demand.services - COMMON_SERVICES == {"states"}
+    # Each poll writes one segment. While the first backup is due, it reads more.
+    for field in ("table_reads", "table_writes"):
+        per_poll = getattr(seen.usage, field) / seen.usage.s3_writes
+        assert 1 / 3 < per_poll / (getattr(expected, field) / expected.s3_writes) < 3, (seen.usage, expected)
 
 
 def test_an_operator_merges_the_point_before_a_deletion(logged: Logged) -> None:

@@ -10,6 +10,7 @@ import pytest
 
 from builders.nodes_on_stack import SECRET_MARKERS, Site, logged_and_stored_text
 from builders.product import DEADLINE_S
+from builders.recorded_usage import assert_backup_matches_demand
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
 from holdfast.engine.backups.verification import load_report
@@ -20,7 +21,9 @@ TRANSPORTS = ("ssh", "ssm")
 
 @pytest.mark.parametrize("way", TRANSPORTS)
 def test_backup_through_nodes_is_verified_and_matches_the_members(way: str, site: Site) -> None:
+    start = site.home.iam_log.stat().st_size if site.home.iam_log.exists() else 0
     manifest = site.manifest(site.backup(way), way)
+    assert_backup_matches_demand(site.spec(way), site.home.iam_log, start)
     report = load_report(site.services.reader, manifest.cluster_id, manifest.backup_id)
     revision = report.database.head.revision
     live = {site.cluster.client().hash_kv(each, revision).hash for each in site.cluster.endpoints}

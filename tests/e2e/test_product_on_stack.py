@@ -16,6 +16,7 @@ from builders.holding_proxy import HoldingProxy, holding_proxy
 from builders.iam_record import TRIAL
 from builders.proc import scan_processes
 from builders.product import DEADLINE_S, TEMPLATE, Product, now
+from builders.recorded_usage import assert_backup_matches_demand
 from builders.stored_history import write_backups
 from builders.waiting import wait_for
 from holdfast.engine.backups.verification import load_report
@@ -68,11 +69,13 @@ def wait_for_notifications(product: Product, queue: str, run_id: str) -> dict[st
 
 
 def test_backup_of_a_real_etcd_is_verified_and_announced_on_both_channels(product: Product, events: str) -> None:
-    product.apply("whole")
+    spec = product.apply("whole")
+    start = product.iam_log.stat().st_size if product.iam_log.exists() else 0
     execution = product.start('{"cluster":"whole"}')
     (run,) = wait_for(lambda: fleet_status(product.services, ["whole"]).clusters[0].runs, "the run in the status")
     finished = product.wait_for_end(execution)
     assert finished["status"] == "SUCCEEDED", finished.get("cause")
+    assert_backup_matches_demand(spec, product.iam_log, start)
     outcome = json.loads(finished["output"])
     assert run.run_id == outcome["run_id"]
     (after,) = fleet_status(product.services, ["whole"]).clusters

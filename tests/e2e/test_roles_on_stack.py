@@ -36,10 +36,12 @@ from builders.iam_record import TRIAL
 from builders.product import Product, now
 from builders.stack_roles import make_role, physical_id, services_as, session_as
 from holdfast.engine.backups.importing import check_file, start_import
+from holdfast.planning.api_secrets import RESTORE_TOKEN_SUFFIX
 from template.stack import functions, stack, statements, text_of
 
 REFUSALS = ("AccessDenied", "AccessDeniedException", "AuthorizationError")
 DELETING = ("BackupRetainRole", "BackupFailedRole")
+RESTORE_TOKEN = f"holdfast/{CLUSTER}{RESTORE_TOKEN_SUFFIX}"
 
 
 @pytest.fixture(scope="module")
@@ -47,6 +49,9 @@ def ground(product: Product) -> RoleScene:
     product.apply(CLUSTER)
     result = product.run(CLUSTER)
     assert result["status"] == "SUCCEEDED", result.get("cause")
+    product.client("secretsmanager").create_secret(
+        Name=RESTORE_TOKEN, SecretString="token", KmsKeyId=product.info.outputs["SecretsKeyArn"]
+    )
     key = product.client("kms").create_key()["KeyMetadata"]["Arn"]
     made = RoleScene(product, json.loads(result["output"])["backup_id"], key)
     for name in ("n1/bundle.tar", "n1/certificates.pem"):
@@ -254,6 +259,16 @@ ATTEMPTS = [
         lambda _: {"SecretId": "another/secret"},
         "secretsmanager:GetSecretValue",
     ),
+    *(
+        Attempt(
+            who,
+            "secretsmanager.get_secret_value",
+            lambda _: {"SecretId": RESTORE_TOKEN},
+            "secretsmanager:GetSecretValue",
+            "explicitDeny",
+        )
+        for who in ("BackupSnapshotRole", "CaptureRole")
+    ),
     Attempt(
         "StateMachineRole",
         "lambda.invoke",
@@ -279,6 +294,7 @@ def test_forbidden_call_is_denied(attempt: Attempt, ground: RoleScene) -> None:
 PERMITTED = [
     Attempt("BackupVerifyRole", "s3.get_object", snapshot, ""),
     Attempt("RestorePhaseRole", "s3.get_object", bundle, ""),
+    Attempt("RestorePhaseRole", "secretsmanager.get_secret_value", lambda _: {"SecretId": RESTORE_TOKEN}, ""),
     # Not the backup's own manifest, which later tests read.
     Attempt("BackupSealRole", "s3.put_object", put("trial/manifest.json", ServerSideEncryption="aws:kms"), ""),
     Attempt("admin", "s3.get_object", snapshot, ""),

@@ -14,6 +14,7 @@ from builders.kubeadm_node import KubeadmNode
 from builders.node_services import CLUSTER, NodeServices, Scene, scene
 from builders.pod_services import services_by_pod
 from builders.run_command import over_ssm
+from builders.specs import cluster_spec
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.capture import capture_once
@@ -21,6 +22,7 @@ from holdfast.etcd.base import MAX_BACKLOG_BYTES
 from holdfast.models.backup import Manifest
 from holdfast.models.plan import BackupPlan
 from holdfast.models.run import Outcome
+from holdfast.planning.installation.demand import cluster_demand
 
 
 @pytest.fixture(scope="module")
@@ -166,6 +168,11 @@ def test_events_are_captured_over_systems_manager_and_leave_no_copy_behind(one: 
     with over_ssm(tmp_path, node) as ssm:
         services.transport = ssm.transport()
         assert assert_captures_writes(services, one.cluster.writer()).by_script
+        ssm.server.calls.clear()
+        capture_once(services, CLUSTER, start_backup=False)
+    transport = {"kind": "ssm", "nodes": [{"name": node.name, "instance": ssm.instance}]}
+    monthly = cluster_demand(cluster_spec(transport=transport, continuous="1m")).continuous.commands
+    assert ssm.server.calls.count("SendCommand") * 30 * 24 * 60 == monthly
     assert {services.reader.read(key) for key in services.stored_keys() if key.endswith(".upload")} == {b""}
     files = [path.read_bytes() for path in node.path("/var/lib/holdfast").rglob("*") if path.is_file()]
     assert not any(base64.b64encode(b"/captured/a") in each for each in files)

@@ -160,6 +160,9 @@ PEOPLE_POLICIES = re.findall(r"^\| `(\w+Policy)` \|", PEOPLE, re.MULTILINE)
 
 _SNAPSHOT = "${SnapshotsBucket.Arn}/cluster/backup/snapshot.db.zst"
 _BUNDLE = "${SecretsBucket.Arn}/cluster/backup/node/bundle.tar"
+_RESTORE_TOKEN = (
+    "arn:${AWS::Partition}:secretsmanager:${AWS::Region}:${AWS::AccountId}:secret:holdfast/cluster/restore-token-a1B2c3"
+)
 _READ = ("s3:GetObject", "s3:GetObjectVersionForReplication")
 # Actions, and an example of the resource; None stands for any resource.
 SENSITIVE = {
@@ -170,6 +173,7 @@ SENSITIVE = {
     "write secrets bundles": (("s3:PutObject",), _BUNDLE),
     "sign": (("kms:Sign",), None),
     "read cluster credentials and run commands on nodes": (("ssm:SendCommand",), None),
+    "read restore tokens": (("secretsmanager:GetSecretValue",), _RESTORE_TOKEN),
     "start restores": (("states:StartExecution",), "RestoreStateMachine"),
     "approve restores": (("states:SendTaskSuccess",), None),
 }
@@ -233,13 +237,15 @@ def policies_of(role: str) -> set[str]:
 
 def roles_that_may(permission: str) -> list[str]:
     actions, example = SENSITIVE[permission]
-    owners = {
-        each.owner
-        for each in statements()
-        if set(actions) & set(each.actions)
-        and (example is None or any(fnmatchcase(example, text_of(resource)) for resource in each.resources))
-    }
-    return sorted(role for role in resources("AWS::IAM::Role") if owners & {role, *policies_of(role)})
+    owners = {each.owner for each in statements() if _covers(each, actions, example)}
+    denying = {each.owner for each in denials() if example and _covers(each, actions, example)}
+    held = {role: {role, *policies_of(role)} for role in resources("AWS::IAM::Role")}
+    return sorted(role for role, names in held.items() if names & owners and not names & denying)
+
+
+def _covers(statement: Statement, actions: Iterable[str], example: str | None) -> bool:
+    matching = example is None or any(fnmatchcase(example, text_of(resource)) for resource in statement.resources)
+    return matching and not set(actions).isdisjoint(statement.actions)
 
 
 def _permissions(owner: str) -> Iterator[str]:

@@ -10,6 +10,8 @@ import pytest
 
 from builders.cases import for_each
 from holdfast.api.openapi import document
+from holdfast.models.cluster import ApiTransport
+from holdfast.planning.api_secrets import restore_secrets
 from holdfast.state import items
 from template.handlers import USES
 from template.stack import (
@@ -30,7 +32,7 @@ SHARED = ("DrillPolicy", "SnapshotsKeyReadPolicy", "SnapshotsKeyUsePolicy", "Tel
 # The roles by which EKS clusters know Holdfast, and the functions that assume them.
 EKS_ROLES = {
     "EksBackupRole": {"BackupStarted", "BackupSnapshot"},
-    "EksRestoreRole": {"RestoreStarted", "RestorePhase", "ApiReach"},
+    "EksRestoreRole": {"RestoreStarted", "RestorePhase"},
 }
 
 
@@ -457,6 +459,7 @@ def test_every_role_and_policy_is_covered_by_these_tests() -> None:
         "StateMachineTelemetryPolicy",
         "VpcPolicy",
         "ClusterAccessPolicy",
+        "NoRestoreTokenPolicy",
         "ReadTimelinesPolicy",
         *SHARED,
         *SIGNING,
@@ -485,6 +488,7 @@ def test_only_retention_cleanup_and_break_glass_can_delete() -> None:
     assert deleting == {*DELETING, "BreakGlassRole", "RollupRole"}
     assert resources_of("RollupRole", "s3:DeleteObjectVersion") == [
         "${SnapshotsBucket.Arn}/*/log/*.segment",
+        "${SnapshotsBucket.Arn}/*/log/*.upload",
         "${SnapshotsBucket.Arn}/*/log/*.damaged",
     ]
 
@@ -588,6 +592,16 @@ def test_only_functions_that_access_clusters_can_read_holdfasts_credentials() ->
     assert {each.owner for each in ALL if REACH & set(each.actions)} - {*STORES, *ONE_SECRET} == {"ClusterAccessPolicy"}
     (secret,) = resources_of("ClusterAccessPolicy", "secretsmanager:GetSecretValue")
     assert secret.endswith(":secret:holdfast/*")
+
+
+def test_only_functions_of_restores_can_read_the_token_for_restores() -> None:
+    assert roles_with("NoRestoreTokenPolicy") == {role for role in REACHING if not role.startswith("Restore")}
+    (denial,) = (each for each in denials() if each.owner == "NoRestoreTokenPolicy")
+    assert (denial.actions, denial.condition) == (("secretsmanager:GetSecretValue",), {})
+    pattern = text_of(denial.resources[0]).partition(":secret:")[2]
+    backups = "holdfast/shop/backup"
+    names = (*restore_secrets("shop", ApiTransport(kind="api", credentials=backups)), backups)
+    assert [fnmatchcase(f"{name}-a1B2c3", pattern) for name in names] == [True, False, False]
 
 
 STORES = {
@@ -915,7 +929,8 @@ def test_amazon_q_can_start_backups_but_cannot_restore_or_write() -> None:
 def test_with_four_eyes_no_policy_can_both_request_and_approve() -> None:
     route = "arn:${AWS::Partition}:execute-api:${AWS::Region}:${AWS::AccountId}:${Api}/v1/POST/clusters/*/"
     starts = ("restores", "members/*/replacement", "certificate-requests/approval")
-    assert [(each.owner, each.actions, [text_of(one) for one in each.resources]) for each in denials()] == [
+    of_people = (each for each in denials() if each.owner in PEOPLE)
+    assert [(each.owner, each.actions, [text_of(one) for one in each.resources]) for each in of_people] == [
         ("OperatorPolicy", ("states:SendTaskSuccess",), ["*"]),
         ("OperatorPolicy", ("execute-api:Invoke",), [f"{route}restores/*/approval"]),
         ("ApproverPolicy", ("states:StartExecution",), ["RestoreStateMachine"]),

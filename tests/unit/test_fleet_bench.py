@@ -59,3 +59,11 @@ def test_command_prints_json_and_rejects_an_invalid_count() -> None:
     assert json.loads(bench("2", "-o", "json").stdout)["read"]["calls_of_a_start"][-1] == "StartExecution"
     refused = bench("0")
     assert (refused.returncode, "0 is not between 1 and" in refused.stderr) == (2, True)
+
+
+def test_captures_compete_with_backups_for_the_concurrency() -> None:
+    slow, fast = (Night(Product(every=every), 12, 10, 1).run() for every in ("1m", "10s"))
+    assert (slow.throttles, slow.dropped_captures) == (0, 0)
+    assert fast.dropped_captures > 0
+    assert fast.restore_held_up_s > slow.restore_held_up_s
+    assert fast.dollars_per_backup < 0.01, "the captures' own cost is not the backups'"

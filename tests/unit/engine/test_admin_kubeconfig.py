@@ -118,3 +118,9 @@ def test_the_secret_name_comes_from_the_cluster_file() -> None:
     inside = {"credentials": "holdfast/admin/kubernetes", "etcd_credentials": "holdfast/x/etcd", "etcd_namespace": "x"}
     in_pods = cluster_spec(transport={"kind": "kubernetes"} | inside)
     assert secret_name(services_with(in_pods).clusters, "prod-1") == NAME
+
+
+@pytest.mark.parametrize("backup", ["holdfast/prod-1/backup", NAME])
+def test_the_token_of_a_cluster_without_etcd_access_gets_a_secret_of_its_own(backup: str) -> None:
+    spec = cluster_spec(driver="kubernetes", transport={"kind": "api", "credentials": backup})
+    assert secret_name(services_with(spec).clusters, "prod-1") == "holdfast/prod-1/restore-token"

@@ -16,7 +16,7 @@ from holdfast.etcd.format.events import Event, put_event
 from holdfast.etcd.format.log_file import encode_log_file, parse_header
 from holdfast.models.cluster import LockSpec
 from holdfast.models.continuous import LogFile
-from holdfast.planning.continuous.keys import signature_key
+from holdfast.planning.continuous.keys import signature_key, upload_key
 from holdfast.signing.base import Signing
 from holdfast.signing.memory import MemorySigningKey
 from holdfast.storage.faulty import Fault, FaultyBucket, Operation, reset
@@ -291,3 +291,14 @@ def test_rollups_are_locked_for_as_long_as_their_base() -> None:
     assert expected[0] != expected[1]
     assert [locks[file.key] for file in files(cluster, "rollup")] == expected
     assert [locks[signature_key(file.key)] for file in files(cluster, "rollup")] == expected
+
+
+def test_the_rollup_removes_the_uploads_of_nodes_unless_a_capture_may_still_read_them() -> None:
+    cluster = busy(logged_cluster(), 1)
+    bucket, (abandoned, emptied, unread) = cluster.services.bucket, (upload_key(CLUSTER, slot) for slot in range(3))
+    bucket.put(abandoned, b"events")
+    cluster.services.clock.advance(HOUR)
+    bucket.put(emptied, b"")
+    bucket.put(unread, b"events")
+    roll_up(cluster.services, CLUSTER)
+    assert [each.key for each in bucket.list(f"{CLUSTER}/log/") if each.key.endswith(".upload")] == [unread]

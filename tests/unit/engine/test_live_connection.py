@@ -73,3 +73,24 @@ def test_an_expired_token_for_restores_is_reported_with_the_command_that_renews_
     with pytest.raises(HoldfastError, match="kubernetes_unauthorized") as raised, connect(services, spec):
         pass
     assert "holdfast credentials kubeconfig prod-1 --admin" in raised.value.hint
+
+
+def listed_route(services: MemoryServices, backup: str = "holdfast/prod-1/backup") -> str:
+    spec = cluster_spec(driver="kubernetes", transport={"kind": "api", "credentials": backup})
+    with connect(services, spec) as cluster:
+        return cluster.route
+
+
+def test_a_token_that_an_earlier_release_stored_works_until_a_new_one_is_stored() -> None:
+    services = MemoryServices()
+    live_cluster(services, ())
+    assert listed_route(services).endswith("holdfast/prod-1/kubernetes")
+    services.credentials.put("holdfast/prod-1/restore-token", json.dumps({"server": "https://a.example", "token": "t"}))
+    assert listed_route(services).endswith("holdfast/prod-1/restore-token")
+
+
+def test_the_credentials_for_backups_are_never_taken_for_an_earlier_releases_token() -> None:
+    services = MemoryServices()
+    live_cluster(services, ())
+    with pytest.raises(HoldfastError, match="no credentials for restores"):
+        listed_route(services, backup="holdfast/prod-1/kubernetes")

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from builders.eks import CA
 from builders.installations import (
     NOW,
     RELEASE,
@@ -28,6 +29,14 @@ from holdfast.planning.installation.stack_findings import REQUIRED_OUTPUTS, stac
 from template.stack import stack
 
 NIGHTLY = {"cron": "0 0 * * *"}
+EKS_TRANSPORT = {
+    "kind": "api",
+    "eks": {
+        "arn": "arn:aws:eks:eu-central-1:123456789012:cluster/shop",
+        "endpoint": f"https://{'0' * 32}.gr7.eu-central-1.eks.amazonaws.com",
+        "ca": CA,
+    },
+}
 
 
 def prod(**changes: Any) -> ClusterSpec:
@@ -294,3 +303,19 @@ def test_key_of_a_stored_kubeconfig_is_checked_although_no_cluster_file_names_it
     assert secret.name not in prod().model_dump_json()
     (finding,) = findings_for(stack=stack_state(outputs=outputs(SecretsKeyArn=OWN_KEY)), secrets=(secret,))
     assert (finding.code, secret.name in finding.text) == ("secret_key_foreign", True)
+
+
+def test_sts_is_required_for_eks_and_for_the_role_of_a_clusters_own_snapshots() -> None:
+    closed = network(default_route="", endpoints=endpoints("sts"))
+    own = {"bucket": "theirs", "role": {"arn": "arn:aws:iam::123456789012:role/reader"}}
+    for spec in (prod(driver="kubernetes", transport=EKS_TRANSPORT), prod(own_snapshots=own)):
+        assert codes(spec, network=closed) == [("refuse", "service_unreachable")]
+
+
+@pytest.mark.parametrize(
+    ("name", "is_reported"), [("kubernetes", True), ("restore-token", False), ("backup", False), ("other", False)]
+)
+def test_restore_token_that_backups_can_read_is_reported(name: str, is_reported: bool) -> None:
+    spec = prod(driver="kubernetes", transport={"kind": "api", "credentials": "holdfast/prod-1/backup"})
+    found = codes(spec, secrets=(SecretState(name=f"holdfast/prod-1/{name}"),))
+    assert found == ([("info", "restore_token_shared")] if is_reported else [])

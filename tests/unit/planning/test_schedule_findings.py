@@ -104,3 +104,30 @@ def test_rates_count_from_the_creation_of_their_schedules() -> None:
     one_by_one = [schedule(spec.id, changed_at=NOW - timedelta(minutes=at)) for at, spec in enumerate(specs)]
     assert codes(specs, at_once) == ["schedules_at_once"]
     assert codes(specs, one_by_one) == []
+
+
+def capturing(count: int, **settings: Any) -> list[ClusterSpec]:
+    return [cluster_spec(f"edge-{number}", continuous=settings) for number in range(count)]
+
+
+def concurrency_warnings(specs: list[ClusterSpec], concurrency: int) -> list[Finding]:
+    return [each for each in findings_for(specs, concurrency=concurrency) if each.code == "concurrency_small"]
+
+
+def test_captures_cause_a_warning_well_before_they_fill_the_concurrency_quota() -> None:
+    (finding,) = concurrency_warnings(capturing(5, every="10s"), 10)
+    assert "keeps about 5 functions running" in finding.text
+    assert concurrency_warnings(capturing(4, every="10s"), 10) == []
+    assert concurrency_warnings(capturing(12, every="10s", paused=True), 10) == []
+    assert concurrency_warnings(capturing(100, every="1m"), 10) == []
+
+
+def test_the_suggested_quota_is_enough_for_the_captures() -> None:
+    specs = capturing(500, every="30s")
+    (finding,) = concurrency_warnings(specs, 1000)
+    assert concurrency_warnings(specs, int(finding.hint.split()[-1])) == []
+
+
+def test_backups_get_only_the_concurrency_that_captures_leave() -> None:
+    (finding,) = concurrency_warnings([*many(8, cron="0 0 * * *"), *capturing(3, every="10s")], 10)
+    assert "captures hold 3 of them" in finding.text

@@ -1,6 +1,8 @@
 """`ClusterSpec`, the operator's description of a control plane. See docs/reference/cluster.md for the format."""
 
 import re
+from abc import abstractmethod
+from dataclasses import dataclass
 from datetime import timedelta
 from functools import cache
 from typing import Annotated, Literal, Self
@@ -82,8 +84,23 @@ def _unique_endpoints(endpoints: tuple[str, ...], info: ValidationInfo) -> tuple
     return endpoints
 
 
+@dataclass(frozen=True)
+class TransportDemand:
+    """A transport's share of what its cluster demands of AWS (planning/installation/demand.py)."""
+
+    services: frozenset[str] = frozenset()  # besides those that every cluster needs
+    secrets: int = 0  # read for each connection
+    managed_nodes: int = 0  # reached through Run Command
+    hybrid_nodes: int = 0  # those of them outside EC2, whose commands AWS bills
+
+
 class _Transport(Model):
     """What other code needs to know about a transport. Each transport overrides what applies to it."""
+
+    @property
+    @abstractmethod
+    def demand(self) -> TransportDemand:
+        """What its connections demand of AWS. There is no default, because omitting it would falsify a quote."""
 
     @property
     def runs_commands(self) -> bool:
@@ -170,6 +187,10 @@ class EtcdTransport(_Transport):
         return self.endpoints
 
     @property
+    def demand(self) -> TransportDemand:
+        return TransportDemand(secrets=1)
+
+    @property
     def reaches_only_etcd(self) -> bool:
         return True
 
@@ -236,6 +257,10 @@ class SshTransport(_Transport):
         return tuple(f"{node.host}:{node.port}" for node in self.nodes)
 
     @property
+    def demand(self) -> TransportDemand:
+        return TransportDemand(secrets=len(self.ssh_secrets))
+
+    @property
     def can_restore(self) -> bool:
         return True
 
@@ -265,6 +290,11 @@ class SsmTransport(_Transport):
     @property
     def addresses(self) -> tuple[str, ...]:
         return tuple(node.instance for node in self.nodes)
+
+    @property
+    def demand(self) -> TransportDemand:
+        hybrid = sum(node.instance.startswith("mi-") for node in self.nodes)
+        return TransportDemand(frozenset({"ssm"}), managed_nodes=len(self.nodes), hybrid_nodes=hybrid)
 
     @property
     def can_restore(self) -> bool:
@@ -298,6 +328,10 @@ class KubernetesTransport(_Transport):
     @property
     def addresses(self) -> tuple[str, ...]:
         return (f"{self.credentials}, namespace {self.etcd_namespace}" if self.etcd_namespace else self.credentials,)
+
+    @property
+    def demand(self) -> TransportDemand:
+        return TransportDemand(secrets=2 if self.etcd_credentials else 1)
 
     @property
     def runs_commands(self) -> bool:
@@ -338,8 +372,8 @@ class ApiTransport(_Transport):
     """Access to nothing but the objects that the Kubernetes API serves, for driver `kubernetes`.
 
     Both secrets hold a kubeconfig or {"server", "ca", "token"}. Backups use `credentials`, which needs only the verb
-    `list`. Object restores use `restore_credentials`, by default holdfast/ID/kubernetes. With `eks`, the stack's two
-    roles take the place of both secrets.
+    `list`. Object restores use `restore_credentials`, by default holdfast/ID/restore-token. With `eks`, the stack's
+    two roles take the place of both secrets.
     """
 
     kind: Literal["api"]
@@ -356,6 +390,11 @@ class ApiTransport(_Transport):
     @property
     def addresses(self) -> tuple[str, ...]:
         return (self.eks.arn if self.eks else str(self.credentials),)
+
+    @property
+    def demand(self) -> TransportDemand:
+        # Signing a token for EKS is local, but the function first assumes a role.
+        return TransportDemand(frozenset({"sts"})) if self.eks else TransportDemand(secrets=1)
 
     @property
     def eks_cluster(self) -> EksCluster | None:

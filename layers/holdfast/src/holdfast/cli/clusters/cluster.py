@@ -88,6 +88,7 @@ def _applied_lines(spec: "ClusterSpec", applied: "ApplyResult", change: str) -> 
     if applied.monthly_cost is not None:
         when = " once it resumes" if spec.continuous and spec.continuous.paused else ""
         lines.append(f"continuous backup: {continuous_summary(spec)}; about ${applied.monthly_cost:.2f} a month{when}")
+    lines += [f"  {note}" for note in applied.cost_notes]
     if applied.weakened:
         lines += [
             "this file weakens the cluster's protection:",

@@ -22,7 +22,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.continuous import CaptureReport
 from holdfast.models.etcd import EtcdHead
 from holdfast.models.node import EtcdLayout, NodeSurvey
-from holdfast.planning.continuous.keys import upload_key
+from holdfast.planning.continuous.keys import UPLOAD_SLOTS, upload_key
 from holdfast.transports.base import Transport
 
 _STEP_TIMEOUT = timedelta(seconds=60)
@@ -67,7 +67,7 @@ class NodeWatch:
     layout: EtcdLayout
 
     def poll(self, first: int, clock: Callable[[], datetime], previous_size: int = 0) -> Changes:
-        key, started_at = upload_key(self.cluster_id, secrets.randbelow(16)), clock()
+        key, started_at = upload_key(self.cluster_id, secrets.randbelow(UPLOAD_SLOTS)), clock()
         result = self.commands.run(self._command(first, previous_size, key))
         report = parse_step_report(self.commands.node, result, CaptureReport)
         head = EtcdHead(

@@ -17,13 +17,14 @@ from holdfast.engine.continuous.log import AuthenticLog, lapsed_marks, read_list
 from holdfast.engine.continuous.records import store_records
 from holdfast.engine.continuous.signatures import sign_rollup
 from holdfast.engine.continuous.timeline import Trust, read_stored_log
+from holdfast.engine.continuous.uploads import remove_uploads
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, RefusedError, none_on
 from holdfast.etcd.format.log_file import encode_log_file, header_end, log_damaged
 from holdfast.models.continuous import LogFile, LogHeader, LogRange, TimelineHead
 from holdfast.models.rollup import RolledUp
 from holdfast.planning.continuous.heads import head_of
-from holdfast.planning.continuous.keys import damage_key, log_key, signature_key
+from holdfast.planning.continuous.keys import damage_key, is_upload_key, log_key, signature_key
 from holdfast.planning.continuous.listing import LogListing
 from holdfast.planning.continuous.recoverable import StoredLog, find_recoverable
 from holdfast.planning.continuous.rollups import replaced_segments, segment_groups, without_replaced
@@ -73,6 +74,7 @@ class _Run:
                 except DamagedError as error:
                     self._note_damage(error, segments)
         self._record_timelines()
+        remove_uploads(self._services, filter(is_upload_key, self._listing.stored_at))
         if self._damage:
             raise log_damaged("; ".join(self._damage[:3]))
         return RolledUp(

@@ -10,6 +10,8 @@ from holdfast.engine.live.cluster import LiveCluster
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError, combine_errors
 from holdfast.models.cluster import ClusterSpec, NodeTransport
+from holdfast.models.credentials import KubernetesAccess
+from holdfast.planning.api_secrets import restore_secrets
 from holdfast.transports.node_api import NodeApi, ProgramRunner
 
 
@@ -42,19 +44,30 @@ def _routes(services: Services, spec: ClusterSpec, stack: ExitStack) -> Iterator
     if eks := spec.transport.eks_cluster:
         yield LiveCluster(stack.enter_context(closing(services.eks_api(eks))), eks.arn, eks.endpoint)
         return
-    secret = _secret_name(spec)
-    if spec.objects_only and secret == spec.transport.api_secret:
+    if spec.objects_only and (secret := _secret_name(spec)) == spec.transport.api_secret:
         text = f"the secret {secret} is for the backups of {spec.id}, and restores need their own"
         hint = "Name another secret as restore_credentials in the cluster file, and apply it."
         raise RefusedError("cluster_api_unknown", text, hint=hint)
-    try:
-        access = services.credentials.kubernetes(secret)
-    except PermanentError as error:
-        if error.code != "secret_not_found":
-            raise
-        return
-    api = stack.enter_context(closing(services.cluster_api(access)))
-    yield LiveCluster(api, f"{access.server} with {secret}", access.server)
+    if stored := _stored_access(services, spec):
+        secret, access = stored
+        api = stack.enter_context(closing(services.cluster_api(access)))
+        yield LiveCluster(api, f"{access.server} with {secret}", access.server)
+
+
+def _stored_access(services: Services, spec: ClusterSpec) -> tuple[str, KubernetesAccess] | None:
+    """Return the first secret that exists, with its content. A person's policy may name only the older secret."""
+    denied: PermanentError | None = None
+    for secret in restore_secrets(spec.id, spec.transport):
+        try:
+            return secret, services.credentials.kubernetes(secret)
+        except PermanentError as error:
+            if error.code == "secret_access_denied":
+                denied = denied or error
+            elif error.code != "secret_not_found":
+                raise
+    if denied:
+        raise denied
+    return None
 
 
 def _first_working(spec: ClusterSpec, routes: Iterator[LiveCluster]) -> LiveCluster:
@@ -90,4 +103,4 @@ def _first_working(spec: ClusterSpec, routes: Iterator[LiveCluster]) -> LiveClus
 
 
 def _secret_name(spec: ClusterSpec) -> str:
-    return spec.transport.own_api_secret or f"holdfast/{spec.id}/kubernetes"
+    return restore_secrets(spec.id, spec.transport)[0]

@@ -19,6 +19,7 @@ from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.base import ClusterId, Model, Utc
 from holdfast.models.credentials import KubernetesAccess
+from holdfast.planning.api_secrets import restore_secrets
 from holdfast.state.base import ClusterRegistry
 
 
@@ -47,8 +48,7 @@ def secret_name(clusters: ClusterRegistry, cluster_id: str) -> str:
     A control plane that runs in pods also gets the default name, because the secret in its cluster file belongs to the
     hosting cluster.
     """
-    transport = known_transport(clusters, cluster_id)
-    return (transport.own_api_secret if transport else None) or f"holdfast/{cluster_id}/kubernetes"
+    return restore_secrets(cluster_id, known_transport(clusters, cluster_id))[0]
 
 
 def refuse_other_cluster(services: Services, cluster_id: str, access: KubernetesAccess) -> None:

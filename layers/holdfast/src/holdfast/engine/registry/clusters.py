@@ -17,9 +17,9 @@ from holdfast.models.base import Model
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
 from holdfast.objects.difference import changed_fields
-from holdfast.planning.continuous.cost import estimated_dollars
 from holdfast.planning.installation.cluster_target import same_target
 from holdfast.planning.installation.protections import Weakening, weakened_protections
+from holdfast.planning.installation.quote import quote
 from holdfast.planning.installation.storage_locations import overlapping_cluster, storage_locations
 from holdfast.planning.schedules.groups import refuse_second_group_schedule, skipped_member_warnings
 from holdfast.planning.schedules.schedule import continuous_requests, schedule_request, watch_request
@@ -39,6 +39,8 @@ class ApplyResult(Model):
     weakened: tuple[Weakening, ...] = ()
     # The estimated cost of continuous backup, in US dollars.
     monthly_cost: float | None = Field(default=None, exclude_if=lambda value: value is None)
+    # What that estimate leaves out, and the charges for commands on hybrid nodes.
+    cost_notes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
 def apply_cluster(
@@ -122,6 +124,7 @@ def _check_spec(
     if before is None and not recovering:
         weakened, notes = _compare_with_trail(services, spec, others, unreadable, replace=replace)
         warnings += notes
+    cost = quote(spec)
     result = ApplyResult(
         cluster_id=spec.id,
         change=change,
@@ -129,7 +132,8 @@ def _check_spec(
         watch=watch,
         warnings=warnings,
         weakened=weakened,
-        monthly_cost=estimated_dollars(spec),
+        monthly_cost=cost.continuous,
+        cost_notes=cost.notes,
     )
     return before, spec, result
 

@@ -1,10 +1,11 @@
-"""What continuous backup costs for one cluster, in US dollars a month, at the list prices of us-east-1."""
+"""The list prices of us-east-1 in US dollars, and what continuous backup uses in a month for one cluster."""
 
-from dataclasses import astuple, dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from holdfast.models.cluster import ClusterSpec
+from holdfast.models.cluster import ClusterSpec, TransportDemand
 from holdfast.models.continuous_spec import ContinuousSpec
+from holdfast.planning.continuous.keys import UPLOAD_SLOTS
 
 _MONTH = timedelta(days=30)
 CAPTURE_MEMORY_MB = 320  # as in template.yaml
@@ -16,11 +17,17 @@ _ROLLUP_GB_SECONDS = 15.0
 _ROLLUP_REQUEST_GB_SECONDS = 0.03  # 30 ms with 1 GB
 _BASE_INTERVAL = timedelta(hours=6)  # retention keeps a base this often
 _ROLLUP_OWN_READS = 6  # the records, the trim, and the last roll-up with its signature
+_SCRIPT_COMMANDS = 2  # one for the node's key, and one for the script with its sealed URL
+# The Systems Manager user guide ("Run Command") says that commands are free only on EC2. The amount, which applies
+# from 30 September 2026, is from third parties that cite the pricing page.
+HYBRID_COMMAND_DOLLARS = 0.002
+# The busy cluster's events, which travel uncompressed: 3.3 MB a minute through a NAT gateway, at $0.045 per GB.
+NAT_DOLLARS = 3.3e-3 * (_MONTH / timedelta(minutes=1)) * 0.045
 
 
 @dataclass(frozen=True)
 class Usage:
-    """A month's use of AWS."""
+    """An amount of use of AWS, such as a month's or one backup's."""
 
     invocations: float = 0
     gb_seconds: float = 0
@@ -31,6 +38,22 @@ class Usage:
     secret_reads: float = 0
     signatures: float = 0
     stored_gb: float = 0
+    key_requests: float = 0  # to KMS, other than signatures and those for secrets
+    notifications: float = 0  # an event and a message each
+    commands: float = 0  # through Run Command
+    hybrid_commands: float = 0  # those of them that go to nodes outside EC2
+
+    @classmethod
+    def of_commands(cls, transport: TransportDemand, *, each: float = 0, one: float = 0) -> "Usage":
+        """Return the use of commands to `each` node, and to any `one` of them, which may be a hybrid node."""
+        commands, hybrid = (nodes and nodes * each + one for nodes in (transport.managed_nodes, transport.hybrid_nodes))
+        return cls(commands=commands, hybrid_commands=hybrid)
+
+    def __add__(self, other: "Usage") -> "Usage":
+        return Usage(**{name: amount + getattr(other, name) for name, amount in vars(self).items()})
+
+    def __mul__(self, times: float) -> "Usage":
+        return Usage(**{name: amount * times for name, amount in vars(self).items()})
 
 
 _PRICES = Usage(
@@ -43,12 +66,15 @@ _PRICES = Usage(
     secret_reads=(0.05 + 0.03) / 1e4,  # Secrets Manager and KMS
     signatures=0.15 / 1e4,
     stored_gb=0.023,
+    key_requests=0.03 / 1e4,
+    notifications=(1.00 + 0.50) / 1e6,  # EventBridge and SNS
+    hybrid_commands=HYBRID_COMMAND_DOLLARS,
 )
 
 
 def monthly_dollars(usage: Usage) -> float:
     """Price a month's use. Network traffic, such as through a NAT gateway, is not included."""
-    return float(sum(amount * price for amount, price in zip(astuple(usage), astuple(_PRICES), strict=True)))
+    return float(sum(amount * getattr(_PRICES, name) for name, amount in vars(usage).items()))
 
 
 def base_reads(continuous: ContinuousSpec) -> int:
@@ -64,17 +90,15 @@ def expected_usage(
     `secret_misses` is the share of invocations whose environment has not cached the cluster's secret. It approaches 1
     for thousands of clusters, because any environment may serve any of them.
     """
-    minute = timedelta(minutes=1)
-    invocations, hours = _MONTH / max(continuous.interval, minute), _MONTH / timedelta(hours=1)
-    polls, seconds = invocations, poll_s
-    if continuous.interval < minute:
-        polls, seconds = invocations * (minute // continuous.interval + 1), _STAY_S
+    minute, hours = timedelta(minutes=1), _MONTH / timedelta(hours=1)
+    invocations, polls, seconds = _captures(continuous, poll_s)
+    removals = hours * UPLOAD_SLOTS if uploads else 0
     rollup_gb_seconds = _ROLLUP_GB_SECONDS + base_reads(continuous) * _ROLLUP_REQUEST_GB_SECONDS
     return Usage(
         invocations=invocations + hours,
         gb_seconds=invocations * seconds * CAPTURE_MEMORY_MB / 1024 + hours * rollup_gb_seconds,
-        s3_writes=polls * (3 if uploads else 1) + 6 * hours,
-        s3_reads=polls * (3 if uploads else 2) + hours * (_ROLLUP_OWN_READS + base_reads(continuous)),
+        s3_writes=polls * (3 if uploads else 1) + 6 * hours + removals,
+        s3_reads=polls * (3 if uploads else 2) + hours * (_ROLLUP_OWN_READS + base_reads(continuous)) + removals,
         table_writes=2 * polls,
         table_reads=invocations + 2 * polls + 2 * hours,
         secret_reads=invocations * secret_misses,
@@ -83,10 +107,38 @@ def expected_usage(
     )
 
 
+def _captures(continuous: ContinuousSpec, poll_s: float) -> tuple[float, float, float]:
+    """Return a month's invocations and polls, and the seconds of each invocation."""
+    minute = timedelta(minutes=1)
+    invocations = _MONTH / max(continuous.interval, minute)
+    if continuous.interval < minute:
+        return invocations, invocations * (minute // continuous.interval + 1), _STAY_S
+    return invocations, invocations, poll_s
+
+
+def _poll_s(spec: ClusterSpec) -> float:
+    return _SSM_POLL_S if spec.captures_by_script else _POLL_S
+
+
+def continuous_usage(spec: ClusterSpec) -> Usage:
+    """Return a month's use while the capture runs, with the share of the transport that it uses."""
+    if spec.continuous is None:
+        return Usage()
+    transport = (spec.capture_transport or spec.transport).demand
+    usage = expected_usage(spec.continuous, poll_s=_poll_s(spec), uploads=spec.captures_by_script)
+    _, polls, _ = _captures(spec.continuous, _poll_s(spec))
+    usage = replace(usage, secret_reads=usage.secret_reads * transport.secrets)
+    return usage + Usage.of_commands(transport, one=_SCRIPT_COMMANDS) * polls
+
+
+def capture_slots(spec: ClusterSpec) -> float:
+    """Return the average number of capture functions that run for the cluster, while it is not paused."""
+    if spec.continuous is None:
+        return 0
+    invocations, _, seconds = _captures(spec.continuous, _poll_s(spec))
+    return invocations * seconds / _MONTH.total_seconds()
+
+
 def estimated_dollars(spec: ClusterSpec) -> float | None:
     """Return the monthly cost while the capture runs, or None for a cluster without continuous backup."""
-    if spec.continuous is None:
-        return None
-    uploads = spec.captures_by_script
-    usage = expected_usage(spec.continuous, poll_s=_SSM_POLL_S if uploads else _POLL_S, uploads=uploads)
-    return round(monthly_dollars(usage), 2)
+    return round(monthly_dollars(continuous_usage(spec)), 2) if spec.continuous else None

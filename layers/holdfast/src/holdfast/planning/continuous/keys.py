@@ -14,6 +14,7 @@ from holdfast.models.continuous import LogFile, LogFileKind, TimelineReason
 
 _SIGNATURE, _UPLOAD = ".sig", ".upload"
 DAMAGE_SUFFIX = ".damaged"
+UPLOAD_SLOTS = 16
 _KEY = re.compile(
     r"[^/]+/log/([0-9]{8}T[0-9]{6}Z-(?:start|gap|backlog|restore|upgrade|pause)-[0-9a-f]{6})/"
     r"([0-9]{19})-([0-9]{19})-([0-9]{8}T[0-9]{6}\.[0-9]{3}Z)\.(segment|rollup|mismatch)"
@@ -62,10 +63,14 @@ def upload_key(cluster_id: str, slot: int) -> str:
     return f"{log_prefix(cluster_id)}{slot:x}{_UPLOAD}"
 
 
+def is_upload_key(key: str) -> bool:
+    return key.endswith(_UPLOAD)
+
+
 def is_log_key(key: str) -> bool:
     """Return whether a key in the log's folder is that of a log file, a signature, a marker or a node's upload."""
     file_key = key.removesuffix(_SIGNATURE).removesuffix(DAMAGE_SUFFIX)
-    return key.endswith(_UPLOAD) or parse_log_key(file_key, 0) is not None
+    return is_upload_key(key) or parse_log_key(file_key, 0) is not None
 
 
 def parse_log_key(key: str, size: int) -> LogFile | None:

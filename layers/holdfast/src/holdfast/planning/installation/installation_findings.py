@@ -12,7 +12,7 @@ from holdfast.models.installation import InstallationFacts
 from holdfast.models.plan import Finding, info, warn
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.installation.resource_findings import resource_findings
-from holdfast.planning.installation.secret_keys import secret_key_findings
+from holdfast.planning.installation.secret_keys import restore_token_findings, secret_key_findings
 from holdfast.planning.installation.stack_findings import stack_findings
 from holdfast.planning.schedules.schedule_findings import schedule_findings
 from holdfast.planning.text.name_lists import summarize
@@ -37,6 +37,7 @@ def installation_findings(
     findings = [*_clock(facts), *stack_findings(facts, release)]
     findings += resource_findings(facts, specs or (), now)
     findings += secret_key_findings(facts, specs or ())
+    findings += restore_token_findings(facts, specs or ())
     findings += schedule_findings(facts, specs, unreadable, now=now)
     findings += _skipped_checks(facts)
     return sort_findings(findings)

@@ -7,6 +7,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import BucketState, InstallationFacts, KeyState, StackState
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.installation.bucket_policy import policy_weaknesses
+from holdfast.planning.installation.demand import COMMON_SERVICES, cluster_demand
 from holdfast.planning.installation.network_routes import SERVICES, UnreachableService, unreachable_services
 from holdfast.planning.text.name_lists import summarize
 
@@ -99,20 +100,18 @@ def _stack_role_prefixes(facts: InstallationFacts, stack: StackState) -> tuple[s
 
 
 def _required_services(stack: StackState, specs: Sequence[ClusterSpec]) -> frozenset[str]:
-    """Return the required services.
+    """Return the services that the clusters and the stack's own settings need.
 
-    SSM and STS are needed only if a cluster uses them. Step Functions is needed only for continuous backup, or with
-    StoreInVpc, which moves more functions into the VPC. Lambda is needed only with StoreInVpc and the HTTP API.
+    StoreInVpc moves more functions into the VPC. They call Step Functions and, for the HTTP API, Lambda.
     """
-    uses_ssm = any(each.transport.kind == "ssm" for each in specs)
-    uses_role = '"role"' in stack.outputs.get("Storage", "") or any(
-        each.storage and each.storage.role for each in specs
-    )
     store_in_vpc = stack.parameters.get("StoreInVpc") == "yes"
-    api_in_vpc = store_in_vpc and stack.parameters.get("HttpApi") == "yes"
-    uses_states = store_in_vpc or any(each.continuous for each in specs)
-    optional = {"ssm": uses_ssm, "sts": uses_role, "states": uses_states, "lambda": api_in_vpc}
-    return frozenset(SERVICES) - {service for service, is_needed in optional.items() if not is_needed}
+    of_stack = {
+        "sts": '"role"' in stack.outputs.get("Storage", ""),
+        "states": store_in_vpc,
+        "lambda": store_in_vpc and stack.parameters.get("HttpApi") == "yes",
+    }
+    needed = (service for service, is_needed in of_stack.items() if is_needed)
+    return COMMON_SERVICES.union(needed, *(cluster_demand(spec).services for spec in specs))
 
 
 def _routes(facts: InstallationFacts, needed: frozenset[str]) -> Iterator[Finding]:

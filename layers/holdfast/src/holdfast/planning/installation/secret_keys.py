@@ -1,11 +1,12 @@
-"""Check that the stack's functions can decrypt the secrets that its clusters and parameters name."""
+"""Check that the stack's functions can decrypt the secrets that they need, and cannot read the others."""
 
 import json
 from collections.abc import Iterator, Sequence
 
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import InstallationFacts, SecretState, StackState
-from holdfast.models.plan import Finding, warn
+from holdfast.models.plan import Finding, info, warn
+from holdfast.planning.api_secrets import RESTORE_TOKEN_SUFFIX, restore_secrets
 from holdfast.planning.text.name_lists import summarize
 
 
@@ -16,7 +17,10 @@ def secret_key_findings(facts: InstallationFacts, specs: Sequence[ClusterSpec]) 
         return
     settings = "\n".join([*(spec.model_dump_json() for spec in specs), *stack.parameters.values()])
     # An object restore may use a cluster's kubeconfig, which the cluster file does not name.
-    others = {*stack.parameters.values(), *(f"holdfast/{spec.id}/kubernetes" for spec in specs)}
+    others = {
+        *stack.parameters.values(),
+        *(name for spec in specs for name in restore_secrets(spec.id, spec.transport)),
+    }
     names = sorted(
         secret.name
         for secret in facts.secrets
@@ -29,6 +33,20 @@ def secret_key_findings(facts: InstallationFacts, specs: Sequence[ClusterSpec]) 
             f"the functions may be unable to decrypt secrets that do not use this stack's key: {summarize(names)}",
             "Re-encrypt each one, unless another stack still uses it: "
             f"aws secretsmanager update-secret --secret-id {names[0]} --kms-key-id {key}",
+        )
+
+
+def restore_token_findings(facts: InstallationFacts, specs: Sequence[ClusterSpec]) -> Iterator[Finding]:
+    """Report tokens for restores under a name that the functions for backups may read."""
+    tokens = {name for spec in specs if spec.objects_only for name in restore_secrets(spec.id, spec.transport)}
+    tokens -= {spec.transport.api_secret for spec in specs}  # backups need these
+    stored = tokens.intersection(secret.name for secret in facts.secrets)
+    if names := sorted(name for name in stored if not name.endswith(RESTORE_TOKEN_SUFFIX)):
+        yield info(
+            "restore_token_shared",
+            f"the functions that back up can read the credentials for restores in {summarize(names)}",
+            "Remove any restore_credentials from the cluster file, and store a new token before the next restore. "
+            f"Then: aws secretsmanager delete-secret --secret-id {names[0]}",
         )
 
 

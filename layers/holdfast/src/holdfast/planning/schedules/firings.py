@@ -4,7 +4,7 @@ Source: EventBridge Scheduler user guide, "Schedule types" and "Time zones". A t
 change does not fire. A time that is repeated fires only once.
 """
 
-from calendar import monthrange
+from calendar import isleap, monthrange
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
@@ -19,6 +19,7 @@ _UNITS = {"minute": timedelta(minutes=1), "hour": timedelta(hours=1), "day": tim
 _HORIZON = timedelta(days=8 * 366 + 1)
 # How far ahead to search for the longest gap. A year includes every month and weekday.
 _YEAR_AHEAD = timedelta(days=370)
+_COMMON_YEAR = 2027
 
 
 @dataclass(frozen=True)
@@ -30,6 +31,10 @@ class Rate:
     @property
     def max_per_day(self) -> int:
         return timedelta(days=1) // self.interval
+
+    @property
+    def per_day(self) -> float:
+        return timedelta(days=1) / self.interval
 
     def shortest_span(self, count: int) -> timedelta:
         return self.interval * count
@@ -66,6 +71,14 @@ class Cron:
     def max_per_day(self) -> int:
         """The number of firings on a matching day."""
         return len(self._times)
+
+    @property
+    def per_day(self) -> float:
+        """The average number of firings a day, in a common year that matches."""
+        return self.max_per_day * _matching_days(Cron((*self.fields[:5], "*"), self.timezone)) / 365
+
+    def matching_days(self, year: int) -> int:
+        return sum(map(self._fires_on, _days_from(date(year, 1, 1), 365 + isleap(year))))
 
     def shortest_span(self, count: int) -> timedelta:
         """Return the shortest total length of `count` consecutive intervals, assuming that every day matches."""
@@ -141,6 +154,11 @@ class Cron:
 def _longest_gap(schedule: Cron, first: date) -> timedelta | None:
     """Cache the gap per expression and day: a thousand clusters share a handful of expressions."""
     return schedule.longest_gap_from(first)
+
+
+@lru_cache(maxsize=1024)
+def _matching_days(schedule: Cron) -> int:
+    return schedule.matching_days(_COMMON_YEAR)
 
 
 def parse_expression(expression: str, timezone: str) -> Cron | Rate:

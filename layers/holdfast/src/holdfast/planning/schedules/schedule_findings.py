@@ -9,6 +9,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.installation import InstallationFacts, ScheduleState
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.schedule import CONTINUOUS_PURPOSES, Purpose, ScheduleRequest
+from holdfast.planning.installation.demand import cluster_demand
 from holdfast.planning.naming import schedule_name
 from holdfast.planning.schedules.schedule import continuous_requests, schedule_request, watch_request
 from holdfast.planning.schedules.schedule_load import busiest_minute
@@ -18,10 +19,8 @@ from holdfast.planning.text.name_lists import summarize
 BURST_THRESHOLD = 100
 # A concurrency quota up to this value counts as reduced. The default is 1,000, but a new account often has 10.
 LOW_QUOTA_THRESHOLD = 100
-_RAISE_QUOTA = (
-    "aws service-quotas request-service-quota-increase --service-code lambda --quota-code L-B99A9384 "
-    "--desired-value 1000"
-)
+# Warn if captures hold this share of the quota. Their invocations overlap, so the peaks are higher.
+_CAPTURE_SHARE = 0.5
 
 
 def schedule_findings(
@@ -45,7 +44,8 @@ def schedule_findings(
         registered = (*(spec.id for spec in specs), *unreadable)
         known = {schedule_name(each, purpose) for each in registered for purpose in get_args(Purpose)}
         yield from _orphans(actual.keys() - known, facts.stack.outputs.get("ScheduleGroup", ""))
-    yield from _concurrency_findings(facts.concurrency, expected, actual, now)
+    held = sum(cluster_demand(spec).slots for spec in specs or ())
+    yield from _concurrency_findings(facts.concurrency, held, expected, actual, now)
 
 
 def _desired_schedules(specs: Sequence[ClusterSpec]) -> tuple[dict[str, ScheduleRequest], dict[str, str]]:
@@ -103,19 +103,33 @@ def _orphans(names: Collection[str], group: str) -> Iterator[Finding]:
 
 
 def _concurrency_findings(
-    concurrency: int | None, expected: Mapping[str, ScheduleRequest], actual: Mapping[str, ScheduleState], now: datetime
+    concurrency: int | None,
+    held: float,
+    expected: Mapping[str, ScheduleRequest],
+    actual: Mapping[str, ScheduleState],
+    now: datetime,
 ) -> Iterator[Finding]:
-    """Compare the busiest minute with the concurrency quota. A backup runs one function at a time."""
+    """Compare the quota with the slots `held` by captures, and the busiest minute. A backup holds one slot."""
     since = {name: each.changed_at for name, each in actual.items() if each.changed_at is not None}
     backups = [request for request in expected.values() if request.purpose == "backup"]
     load = busiest_minute(backups, since, now)
     spread_hint = "Set flexible_minutes in the schedules, to spread their starts."
-    if load is not None and concurrency is not None and load.starts > concurrency:
+    if concurrency and held >= _CAPTURE_SHARE * concurrency:
+        yield warn(
+            "concurrency_small",
+            f"continuous backup keeps about {held:.0f} functions running, and this account can run only {concurrency} "
+            "at once: at that limit, captures are dropped, and backups and restores have to wait",
+            f"Raise continuous.every: below 1m, each cluster holds a function. Or raise the quota: "
+            f"{_raise_quota(held)}",
+        )
+    elif load is not None and concurrency is not None and load.starts > concurrency - round(held):
+        captures = f", and captures hold {held:.0f} of them" if round(held) else ""
         yield warn(
             "concurrency_small",
             f"{load.starts:.0f} backups begin in one minute ({load.moment:%a %H:%M} UTC), but this account can run "
-            f"only {concurrency} functions at once: the remaining backups and all other functions have to wait",
-            f"{spread_hint} Or raise the quota: {_RAISE_QUOTA}",
+            f"only {concurrency} functions at once{captures}: the remaining backups and all other functions have to "
+            "wait",
+            f"{spread_hint} Or raise the quota: {_raise_quota(held + load.starts)}",
         )
     elif load is not None and load.at_once >= BURST_THRESHOLD:
         yield warn(
@@ -128,5 +142,13 @@ def _concurrency_findings(
             "concurrency_reduced",
             f"this account can run only {concurrency} functions at once, as is common for new accounts, which often "
             "also limit functions to 3,008 MB",
-            f"To run more backups at once: {_RAISE_QUOTA}",
+            f"To run more backups at once: {_raise_quota(concurrency)}",
         )
+
+
+def _raise_quota(slots: float) -> str:
+    """Return the command that requests the next thousand above twice these slots."""
+    return (
+        "aws service-quotas request-service-quota-increase --service-code lambda --quota-code L-B99A9384 "
+        f"--desired-value {1000 * (int(slots / _CAPTURE_SHARE) // 1000 + 1)}"
+    )
