@@ -54,7 +54,7 @@ def the_evidence_is_true(world: World) -> Violations:
 def _slot(model: ClusterModel, due: datetime) -> str:
     """A scheduled time is covered by a backup of recent data whose run started before the next one."""
     backups = (each for each in model.backups.values() if due <= each.started_at < due + DAY and each.kind != "p")
-    recent = (each for each in backups if each.taken_at > due - DAY and not each.is_misdated)
+    recent = (each for each in backups if each.taken_at > due - DAY and not (each.is_misdated or each.is_imported))
     times = [each.verified_at for each in recent if each.verified_at and not each.is_marked_damaged]
     return "missing" if not times else "taken" if min(times) <= due + timedelta(hours=1) else "late"
 
