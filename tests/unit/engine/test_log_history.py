@@ -199,6 +199,20 @@ def test_a_gap_within_the_window_outlives_the_timeline_before_it() -> None:
     assert (gap.reason, gap.end) == ("gap", cluster.timeline().ranges[0].start)
 
 
+def test_a_gap_does_not_take_its_reason_from_a_break_that_has_expired() -> None:
+    cluster = captured_cluster(**SPARING)
+    cluster.hours(1)
+    cluster.wipe()
+    cluster.poll()
+    cluster.proved_backup()
+    cluster.hours(1)
+    compact(cluster)
+    cluster.poll(24 * HOUR)
+    for _ in range(2):
+        cluster.proved_backup()
+    assert cluster.gaps() == ["gap"]
+
+
 def test_a_gap_outlives_an_expired_timeline_even_before_the_next_one_has_a_base() -> None:
     cluster = captured_cluster(**SPARING)
     cluster.hours(2)

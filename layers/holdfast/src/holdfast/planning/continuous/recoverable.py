@@ -238,6 +238,8 @@ def _gaps(log: StoredLog, histories: Sequence[_History], *, paused: bool) -> lis
                 gaps.append(LogGap(start=end, end=min(starts), reason="missing" if is_lost else _gravest(reasons)))
             gaps += losses
             end, reasons = max((history.until, *(each.end for each in history.ranges))), []
+        elif end is None and history.record.since:  # it has expired, and so have the breaks before it
+            reasons = []
         if history.record.end:
             reasons.append(history.record.end.reason)
     if end and (reasons or paused):
