@@ -154,8 +154,10 @@ def promised_points_are_offered_or_explained(world: World, model: ClusterModel, 
     for gap in timeline["gaps"]:
         world.count(f"gap for {gap['reason']}")
         true = model.gap_reasons(*_period(world, gap))
-        # An open gap is shown as "a restore or a loss of data". Without UIDs, a refilled cluster looks restored.
-        if "wipe" in true and (gap["end"] is None or not world.setup.uids):
+        # A wipe shows only between two backups. Without UIDs, a refilled cluster looks restored.
+        start = _period(world, gap)[0]
+        has_earlier = any(each.sealed_at <= start and model.looks_intact(each) for each in model.own())
+        if "wipe" in true and not (gap["end"] and has_earlier and world.setup.uids):
             true.add("restore")
         if gap["reason"] not in true:
             yield f"false-reason-{gap['reason']}", f"{model.id} has the gap {gap}; true reasons: {sorted(true)}"

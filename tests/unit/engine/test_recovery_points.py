@@ -292,7 +292,7 @@ def test_after_a_restore_both_histories_stay_reachable_and_a_refusal_offers_the_
     assert (earlier.timeline, earlier.revision) == (old.timeline, restored + 1)
     assert "from before that restore" in objects.point(at=old.end).notes[0]
     message, nearest = _refusal(objects, at=in_gap)
-    assert message.endswith("in a gap in the log of prod-1: the cluster was restored")
+    assert message.endswith("in a gap in the log of prod-1: etcd was restored or reset")
     assert nearest == [(old.timeline, restored + 1), (new.timeline, restored)]
     for target in ({"at": old.start - SECOND}, {"revision": 1}):
         message, nearest = _refusal(objects, **target)

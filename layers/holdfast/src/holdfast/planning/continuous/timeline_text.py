@@ -18,7 +18,7 @@ GAP_REASONS: dict[GapReason, str] = {
     "start": "capture started again",
     "gap": "etcd compacted changes before they were captured",
     "backlog": "too many changes were waiting to be captured",
-    "restore": "the cluster was restored",
+    "restore": "etcd was restored or reset",  # without an earlier backup, a loss of data looks the same
     "upgrade": "etcd's version changed",
     "pause": "capture was paused",
     "data_loss": "the cluster lost its data",
