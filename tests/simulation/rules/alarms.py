@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from simulation.model import ClusterModel
+from simulation.model import SNAPSHOT, ClusterModel
 from simulation.tables import Violations, rule
 from simulation.world.world import World
 
@@ -23,7 +23,9 @@ def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
         yield "lost-cluster", "the table has lost it"
     verified = [each for each in model.own() if each.verified_at and each.taken_at <= world.now]
     due = [each for each in model.due[-2:] if each < world.now - _GRACE]
-    times = [min(each.taken_at, each.sealed_at) for each in model.present() if model.looks_intact(each)]
+    # Only the store dates a backup whose clock was ahead, and a recovery stores it again.
+    intact = (each for each in model.present() if model.looks_intact(each))
+    times = [min(each.taken_at, model.objects[f"{model.id}/{each.id}/{SNAPSHOT}"].modified) for each in intact]
     if due and world.model.is_scheduled(model.id) and not any(each >= due[-1] for each in times):
         yield "missed-backup", f"there is no verified backup since {due[-1]:%m-%d %H:%M}"
     if verified and not any(each.is_misdated for each in model.present()):

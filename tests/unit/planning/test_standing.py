@@ -209,6 +209,13 @@ def test_the_newest_backup_is_recovered_with_the_best_to_fall_back_on(
     assert positions(entries, newest_with_fallbacks(standings(entries), 1)) == recovered
 
 
+def test_data_that_returns_to_a_wiped_cluster_is_no_loss_but_a_second_wipe_is() -> None:
+    wiped = EMPTY | {"resources": "fe0000", "identity": "0000000a"}
+    entries = history(wiped, wiped, {"identity": "0000000b"}, wiped, wiped)
+    assert doubts(entries) == ["", "", "", "data_loss", "data_loss"]
+    assert 2 in kept(entries, keep_last=1)
+
+
 def test_a_missing_bundle_is_part_of_the_catalogue_key() -> None:
     entries = history(GOOD, NO_BUNDLE, NO_BUNDLE | INCOMPLETE, NO_BUNDLE | SEALED)
     assert parse_catalog_keys("prod-1", map(catalog_key, entries)).entries == tuple(reversed(entries))

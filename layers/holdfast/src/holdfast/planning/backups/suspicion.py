@@ -217,10 +217,18 @@ def _anomalies(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> tuple[Fin
 def _check_identity(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
     """A wiped cluster that GitOps has refilled has the usual figures, but not what existed only in the cluster."""
     known = next((each for each in reversed(baseline) if each.identity), None)
-    if known is None or entry.identity in ("", known.identity):
+    if known is None or entry.identity in ("", known.identity) or _replaces_empty_cluster(entry, known):
         return None
     text = f"the namespace kube-system has a new UID; backup {known.backup_id} still has the old one"
     return _finding(entry, "backup_identity_changed", text)
+
+
+def _replaces_empty_cluster(entry: BackupEntry, earlier: BackupEntry) -> bool:
+    """The first backups may be those of a wiped cluster, which has few keys and no Secret. Then its data comes back."""
+    if not (entry.resources and earlier.resources) or earlier.incomplete:
+        return False
+    has_gained_secrets = _essential_bits(entry) & ~_essential_bits(earlier) & 1 << ESSENTIAL.index("secrets")
+    return bool(has_gained_secrets) and earlier.live_keys < entry.live_keys * MIN_KEYS_RATIO
 
 
 def _check_key_count(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
