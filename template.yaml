@@ -2367,6 +2367,8 @@ Resources:
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/steps/*
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/upload.txt
                   - !Sub ${SnapshotsBucket.Arn}/*/runs/*/overwritten/*.objects
+                  # To find out what a restore undoes, if there is no emergency backup to compare with.
+                  - !Sub ${SnapshotsBucket.Arn}/*/log/*
               - Effect: Allow
                 Action: s3:ListBucket
                 Resource: !GetAtt SnapshotsBucket.Arn

@@ -245,6 +245,13 @@ UNUSED: tuple[UnusedGrant, ...] = (
         "after a lost table, over SSM, or if two captures store the same segment",
         timing_dependent=True,
     ),
+    UnusedGrant(
+        "RestoreStartedRole",
+        "s3:GetObject",
+        ".*/log/.*",
+        "if a cluster is down, and its log is newer than its backups (tests/unit/engine/test_restore_undoes.py)",
+        timing_dependent=True,
+    ),
     UnusedGrant("CaptureRole", "s3:PutObject", r".*\.upload", "for captures over SSM"),
     UnusedGrant(
         "RestoreStartedRole",

@@ -36,6 +36,7 @@ EXCEPTIONS = {
     "engine/drills/versions.py": "OpenShift's own API groups, which no Kubernetes release lists",
     "etcd/format/keyspace.py": "the keys of OpenShift's own resources in etcd",
     "planning/object_restore": "kinds, namespaces and annotations, which are recognized in any cluster's objects",
+    "planning/undoes/access.py": "the names of system bindings, which are recognized in any cluster's objects",
     "objects": "the keys, names, schemas and secret fields of OpenShift's own kinds",
 }
 

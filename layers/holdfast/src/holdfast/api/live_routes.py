@@ -114,7 +114,13 @@ def plan_restore(cluster: Cluster, body: Annotated[RestoreWish, JsonBody]) -> Pr
     preview_run_id = run_id(cluster, backup_id(services.clock(), "manual", secrets.token_hex(8)))
     request = request_for(cluster, body)
     plan = preview(
-        services, spec, request, preview_run_id, wait=lambda poll: check.wait(poll.pending), allow_parts=False
+        services,
+        spec,
+        request,
+        preview_run_id,
+        wait=lambda poll: check.wait(poll.pending),
+        allow_parts=False,
+        reads_snapshots=False,
     )
     refused = any(finding.level == "refuse" for finding in plan.findings)
     return Preview(plan=plan, digest=plan.digest, refused=refused)

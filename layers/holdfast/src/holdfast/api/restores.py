@@ -39,6 +39,11 @@ class RestoreWish(PointFields):
     allow: Overrides = ()
     objects: ObjectRequest | None = Field(default=None, description="Restore only these objects of the backup.")
     rancher: RancherRequest | None = Field(default=None, description="Have Rancher restore one of its snapshots.")
+    prevent_dangers: bool = Field(
+        default=False,
+        description="Before the controllers start: keep Retain, repeat revocations, and suspend the Jobs that would "
+        "run again.",
+    )
 
 
 class ReplacementWish(RequestBody):
@@ -89,6 +94,7 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
     from holdfast.engine.short_ids import resolve_backup_id
 
     arguments = {"cluster": cluster, "allow": body.allow, "quorum": body.quorum, "objects": body.objects}
+    arguments["prevent_dangers"] = body.prevent_dangers
     if body.rancher:
         return change_request(
             **arguments, rancher=body.rancher, backup=body.backup, target=body.target(), mode=body.mode

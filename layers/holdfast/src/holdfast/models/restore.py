@@ -47,6 +47,7 @@ from holdfast.models.restore_options import RestoreMode as RestoreMode
 from holdfast.models.run import BackupState, CaughtError, ErrorInfo, ExecutionName, Outcome, Pending
 from holdfast.models.signature import SignatureState
 from holdfast.models.text import SafeText
+from holdfast.models.undoes import Undoes
 
 Change = Literal["restore", "replace-member", "restore-quorum", "approve-csrs", "restore-objects"]
 ChangePhase = Literal["Shutdown", "Restore", "RestartCluster", "Finished", "Rollback"]
@@ -94,6 +95,8 @@ class ChangeRequest(ExecutionInput):
     # With resume or abort: if the run's record is lost, accept a plan that has no signature.
     unsigned_plan: bool = Field(default=False, exclude_if=lambda value: not value)
     target: RecoveryTarget | None = Field(default=None, exclude_if=lambda value: value is None)
+    # Before the controllers start: keep Retain, repeat revocations, and suspend the Jobs that would run again.
+    prevent_dangers: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @model_validator(mode="after")
     def _one_purpose(self) -> Self:
@@ -104,6 +107,10 @@ class ChangeRequest(ExecutionInput):
             raise ValueError("`nodes` is only allowed with `csrs`")
         if self.objects and (not self.restores_data or self.mode != "etcd"):
             raise ValueError("`objects` requires `backup` or `target`, and cannot be combined with `mode`")
+        if self.prevent_dangers and (self.objects or not (self.restores_data or self.rancher)):
+            raise ValueError(
+                "`prevent_dangers` is only allowed when a backup or point of the whole cluster is restored"
+            )
         if self.rancher and self.mode != "etcd":
             raise ValueError("`rancher` cannot be combined with `mode`")
         if self.objects and self.objects.undo and self.target:
@@ -263,6 +270,8 @@ class RestorePlan(Model):
     preparation: RestoreStep | None = Field(default=None, exclude_if=lambda value: value is None)
 
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores
+    # What the restore undoes. None unless a whole cluster is restored, and in plans of earlier releases.
+    undoes: Undoes | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def expected_hash(self) -> HashKV | None:

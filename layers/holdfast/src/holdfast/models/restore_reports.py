@@ -159,6 +159,12 @@ class WriteWatchReport(StoredModel):
     seen: bool
 
 
+class ApiWritesReport(StoredModel):
+    """Report of api_writes: the HTTP status of each failed write, by its line number. 000 stands for no response."""
+
+    failed: dict[SafeText, SafeText] = Field(default_factory=dict)
+
+
 class RemovedMember(StoredModel):
     """Report of remove_member. `removed` is false if the member was already gone."""
 
@@ -205,6 +211,7 @@ SHARED_REPORTS: dict[str, type[StoredModel]] = {
     "etcd_ready": EtcdReadyReport,
     "count_keys": KeyCounts,
     "start_api": ReadyReport,
+    "api_writes": ApiWritesReport,
     "restart_kubelet": ActiveReport,
     "start_kubelet": StartedKubelet,
     "node_ready": ReadyReport,

@@ -159,6 +159,10 @@ def diff(
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
     allow: AllowUnsignedOption = None,
+    consequences: Annotated[
+        bool,
+        typer.Option("--consequences", help="List what restoring BACKUP undoes. OTHER defaults to the newest state."),
+    ] = False,
 ) -> None:
     """Show which objects changed since a backup, and who changed them."""
     from holdfast.engine.objects.diff import compare
@@ -166,6 +170,21 @@ def diff(
 
     target = target_of(context, at, revision, before_deletion, namespace)
     source, rest = split_arguments(context, target, backup, other, at_most=1)
+    if consequences:
+        from holdfast.cli.objects.consequences import show_consequences
+
+        if exclude_namespace or kind or exclude_kind or selector or everything or (namespace and not before_deletion):
+            context.fail("--consequences covers the whole cluster, and takes no selection")
+        show_consequences(
+            session_of(context),
+            cluster,
+            source,
+            other=rest[0] if rest else "",
+            allow=allow or (),
+            decrypt=decrypt,
+            encryption_config=encryption_config,
+        )
+        return
     if not rest:
         context.fail("Missing argument 'OTHER'.")
     other = rest[0]

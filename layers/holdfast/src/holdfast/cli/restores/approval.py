@@ -22,6 +22,7 @@ def ask_and_approve(
     """
     from holdfast.engine.restore.approval import approve, plan_to_approve, recovery_notes
     from holdfast.engine.restore.follow import wait_for_plan
+    from holdfast.planning.undoes.section import danger_count
 
     services = session.services
 
@@ -39,6 +40,8 @@ def ask_and_approve(
         echo(screen, "")
     for note in recovery_notes(status.record):
         echo(console(stderr=True), f"warning: {note}")
+    if not session.as_json and (dangers := danger_count(plan.undoes)):
+        echo(console(stderr=True), f"warning: {dangers} See the top of the plan.")
     if confirmation is None and dry_run:
         confirmation = cluster
     elif confirmation is None:

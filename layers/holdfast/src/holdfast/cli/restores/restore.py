@@ -61,6 +61,13 @@ VerboseOption = Annotated[
 UnsignedPlanOption = Annotated[
     bool, typer.Option("--unsigned-plan", help="If the run's record is lost, accept a plan that has no signature.")
 ]
+PreventOption = Annotated[
+    bool,
+    typer.Option(
+        "--prevent-dangers",
+        help="Before the controllers start: keep Retain, repeat revocations, and suspend Jobs that would run again.",
+    ),
+]
 WaitOption = Annotated[bool, typer.Option("--wait", help="Show progress until the run ends.")]
 
 
@@ -78,6 +85,7 @@ def plan(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    prevent_dangers: PreventOption = False,
 ) -> None:
     """Show what a restore would do, or what blocks it. Changes nothing.
 
@@ -86,7 +94,9 @@ def plan(
     session = session_of(context)
     cluster, target = resolve_cluster(session, cluster), target_of(context, at, revision, before_deletion)
     mode = _mode(context, mode, new_hosts=new_hosts)
-    request = _restore_request(session, cluster, backup, mode, allow, quorum=quorum, target=target)
+    request = _restore_request(
+        session, cluster, backup, mode, allow, quorum=quorum, target=target, prevent_dangers=prevent_dangers
+    )
     show_preview(session, request, verbose=verbose, commands=commands)
 
 
@@ -141,6 +151,7 @@ def _restore_request(
     quorum: bool,
     mutating: bool = False,
     target: "RecoveryTarget | None" = None,
+    prevent_dangers: bool = False,
 ) -> "ChangeRequest":
     """Build the request.
 
@@ -149,7 +160,7 @@ def _restore_request(
     from holdfast.engine.restore.commands import change_request
     from holdfast.errors import InvalidInputError
 
-    fields = {"cluster": cluster, "allow": override_codes(allow)}
+    fields = {"cluster": cluster, "allow": override_codes(allow), "prevent_dangers": prevent_dangers}
     if target and (backup is not None or quorum):
         problem = f"{'--quorum' if quorum else 'BACKUP'} cannot be combined with --at, --revision or --before-deletion"
         raise InvalidInputError("input_invalid", problem, hint="omit one of them; a point chooses its own backup")
@@ -187,6 +198,7 @@ def run(
     at: AtOption = None,
     revision: RevisionOption = None,
     before_deletion: BeforeDeletionOption = None,
+    prevent_dangers: PreventOption = False,
 ) -> None:
     """Start a restore. Changes nothing until its plan is approved."""
 
@@ -194,7 +206,15 @@ def run(
     mode = _mode(context, mode, new_hosts=new_hosts)
     target = target_of(context, at, revision, before_deletion)
     request = _restore_request(
-        session, cluster, backup, mode, allow, quorum=quorum, mutating=not dry_run, target=target
+        session,
+        cluster,
+        backup,
+        mode,
+        allow,
+        quorum=quorum,
+        mutating=not dry_run,
+        target=target,
+        prevent_dangers=prevent_dangers,
     )
     start_run(session, request, wait=wait, dry_run=dry_run)
 

@@ -6,14 +6,13 @@ and verifies that the plan is still current.
 
 from typing import NamedTuple
 
-from holdfast.chat.blocks import Block, Markup, Message, format_markup
+from holdfast.chat.blocks import Block, Markup, Message
 from holdfast.chat.dialogs import approval, refusal
 from holdfast.engine.chat.answers import error_message
-from holdfast.engine.chat.run_message import brief_status
+from holdfast.engine.chat.run_message import brief_status, impact_lines
 from holdfast.engine.permission import authorize
 from holdfast.engine.restore.approval import plan_to_approve
 from holdfast.engine.restore.authorized import approve_for, decline_for
-from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.run_state import ChangeStatus
 from holdfast.engine.services import Services
 from holdfast.engine.short_ids import resolve_run_id
@@ -78,8 +77,7 @@ def approval_dialog(services: Services, caller: Caller, target: ApprovalTarget) 
         needs_reason = _needs_reason(services, caller, plan)
     except HoldfastError as error:
         return refusal(section_lines(error_message(error, "", caller)))
-    facts = [format_markup("*{}:* {}", name[0].upper() + name[1:], text) for name, text in estimate_impact(plan)]
-    return approval(f"{target.run_id} {target.digest}", facts, reason=needs_reason)
+    return approval(f"{target.run_id} {target.digest}", impact_lines(plan), reason=needs_reason)
 
 
 def section_lines(message: Message) -> list[Markup]:

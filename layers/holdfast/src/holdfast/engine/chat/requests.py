@@ -147,12 +147,13 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
     authorize(services, request.caller, "restore")
     cluster = require_exact_cluster_id(services, command.args[0])
     now = services.clock()
+    options = {"mode": command.mode, "allow": command.allow, "prevent_dangers": command.prevent_dangers}
     if target := parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC):
-        change = change_request(cluster=cluster, target=target, mode=command.mode, allow=command.allow)
+        change = change_request(cluster=cluster, target=target, **options)
         data_loss = format_markup("The point is {}: everything written after it will be lost.", target_options(target))
     else:
         backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])
-        change = change_request(cluster=cluster, backup=backup, mode=command.mode, allow=command.allow)
+        change = change_request(cluster=cluster, backup=backup, **options)
         taken_at, _ = parse_backup_id(backup)
         backup_age = age((now - taken_at).total_seconds())
         data_loss = format_markup(

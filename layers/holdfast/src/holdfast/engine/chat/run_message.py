@@ -26,6 +26,7 @@ from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.lost_nodes import describe_unreachable
 from holdfast.planning.text.figures import human_bytes, human_seconds, minute
 from holdfast.planning.text.step_labels import JOB_NAMES
+from holdfast.planning.undoes.section import danger_count
 
 DENY, STEPS = "deny", "steps"
 _SYMBOLS: dict[State, str] = {
@@ -101,10 +102,10 @@ def _approval_request(
     notes = recovery_notes(status.record)
     state = "The run was interrupted." if notes else "Nothing has been changed yet."
     return message(
-        format_markup("{}.{} {}", headline, data_loss, state),
+        format_markup("{}.{} {}", headline, data_loss, f"{danger_count(plan.undoes)} {state}".lstrip()),
         [
             format_markup("*{}*", headline),
-            *(line for name, text in impact.items() for line in _labelled(name, text)),
+            *impact_lines(plan),
             *_plan_facts(plan, display_name),
             *_self_approvals(status, display_name),
             *(format_markup("*Warning:* {}", note) for note in notes),
@@ -117,6 +118,10 @@ def _approval_request(
         ],
         command=f"holdfast restore approve {plan.run_id}",
     )
+
+
+def impact_lines(plan: RestorePlan) -> list[Markup]:
+    return [line for name, text in estimate_impact(plan) for line in _labelled(name, text)]
 
 
 def _labelled(name: str, text: str) -> Iterator[Markup]:

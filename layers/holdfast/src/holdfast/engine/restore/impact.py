@@ -18,6 +18,7 @@ from holdfast.planning.restores.preparation import describe_preparation
 from holdfast.planning.restores.rancher_plan import rancher_impact
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
+from holdfast.planning.undoes.section import describe_undoes
 
 UNKNOWN_LOSS = "everything written since the backup (amount unknown)"
 
@@ -32,6 +33,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     yield from standing_facts(plan.findings)
     if plan.rancher:
         yield from rancher_impact(plan.rancher, plan.made_at)
+        yield from describe_undoes(plan.undoes) if plan.undoes else ()
         return
     if plan.point:
         yield from point_facts(plan.point, zone)
@@ -54,6 +56,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
         yield "downtime", _downtime(plan)
     if plan.preparation:
         yield "meanwhile", describe_preparation(plan.preparation)
+    yield from describe_undoes(plan.undoes) if plan.undoes else ()
     yield from describe_comparison(plan.comparison) if plan.comparison else ()
 
 

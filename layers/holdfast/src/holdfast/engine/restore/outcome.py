@@ -35,6 +35,7 @@ from holdfast.engine.restore.run_state import (
     take_over,
 )
 from holdfast.engine.restore.step_states import past_no_return
+from holdfast.engine.restore.undoes import follow_up_tasks
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
@@ -152,6 +153,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         started_at=run.started_at,
         finished_at=services.clock(),
         warnings=(
+            *follow_up_tasks(services, run, plan),
             *plan_warnings,
             *later_backup_notes(services, run),
             *catalog_warnings,

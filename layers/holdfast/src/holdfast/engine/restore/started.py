@@ -34,6 +34,7 @@ from holdfast.engine.restore.run_state import (
     resume_or_abort,
 )
 from holdfast.engine.restore.stored_bundles import check_stored_bundles
+from holdfast.engine.restore.undoes import add_undoes
 from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, RefusedError
@@ -103,13 +104,13 @@ def _start_new(
     services.runs.progress(spec.id, run.run_id, Progress(phase="Started"))
     require_spec_allows(spec, request)
     if poll is not None and poll.emergency is not None:
-        return _poll_emergency_backup(services, spec, run, poll, poll.emergency)
+        return _poll_emergency_backup(services, spec, request, run, poll, poll.emergency)
     if request.rancher:
         by_rancher = poll_rancher_plan(services, spec, request, request.rancher, run, poll)
         if isinstance(by_rancher, StartedPoll):
             return ChangeState(run=run, look=by_rancher)
         raise_if_refused(by_rancher.plan.findings)
-        return _back_up_first(services, spec, run, by_rancher.plan, by_rancher.emergency)
+        return _back_up_first(services, spec, request, run, by_rancher.plan, by_rancher.emergency)
     backup = _choose_backup(services, spec, request)
     if backup and merged:  # the notes and next changes belong to this target, not to the first one with this revision
         backup = replace(backup, point=merged.point)
@@ -126,20 +127,22 @@ def _start_new(
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
     raise_if_refused(findings)
     plan = plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
-    return _back_up_first(services, spec, run, plan, emergency_backup)
+    return _back_up_first(services, spec, request, run, plan, emergency_backup)
 
 
 def _back_up_first(
     services: Services,
     spec: ClusterSpec,
+    request: ChangeRequest,
     run: ChangeRun,
     plan: RestorePlan,
     emergency_backup: BackupPlan | EndpointFailure | None,
 ) -> ChangeState:
     if not isinstance(emergency_backup, BackupPlan):
-        return _ready_for_approval(services, run, plan)
+        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan))
     backup_state = emergency.begin(services, run, EmergencyPlans(backup=emergency_backup, plan=plan))
-    return _poll_emergency_backup(services, spec, run, StartedPoll(wait_s=1, since=plan.made_at), backup_state)
+    first_poll = StartedPoll(wait_s=1, since=plan.made_at)
+    return _poll_emergency_backup(services, spec, request, run, first_poll, backup_state)
 
 
 def findings_of(
@@ -225,11 +228,12 @@ def preview(
     *,
     wait: Callable[[StartedPoll], None],
     allow_parts: bool = True,
+    reads_snapshots: bool = True,
 ) -> RestorePlan:
     """Plan a dry run, polling until every node has responded or timed out.
 
     This acquires no lease, takes no backup and stores nothing. Refusals are among the plan's findings. If no plan is
-    possible, this raises the same errors as `start`.
+    possible, this raises the same errors as `start`. Without `reads_snapshots`, the plan cannot say what it undoes.
     """
     require_spec_allows(spec, request)
     now = services.clock()
@@ -239,7 +243,7 @@ def preview(
         while isinstance(by_rancher, StartedPoll):
             wait(by_rancher)
             by_rancher = poll_plan(by_rancher)
-        return by_rancher.plan
+        return add_undoes(services, spec, request, by_rancher.plan, is_preview=True)
 
     def sleep(seconds: float) -> None:
         wait(StartedPoll(wait_s=round(seconds), since=now, merging=True))
@@ -266,7 +270,8 @@ def preview(
     if backup and isinstance(task, RestoreBackup) and request.mode in FILE_RESTORING_MODES:
         stored = check_stored_bundles(services, backup.manifest, node_names(spec, observed))
         findings = override_and_sort((), (*findings, *stored))
-    return plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
+    plan = plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
+    return add_undoes(services, spec, request, plan, is_preview=True, reads_snapshots=reads_snapshots)
 
 
 def _choose_backup(services: Services, spec: ClusterSpec, request: ChangeRequest) -> ChosenBackup | None:
@@ -336,7 +341,12 @@ def _store_plan(services: Services, run: ChangeRun, plan: RestorePlan) -> None:
 
 
 def _poll_emergency_backup(
-    services: Services, spec: ClusterSpec, run: ChangeRun, poll: StartedPoll, backup_state: BackupState
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    run: ChangeRun,
+    poll: StartedPoll,
+    backup_state: BackupState,
 ) -> ChangeState:
     plans = emergency.load(services, run)
     try:
@@ -345,11 +355,12 @@ def _poll_emergency_backup(
         if not emergency.is_final(error):
             raise
         emergency.abandon(services, run, plans.backup)
-        return _ready_for_approval(services, run, _without_emergency(plans.plan, error))
+        plan = _without_emergency(plans.plan, error)
+        return _ready_for_approval(services, run, add_undoes(services, spec, request, plan))
     if state.pending is not None:
         waiting = poll.model_copy(update={"emergency": state, "wait_s": state.pending.wait_s})
         return ChangeState(run=run, look=waiting)
-    return _ready_for_approval(services, run, plans.plan)
+    return _ready_for_approval(services, run, add_undoes(services, spec, request, plans.plan))
 
 
 def _without_emergency(plan: RestorePlan, error: HoldfastError) -> RestorePlan:

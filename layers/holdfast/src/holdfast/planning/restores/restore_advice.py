@@ -124,6 +124,8 @@ def rerun_command(plan: RestorePlan) -> str:
         )
         verb = "undo" if request.undo else f"restore {source} {backup}"
         command = f"holdfast object {verb} {cli_arguments(request)}{into}"
+    if plan.undoes and plan.undoes.prevention_requested and not plan.rancher:
+        command += " --prevent-dangers"
     return command + "".join(f" --allow {code}" for code in plan.allowed)
 
 

@@ -40,7 +40,7 @@ _ALIASES = {
 # Options take a value, flags do not. A run's progress is always posted to the chat, so --wait has no effect.
 _POINT_OPTIONS = ("at", "revision", "before-deletion")
 _OPTIONS = ("allow", "mode", *_POINT_OPTIONS)
-_FLAGS = ("new-hosts", "wait")
+_FLAGS = ("new-hosts", "prevent-dangers", "wait")
 _TAKE_VALUE = (*_OPTIONS, "config")
 _RANCHER_SCOPES = {"none": "none", "kubernetesversion": "kubernetesVersion", "all": "all"}
 _ACCEPTED_OPTIONS = {
@@ -57,7 +57,8 @@ _RUN = re.compile(r"[a-z0-9-]+-\d{8}t\d{6}z-[rmp]-[0-9a-f]{6}", re.IGNORECASE)
 _DASHES = re.compile("[\u2010-\u2015\u2212\u2e3a\u2e3b]")
 # A phone may also drop the space before a long dash: "latest\u2014new-hosts".
 _DASH_WITHOUT_SPACE = re.compile(
-    r"(?<=\w)[\u2013-\u2015](?=(?:allow|at|before\Wdeletion|config|replace|revision|mode|new\Whosts|wait)\b)",
+    r"(?<=\w)[\u2013-\u2015]"
+    r"(?=(?:allow|at|before\Wdeletion|config|replace|revision|mode|new\Whosts|prevent\Wdangers|wait)\b)",
     re.IGNORECASE,
 )
 
@@ -75,6 +76,7 @@ class ChatCommand:
     before_deletion: str | None = None
     config: str = "none"
     replace: bool = False
+    prevent_dangers: bool = False
 
     @property
     def command_line(self) -> str:
@@ -82,6 +84,7 @@ class ChatCommand:
         args = " ".join(self.args)
         options = "".join(f" --allow {code}" for code in self.allow)
         options += f" --mode {self.mode}" if self.mode != "etcd" else ""
+        options += " --prevent-dangers" if self.prevent_dangers else ""
         values = zip(_POINT_OPTIONS, (self.at, self.revision, self.before_deletion), strict=True)
         point = "".join(f" --{option} {shlex.quote(str(value))}" for option, value in values if value is not None)
         if self.name == "rancher restore":
@@ -137,7 +140,8 @@ def parse_command(text: str) -> ChatCommand:
     if revision is not None and not re.fullmatch(r"[0-9]{1,19}", revision):
         raise _invalid(f"{revision[:40]} is not a revision", "pass a number, such as --revision 48213")
     number = None if revision is None else int(revision)
-    return ChatCommand(name, tuple(ids), allowed, (modes or ["etcd"])[-1], at, number, deleted)
+    mode, prevents = (modes or ["etcd"])[-1], "prevent-dangers" in options
+    return ChatCommand(name, tuple(ids), allowed, mode, at, number, deleted, prevent_dangers=prevents)
 
 
 def _canonical_id(word: str) -> str:
@@ -169,7 +173,7 @@ def _split_options(words: list[str]) -> tuple[list[str], dict[str, list[str]]]:
         if pending_option:
             options[pending_option].append(word)
             pending_option = ""
-        elif dashed or (name in (*_OPTIONS, "new-hosts") and positional[1:]):
+        elif dashed or (name in (*_OPTIONS, "new-hosts", "prevent-dangers") and positional[1:]):
             options.setdefault(name, []).extend([value] if sign else [])
             pending_option, last_option = name if name in _TAKE_VALUE and not sign else "", name
         elif last_option == "at" and positional[1:]:

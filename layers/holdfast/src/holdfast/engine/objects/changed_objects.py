@@ -1,0 +1,227 @@
+"""Read the objects that the rules in planning/undoes need, within limits of time and memory."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from holdfast.engine.live.cluster import LiveCluster
+from holdfast.engine.objects.diff import changed_keys
+from holdfast.engine.objects.index import Entry
+from holdfast.engine.objects.snapshot import Filter, Snapshot
+from holdfast.errors import DamagedError, PermanentError
+from holdfast.etcd.format.events import Event
+from holdfast.objects.etcd_key import ParsedKey
+from holdfast.objects.kinds import KindName, kind_of
+from holdfast.objects.listed import resource_name
+from holdfast.objects.stored import StoredObject
+from holdfast.planning.object_restore.manifest import Object
+from holdfast.planning.text.figures import plural
+from holdfast.planning.text.name_lists import summarize
+from holdfast.planning.undoes.changes import ObjectChange
+from holdfast.planning.undoes.disruptions import TLS_TYPE
+from holdfast.planning.undoes.rules import NEVER_READ, READ_IN_BACKUP, READING_ORDER, reading_rank
+
+type _Version = Entry | Event | None
+
+
+def _kinds(resources: Iterable[str]) -> tuple[KindName, ...]:
+    return tuple(KindName(each, frozenset([each])) for each in resources)
+
+
+READ = Filter(exclude_kinds=_kinds(NEVER_READ))
+
+
+@dataclass(frozen=True)
+class State:
+    """A cluster's objects: a backup, and the newest event of each key that the log changed after it."""
+
+    snapshot: Snapshot
+    events: Mapping[bytes, Event] = field(default_factory=dict)
+
+    def version(self, key: bytes, entry: Entry | None) -> _Version:
+        event = self.events.get(key)
+        return entry if event is None else None if event.deleted else event
+
+    def select(self, resources: Iterable[str]) -> Iterator[StoredObject]:
+        wanted = Filter(kinds=_kinds(resources))
+        entries = (each for each in self.snapshot.entries(wanted) if each.key not in self.events)
+        logged = (self.version(key, None) for key in self.events if wanted.may_match_key(self.snapshot.normalize(key)))
+        return (stored for _, stored in self.read((*entries, *logged)))
+
+    def read(self, versions: Iterable[_Version]) -> Iterator[tuple[bytes, StoredObject]]:
+        """Yield the values in the order of the file, so that no frame is fetched twice."""
+        for each in sorted(filter(None, versions), key=lambda each: each.offset if isinstance(each, Entry) else 0):
+            value = self.snapshot.value(each) if isinstance(each, Entry) else each.value
+            yield each.key, self.snapshot.to_object(each.key, each.revision, value)
+
+
+class Limits(NamedTuple):
+    """When to stop decoding. The default is never."""
+
+    objects: float = float("inf")
+    size: float = float("inf")
+    is_late: Callable[[], bool] = lambda: False
+
+
+class _Pair(NamedTuple):
+    key: bytes
+    parsed: ParsedKey
+    old: _Version
+    new: _Version
+
+
+class ObjectReading:
+    """One reading, and what it had to leave out."""
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        self.created = Counter[str]()
+        self.unreadable = 0
+        self._encrypted = Counter[str]()
+        self._unchecked: set[str] = set()
+        self._unlisted: set[str] = set()
+
+    def gaps(self) -> Iterator[str]:
+        if self._encrypted:
+            counts = (plural(count, f"encrypted {kind_of(each)}") for each, count in self._encrypted.items())
+            yield f"could not inspect {summarize(counts)}"
+        if self.unreadable:
+            yield f"could not decode {plural(self.unreadable, 'object')}"
+        if self._unchecked:
+            yield f"a limit of time or size was reached before all {summarize(self._unchecked)} were checked"
+        if self._unlisted:
+            yield f"could not list {summarize(self._unlisted)}"
+
+    def changes(self, old: State, new: State) -> list[ObjectChange]:
+        """Return the changed objects that a rule may apply to."""
+        self._unlisted.update(old.snapshot.gaps, new.snapshot.gaps)
+        ranked, others = [], []
+        for pair in _pairs(old, new):
+            self.created[pair.parsed.resource] += pair.old is None
+            rank = reading_rank(pair.parsed, existed=pair.old is not None, exists=pair.new is not None)
+            if rank is not None:
+                ranked.append((rank, pair))
+            elif pair.old and pair.new:
+                others.append(pair)
+        chosen = self._within_limits(pair for _, pair in sorted(ranked, key=lambda each: (each[0], each[1].parsed)))
+        changes = self._decode_pairs(old, new, chosen)
+        return changes + self._decode_pairs(old, new, self._within_limits(self._terminating(old, others)))
+
+    def live_changes(self, old: State, cluster: LiveCluster) -> list[ObjectChange]:
+        """Like `changes`, for the running cluster. Pending deletions count only in the kinds that have a rule."""
+        changes: list[ObjectChange] = []
+        self._unlisted.update(old.snapshot.gaps)
+        for resource in cluster.resources():
+            name = resource_name(resource.group, resource.plural)
+            if resource.group == "extensions" or name not in READING_ORDER:
+                continue
+            try:
+                listed = [(each["metadata"], each) for each in cluster.list(resource)]
+            except PermanentError as error:
+                if error.code not in ("kubernetes_forbidden", "kubernetes_refused"):
+                    raise
+                self._unlisted.add(name)
+            else:
+                live = {ParsedKey(name, meta.get("namespace", ""), meta["name"]): each for meta, each in listed}
+                changes += () if old.snapshot.is_unlisted(name) else self._compare_live(old, name, live)
+        return changes
+
+    def backup_objects(self, state: State) -> Iterator[ObjectChange]:
+        """Yield the objects that say something without a comparison."""
+        decoded = 0
+        for stored in state.select(READ_IN_BACKUP):
+            key = stored.parsed_key
+            if key is None or (key.resource == "secrets" and not _may_be_certificate(stored)):
+                continue
+            decoded += 1
+            if decoded > self._limits.objects or self._limits.is_late():
+                self._unchecked.add(key.resource)
+            elif obj := self._decode(stored):
+                yield ObjectChange(key, obj, {})
+
+    def _compare_live(self, old: State, resource: str, live: dict[ParsedKey, Object]) -> Iterator[ObjectChange]:
+        for stored in old.select([resource]):
+            if key := stored.parsed_key:
+                after = live.pop(key, {})
+                if (before := self._decode(stored)) and _version(before) != _version(after):
+                    yield ObjectChange(key, before, after)
+        yield from (ObjectChange(key, {}, after) for key, after in live.items())
+
+    def _within_limits(self, pairs: Iterable[_Pair]) -> list[_Pair]:
+        chosen, size = list[_Pair](), 0
+        for pair in pairs:
+            size += sum(each.size if isinstance(each, Entry) else len(each.value) for each in pair[2:] if each)
+            if len(chosen) < self._limits.objects and size <= self._limits.size:
+                chosen.append(pair)
+            else:
+                self._unchecked.add(pair.parsed.resource)
+        return chosen
+
+    def _terminating(self, old: State, pairs: list[_Pair]) -> Iterator[_Pair]:
+        """Yield the pairs whose deletion was pending. This decodes only metadata."""
+        remaining = {pair.key: pair for pair in pairs}
+        values = old.read(pair.old for pair in pairs)
+        while remaining and not self._limits.is_late():
+            key, stored = next(values)
+            pair = remaining.pop(key)
+            try:
+                listed = stored.listing_entry()
+            except DamagedError:
+                self.unreadable += 1
+                continue
+            if stored.encryption:
+                self._encrypted[stored.resource] += 1
+            elif listed and listed.deleted_at:
+                yield pair
+        self._unchecked.update(pair.parsed.resource for pair in remaining.values())
+
+    def _decode_pairs(self, old: State, new: State, pairs: list[_Pair]) -> list[ObjectChange]:
+        sides = dict(old.read(pair.old for pair in pairs)), dict(new.read(pair.new for pair in pairs))
+        changes = []
+        for pair in pairs:
+            stored = [side.pop(pair.key, None) for side in sides]
+            if self._limits.is_late():
+                self._unchecked.add(pair.parsed.resource)
+            elif (before := self._decode(stored[0])) is not None and (after := self._decode(stored[1])) is not None:
+                changes.append(ObjectChange(pair.parsed, before, after))
+        return changes
+
+    def _decode(self, stored: StoredObject | None) -> Object | None:
+        """Return the object, {} if there is none, or None if it cannot be read."""
+        if stored is None:
+            return {}
+        if stored.encryption:
+            self._encrypted[stored.resource] += 1
+            return None
+        try:
+            obj = stored.decoded()[0]
+        except DamagedError:
+            self.unreadable += 1
+            return None
+        obj["metadata"].pop("managedFields", None)
+        return obj
+
+
+def _pairs(old: State, new: State) -> Iterator[_Pair]:
+    """Yield both versions of each key that differs."""
+    entries: dict[bytes, tuple[Entry | None, Entry | None]] = {}
+    if old.snapshot is not new.snapshot:
+        changed = changed_keys(old.snapshot, new.snapshot, READ, everything=False)
+        entries = {each.key: (each.old, each.new) for each in changed}
+    if logged := (old.events.keys() | new.events.keys()) - entries.keys():
+        entries |= dict.fromkeys(logged, (None, None))
+        entries |= {each.key: (each, each) for each in old.snapshot.entries(READ) if each.key in logged}
+    for key, (before, after) in entries.items():
+        versions = old.version(key, before), new.version(key, after)
+        if versions[0] != versions[1] and (parsed := old.snapshot.parse_key(key)):
+            yield _Pair(key, parsed, *versions)
+
+
+def _may_be_certificate(secret: StoredObject) -> bool:
+    return bool(secret.encryption) or TLS_TYPE.encode() in secret.value
+
+
+def _version(obj: Object) -> tuple[object, object]:
+    metadata = obj.get("metadata", {})
+    return metadata.get("uid"), metadata.get("resourceVersion")

@@ -1,0 +1,315 @@
+"""Find out what a restore undoes: choose the best record of the present, and compare the backup with it.
+
+The present is the emergency backup, unless the cluster has lost its data. Otherwise it is the log's newest good point
+or the newest good backup. Nothing here fails a run: what cannot be read is named in the plan instead.
+"""
+
+import logging
+from collections.abc import Callable, Collection, Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import cache, partial
+
+from holdfast.engine.catalogue.signing import load_signed
+from holdfast.engine.catalogue.standing import find_latest
+from holdfast.engine.continuous.log import open_log
+from holdfast.engine.continuous.points import timeline_to_latest
+from holdfast.engine.live.cluster import LiveCluster
+from holdfast.engine.objects.changed_objects import READ, Limits, ObjectReading, State
+from holdfast.engine.objects.snapshot import Snapshot
+from holdfast.engine.objects.stored_backup import open_backup
+from holdfast.engine.restore.emergency import later_backups
+from holdfast.engine.restore.journal import Journal
+from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
+from holdfast.etcd.format.source import PageSource
+from holdfast.models.base import is_merged
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import RecoveryPoint
+from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
+from holdfast.planning.continuous.merges import merge_overrides
+from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
+from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.text.figures import age, minute
+from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
+from holdfast.planning.undoes.prevention import SCRIPT, failed_paths
+from holdfast.planning.undoes.rules import effects_in_backup, effects_of, is_other_cluster
+from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes
+
+# The Started function has 300 s, of which unreachable nodes can take three minutes. Reading a long log may use only
+# part of the time, so that a backup can still take its place.
+_TIME_LIMIT, _LOG_TIME_LIMIT = timedelta(seconds=60), timedelta(seconds=35)
+# Decoded objects take about ten times their stored size.
+_MAX_OBJECTS, _MAX_BYTES = 20_000, 64_000_000
+_LOG = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Moment:
+    """A state of the cluster: a backup and, with `timeline`, the log's revisions (`after`, `revision`] on top."""
+
+    backup: str
+    at: datetime
+    timeline: str = ""
+    after: int = 0
+    revision: int = 0
+    is_emergency: bool = False
+
+    @classmethod
+    def of_backup(cls, backup: str, *, is_emergency: bool = False) -> "Moment":
+        return cls(backup, parse_backup_id(backup)[0], is_emergency=is_emergency)
+
+    @classmethod
+    def of_point(cls, point: RecoveryPoint) -> "Moment":
+        return cls(point.base, point.at, point.timeline, point.base_revision, point.revision)
+
+    @property
+    def arguments(self) -> str:
+        return f"--revision {self.revision}" if self.timeline else self.backup
+
+    def __str__(self) -> str:
+        if self.timeline:
+            return f"the continuous log up to {minute(self.at)}"
+        return f"the {'emergency ' if self.is_emergency else ''}backup of {minute(self.at)}"
+
+
+class _NotComparableError(Exception):
+    """Ends one attempt at a comparison. The argument is the reason."""
+
+
+class _Timer:
+    def __init__(self, clock: Callable[[], datetime]) -> None:
+        self._clock, self._started = clock, clock()
+
+    def is_past(self, limit: timedelta) -> bool:
+        return self._clock() - self._started > limit
+
+    def check(self, limit: timedelta) -> None:
+        if self.is_past(limit):
+            raise _NotComparableError(f"could not be read within {limit.seconds} s")
+
+
+def add_undoes(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    plan: RestorePlan,
+    *,
+    is_preview: bool = False,
+    reads_snapshots: bool = True,
+) -> RestorePlan:
+    """Complete the plan of a cluster restore. In a preview, its emergency backup does not exist yet."""
+    if plan.job != "restore":
+        return plan
+    if plan.backup_id is None:
+        found = Assessment("Not compared: Holdfast cannot read Rancher's snapshots.")
+    elif not reads_snapshots:
+        found = Assessment("Not compared: this preview may not read backups. A run compares them.")
+    else:
+        restored = Moment.of_point(plan.point) if plan.unmerged and plan.point else Moment.of_backup(plan.backup_id)
+        emergency = _emergency_backup(plan)
+        found = assess(services, spec, restored, None if is_preview else emergency, plan.made_at, plan.allowed)
+        if is_preview and emergency:
+            found = replace(found, basis=f"{found.basis} A run compares with its emergency backup.")
+    return with_undoes(plan, found, prevent=request.prevent_dangers)
+
+
+def assess(
+    services: Services,
+    spec: ClusterSpec,
+    restored: Moment,
+    emergency: Moment | None,
+    now: datetime,
+    allow: Collection[str] = (),
+) -> Assessment:
+    """Compare within a plan's limits, without encryption keys, and without marking any backup as damaged."""
+    timer = _Timer(services.clock)
+    check = partial(timer.check, _TIME_LIMIT)
+    with ExitStack() as stack:
+
+        def open_snapshot(backup: str) -> Snapshot:
+            opened = open_backup(services, spec.id, backup, progress=lambda _: check(), report_download=False)
+            snapshot = stack.enter_context(opened)
+            return replace(snapshot, source=_TimedSource(snapshot.source, check))
+
+        return Comparison(services, spec, now, open_snapshot, allow=allow, timer=timer).with_newest(restored, emergency)
+
+
+def _emergency_backup(plan: RestorePlan) -> Moment | None:
+    """Return the emergency backup, unless it is of an emptied cluster."""
+    datastore = plan.assumes.datastore if plan.assumes else None
+    is_emptied = (datastore and datastore.is_wiped) or any(each.code == CLUSTER_LOST_DATA for each in plan.findings)
+    return Moment.of_backup(plan.emergency, is_emergency=True) if plan.emergency and not is_emptied else None
+
+
+def follow_up_tasks(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
+    """Return the to-do list for the outcome of a successful run."""
+    if plan is None or plan.undoes is None:
+        return ()
+    names = {step.name for step in plan.steps if step.script == SCRIPT}
+    records = Journal(services, run).records_of(names) if names else ()
+    reports = {
+        each.step: each.report for each in sorted(records, key=lambda each: each.attempt) if each.status == "done"
+    }
+    failed: dict[str, str] = {}
+    for name, report in reports.items():
+        failed |= failed_paths(plan.step(name), report.get("failed", {}))
+    tasks = tuple(to_do_list(plan.undoes, failed))
+    if plan.backup_id and (later := later_backups(services, run)):
+        command = _list_command(plan.cluster_id, plan.backup_id, later[-1])
+        tasks += (f"the restore also undid what changed after the plan was made. Check that for dangers: {command}",)
+    return tasks
+
+
+class Comparison:
+    """Compares states of one cluster. With a `timer`, it keeps to a plan's limits."""
+
+    def __init__(
+        self,
+        services: Services,
+        spec: ClusterSpec,
+        now: datetime,
+        open_snapshot: Callable[[str], Snapshot],
+        *,
+        allow: Collection[str] = (),
+        timer: _Timer | None = None,
+    ) -> None:
+        self._services, self._spec, self._now, self._allow = services, spec, now, merge_overrides(allow)
+        self._open_snapshot, self._timer = cache(open_snapshot), timer
+        # Decoding stops a little earlier than reading, which cannot return a partial result.
+        self._limits = (
+            Limits(_MAX_OBJECTS, _MAX_BYTES, partial(timer.is_past, _TIME_LIMIT * 0.9)) if timer else Limits()
+        )
+        self._states: dict[Moment, State] = {}
+        self._passed_over = False
+
+    def with_newest(self, restored: Moment, emergency: Moment | None = None) -> Assessment:
+        """Compare with the best present that can be read, or else inspect the backup alone. Raises nothing."""
+        problems: list[str] = []
+        if not _attempt("the backup", lambda: self._state(restored), problems):
+            return Assessment(f"Not compared: {problems[0]}.")
+        for present in self._presents(restored, emergency, problems):
+            if found := _attempt(str(present), partial(self._with_moment, restored, present), problems):
+                return replace(found, gaps=(*found.gaps, *(f"Passed over: {each}." for each in problems)))
+        reason = "; ".join(problems) or f"nothing newer exists{' that is free of doubt' if self._passed_over else ''}"
+        alone = _attempt("the backup", partial(self._alone, restored), problems)
+        basis = f"Not compared: {reason}."
+        return replace(alone, basis=basis) if alone else Assessment(basis, gaps=(f"Not inspected: {problems[-1]}.",))
+
+    def with_backup(self, restored: Moment, other: str) -> Assessment:
+        """Compare with another backup. Raises the errors of reading either."""
+        try:
+            return self._with_moment(restored, Moment.of_backup(other))
+        except _NotComparableError as error:
+            return Assessment(f"Not compared: {other} {error}.")
+
+    def with_live(self, restored: Moment, cluster: LiveCluster) -> Assessment:
+        """Compare with the running cluster. Raises the errors of reading either."""
+        reading = ObjectReading(self._limits)
+        objects = reading.live_changes(self._state(restored), cluster)
+        basis = "Compared with the running cluster. Pending deletions count only in the kinds that have a rule."
+        try:
+            return self._judge(reading, objects, Present(self._now, f"{self._spec.id} EMERGENCY_BACKUP"), basis)
+        except _NotComparableError:
+            return Assessment("Not compared: the running cluster was emptied, or is a different one.")
+
+    def _with_moment(self, restored: Moment, present: Moment) -> Assessment:
+        reading = ObjectReading(self._limits)
+        objects = reading.changes(self._state(restored), self._state(present))
+        unknown = f"The last {age(max((self._now - present.at).total_seconds(), 0) // 1)} are unknown."
+        basis = f"Compared with {present}. {'Later changes are not included.' if present.is_emergency else unknown}"
+        source = f"{self._spec.id} {present.arguments}{' --allow backup_not_verified' if present.is_emergency else ''}"
+        found = self._judge(reading, objects, Present(present.at, source), basis)
+        other = "" if present.timeline else present.backup
+        return replace(found, list_command=_list_command(self._spec.id, restored.arguments, other))
+
+    def _judge(self, reading: ObjectReading, objects: list[ObjectChange], present: Present, basis: str) -> Assessment:
+        changes = Changes(objects, present, self._now, reading.created)
+        if is_other_cluster(changes):
+            raise _NotComparableError("is of an emptied or different cluster")
+        effects, malformed = effects_of(changes)
+        reading.unreadable += malformed
+        return Assessment(basis, effects, [f"Partly compared: {each}." for each in reading.gaps()], is_compared=True)
+
+    def _alone(self, restored: Moment) -> Assessment:
+        reading = ObjectReading(self._limits)
+        effects, malformed = effects_in_backup(reading.backup_objects(self._state(restored)), self._now)
+        reading.unreadable += malformed
+        gaps = [f"Partly inspected: {each}." for each in reading.gaps()]
+        return Assessment("", effects, gaps, list_command=_list_command(self._spec.id, restored.arguments))
+
+    def _presents(self, restored: Moment, emergency: Moment | None, problems: list[str]) -> Iterator[Moment]:
+        if emergency:
+            yield emergency
+        since = _attempt("the backup", partial(self._time_of, restored), problems) or restored.at
+        found = (
+            _attempt("the list of backups", self._newest_backup, problems),
+            _attempt("the continuous log", self._newest_point, problems) if self._spec.continuous else None,
+        )
+        newer = (each for each in found if each and each.at > since)
+        yield from sorted(newer, key=lambda each: each.at, reverse=True)
+
+    def _time_of(self, moment: Moment) -> datetime:
+        is_point = is_merged(moment.backup)
+        merge = load_signed(self._services, self._spec.id, moment.backup).manifest.merge if is_point else None
+        return merge.point.at if merge else moment.at
+
+    def _newest_backup(self) -> Moment | None:
+        found = find_latest(self._services.reader, self._spec.id, self._services.clock())
+        latest, self._passed_over = found.chosen, bool(found.passed_over)
+        return Moment.of_backup(latest.backup_id) if latest and latest.can_be_latest else None
+
+    def _newest_point(self) -> Moment | None:
+        ranges = timeline_to_latest(self._services, self._spec.id).ranges
+        if not ranges:
+            return None
+        newest = ranges[-1]
+        base = newest.base_for(newest.last_revision)
+        return Moment(base.backup_id, newest.end, newest.timeline, base.revision, newest.last_revision)
+
+    def _state(self, moment: Moment) -> State:
+        snapshot = self._open_snapshot(moment.backup)
+        if moment.revision <= moment.after:
+            return State(snapshot)
+
+        def is_wanted(key: bytes) -> bool:
+            if self._timer:
+                self._timer.check(_LOG_TIME_LIMIT)
+            return READ.may_match_key(snapshot.normalize(key))
+
+        if moment not in self._states:
+            log = open_log(self._services, self._spec.id, moment.timeline, self._allow)
+            events = log.events(moment.after, moment.revision, is_wanted)
+            self._states[moment] = State(snapshot, {event.key: event for event in events})
+        return self._states[moment]
+
+
+class _TimedSource:
+    """Ends a scan of a database when the time is up."""
+
+    def __init__(self, source: PageSource, check: Callable[[], None]) -> None:
+        self._source, self._check, self.size = source, check, source.size
+
+    def read(self, offset: int, length: int) -> bytes:
+        self._check()
+        return self._source.read(offset, length)
+
+
+def _attempt[T](subject: str, work: Callable[[], T], problems: list[str]) -> T | None:
+    """Return the result, or add the reason for a failure to `problems`."""
+    try:
+        return work()
+    except _NotComparableError as error:
+        problems.append(f"{subject} {error}")
+    except HoldfastError as error:
+        cause = "that needs ObjectReaderPolicy" if error.code == "storage_access_denied" else error.code
+        problems.append(f"{subject} could not be read ({cause})")
+    except Exception as error:  # noqa: BLE001 - a fault in the comparison must not block a restore
+        _LOG.warning("warning: could not compare with %s: %s", subject, type(error).__name__)
+        problems.append(f"{subject} could not be read ({type(error).__name__})")
+    return None
+
+
+def _list_command(cluster_id: str, restored: str, other: str = "") -> str:
+    return " ".join(filter(None, ("holdfast object diff", cluster_id, restored, other, "--consequences")))

@@ -1,0 +1,137 @@
+"""The table of rules: which objects each needs, how serious it is, and how it is worded."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from datetime import datetime
+from typing import NamedTuple
+
+from holdfast.models.undoes import Level
+from holdfast.objects.etcd_key import SYSTEM_NAMESPACE, ParsedKey
+from holdfast.planning.undoes import dangers, disruptions
+from holdfast.planning.undoes.access import BINDINGS, RETURNS, REVOKED, ROLES, Revocations
+from holdfast.planning.undoes.changes import DEFINITIONS, WORKLOADS, Changes, Effect, ObjectChange, Prevention
+
+
+class Rule(NamedTuple):
+    """`text` takes the subjects of its effects. `prevention` is the step that makes their writes."""
+
+    level: Level
+    text: str = "{}"
+    prevention: Prevention | None = None
+
+
+# In the order in which they are shown.
+RULES = {
+    "retain_lost": Rule("danger", prevention="keep-retain"),
+    REVOKED: Rule("danger", prevention="repeat-revocations"),
+    "deletion_resumes": Rule("danger"),
+    "cronjob_repeats": Rule("danger", prevention="suspend-jobs"),
+    "job_repeats": Rule("danger", prevention="suspend-jobs"),
+    "disk_gone": Rule("danger"),
+    "volume_forgotten": Rule("warning", "new volumes are forgotten, and their disks orphaned: {}"),
+    "secret_reverts": Rule("warning", "Secrets go back to their old values: {}"),
+    "stateful_image_reverts": Rule("warning", "old code may meet migrated data in StatefulSets: {}"),
+    "definition_reverts": Rule("warning", "custom resources go back: {}"),
+    "address_changes": Rule("warning", "load balancers: {}"),
+    "policy_changes": Rule("warning", "policies: {}"),
+    RETURNS: Rule("warning", "access returns that belongs to an application or to Kubernetes: {}"),
+    "node_changes": Rule("warning", "nodes joined or left: {}"),
+    "deletion_pending": Rule("warning", "pending deletions will be finished: {}"),
+    "job_unfinished": Rule("warning", "unfinished Jobs will run, perhaps again: {}"),
+    "cronjob_due": Rule("warning", "CronJobs are due, and may repeat a run: {}"),
+    "certificate_expired": Rule("warning", "Secrets hold expired certificates: {}"),
+    "image_reverts": Rule("note", "images go back: {}"),
+    "namespace_vanishes": Rule("note", "new namespaces disappear: {}"),
+    "pods_stop": Rule("note", "new workloads disappear, and their pods stop: {}"),
+}
+NEVER_READ = ("events", "leases", "pods")
+# The resources that `effects_in_backup` needs.
+READ_IN_BACKUP = ("namespaces", "persistentvolumeclaims", "persistentvolumes", "cronjobs", "jobs", "secrets")
+_POLICIES = (
+    *("mutatingadmissionpolicies", "mutatingadmissionpolicybindings", "mutatingwebhookconfigurations"),
+    *("validatingadmissionpolicies", "validatingadmissionpolicybindings", "validatingwebhookconfigurations"),
+    "networkpolicies",
+)
+# Dangers come first. A revocation is recognized only after the namespaces and workloads are known.
+READING_ORDER = (
+    *("namespaces", "persistentvolumeclaims", "persistentvolumes", "jobs", *WORKLOADS),
+    *("serviceaccounts", *BINDINGS, *ROLES, "secrets", DEFINITIONS, "services", "ingresses", *_POLICIES, "nodes"),
+)
+_HELM_RELEASE = "sh.helm.release."
+# What a rule raises for an object whose fields have the wrong form.
+_MALFORMED = (AttributeError, KeyError, TypeError, ValueError)
+
+type _Check = Callable[[ObjectChange], Iterable[Effect]]
+
+
+class Verdict(NamedTuple):
+    effects: list[Effect]
+    malformed: int  # the objects that a rule could not judge
+
+
+def reading_rank(key: ParsedKey, *, existed: bool, exists: bool) -> int | None:
+    """Return how early to decode a changed object, or None if it matters only if its deletion was pending."""
+    if key.resource not in READING_ORDER or key.name.startswith(_HELM_RELEASE):
+        return None
+    if key.resource in ("nodes", *_POLICIES) and existed and exists:
+        return None
+    if key.resource in ("jobs", "persistentvolumeclaims", "secrets", "serviceaccounts", *ROLES) and not existed:
+        return None
+    return READING_ORDER.index(key.resource)
+
+
+def is_other_cluster(changes: Changes) -> bool:
+    """Return whether the present is an emptied or new cluster, in which everything would look deleted."""
+    return SYSTEM_NAMESPACE in changes.deleted_namespaces
+
+
+def effects_of(changes: Changes) -> Verdict:
+    """Apply every rule."""
+    access = Revocations(changes)
+
+    def bound(rule: Callable[[ObjectChange, Changes], Iterable[Effect]]) -> _Check:
+        return lambda change: rule(change, changes)
+
+    checks: tuple[tuple[Iterable[ObjectChange], _Check], ...] = (
+        (changes.of("persistentvolumes"), bound(dangers.retain_lost)),
+        (changes.of(*BINDINGS), access.binding),
+        (changes.of("serviceaccounts"), access.account),
+        (changes.of("secrets"), access.token),
+        (changes.of(*ROLES), access.role),
+        (changes.objects, bound(dangers.deletion_resumes)),
+        (changes.of("cronjobs"), bound(dangers.cron_job_repeats)),
+        (changes.of("jobs"), bound(dangers.job_repeats)),
+        (changes.of("persistentvolumes"), bound(dangers.disk_gone)),
+        (changes.of("persistentvolumes"), bound(disruptions.volume_forgotten)),
+        (changes.of("secrets"), bound(disruptions.secret_reverts)),
+        (changes.of(*WORKLOADS), bound(disruptions.image_reverts)),
+        (changes.of(DEFINITIONS), bound(disruptions.definition_reverts)),
+        (changes.of("services", "ingresses"), bound(disruptions.address_changes)),
+        (changes.of(*_POLICIES), bound(disruptions.policy_changes)),
+        (changes.of("nodes"), bound(disruptions.node_changes)),
+        (changes.of("namespaces", *WORKLOADS), bound(disruptions.workload_stops)),
+    )
+    return _apply((change, check) for objects, check in checks for change in objects)
+
+
+def effects_in_backup(objects: Iterable[ObjectChange], now: datetime) -> Verdict:
+    """Judge a backup's objects, which have only `before`, when nothing newer exists."""
+    return _apply((each, lambda change: disruptions.in_backup(change, now)) for each in objects)
+
+
+def _apply(checks: Iterable[tuple[ObjectChange, _Check]]) -> Verdict:
+    effects: list[Effect] = []
+    malformed = set()
+    for change, check in checks:
+        try:
+            effects += check(change)
+        except _MALFORMED:
+            malformed.add(change.key)
+    order = list(RULES)
+    return Verdict(sorted(_counted(effects), key=lambda each: order.index(each.code)), len(malformed))
+
+
+def _counted(effects: list[Effect]) -> Iterator[Effect]:
+    for effect, count in Counter(effects).items():
+        yield replace(effect, subject=f"{count} in {effect.subject}") if effect.code == "pods_stop" else effect

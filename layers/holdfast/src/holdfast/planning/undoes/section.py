@@ -1,0 +1,142 @@
+"""The plan's section on what a restore undoes, and the outcome's to-do list."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+
+from holdfast.models.restore import RestorePlan
+from holdfast.models.text import sanitize
+from holdfast.models.undoes import Consequence, Undoes
+from holdfast.planning.text.figures import plural
+from holdfast.planning.text.name_lists import join_first
+from holdfast.planning.undoes.changes import Effect
+from holdfast.planning.undoes.prevention import obstacle, preventable, with_prevention
+from holdfast.planning.undoes.rules import RULES
+
+NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
+_OPTION = "--prevent-dangers"
+_NAMES_PER_RULE = 5
+_MAX_TEXT = 1000
+
+
+@dataclass(frozen=True)
+class Assessment:
+    """The effects, dangers first. The other fields are those of `Undoes`."""
+
+    basis: str
+    effects: Sequence[Effect] = ()
+    gaps: Sequence[str] = ()
+    is_compared: bool = False
+    list_command: str = ""
+
+
+def full_list(assessment: Assessment) -> Undoes:
+    """Return one consequence for each object."""
+    return _undoes(assessment, [_consequence(each) for each in assessment.effects])
+
+
+def with_undoes(plan: RestorePlan, assessment: Assessment, *, prevent: bool) -> RestorePlan:
+    """Add the section to a plan and, with `prevent`, the steps that prevent its dangers."""
+    reason, candidates = obstacle(plan), preventable(assessment.effects)
+    prevented = set(candidates if prevent and not reason else ())
+    consequences, omitted = [], 0
+    for code, group in groupby(assessment.effects, lambda each: each.code):
+        effects, rule = list(group), RULES[code]
+        if rule.level != "danger":
+            names = join_first([each.subject for each in effects], _NAMES_PER_RULE)
+            consequences.append(_consequence(Effect(code, names)))
+            continue
+        remaining = [each for each in effects if each not in prevented]
+        consequences += map(_consequence, remaining[:_NAMES_PER_RULE])
+        consequences += (_consequence(each, is_prevented=True) for each in effects if each in prevented)
+        omitted += len(remaining[_NAMES_PER_RULE:])
+    reason = reason if prevent or candidates else ""
+    extra = {"omitted_dangers": omitted, "prevention_requested": prevent, "cannot_prevent": reason}
+    undoes = _undoes(assessment, consequences).model_copy(update=extra)
+    steps = with_prevention(plan, candidates) if prevented else plan.steps
+    return plan.model_copy(update={"undoes": undoes, "steps": steps})
+
+
+def describe_undoes(undoes: Undoes) -> Iterator[tuple[str, str]]:
+    """Yield (label, lines) pairs for the plan's summary."""
+    dangers = [each.text for each in undoes.dangers if not each.prevented_at]
+    if undoes.omitted_dangers:
+        dangers.append(f"and {undoes.omitted_dangers} more")
+    if dangers:
+        yield "danger", "\n".join(dangers)
+    if prevention := list(_prevention_lines(undoes)):
+        yield "prevents", "\n".join(prevention)
+    lines = [each.text for each in undoes.consequences if each.level != "danger"]
+    if undoes.complete and not undoes.consequences:
+        lines.append(NOTHING_FOUND)
+    basis = " ".join((undoes.basis, *undoes.gaps))
+    full = [f"Full list: {undoes.list_command}"] if undoes.list_command and undoes.dangers else []
+    yield "undoes", "\n".join((*lines, basis, *full))
+
+
+def danger_count(undoes: Undoes | None) -> str:
+    """Return a sentence for places that have no room for the section, or "" if no danger is left."""
+    return f"The plan names {plural(undoes.open_dangers, 'danger')}." if undoes and undoes.open_dangers else ""
+
+
+def to_do_list(undoes: Undoes, failed: Mapping[str, str]) -> Iterator[str]:
+    """Yield the outcome's warnings. `failed` maps the API paths of failed writes to their HTTP status."""
+    done = []
+    for each in undoes.dangers:
+        if status := failed.get(each.prevented_at):
+            cause = "timed out" if status == "000" else f"failed with HTTP {status}"
+            yield f"{each.text} (preventing it {cause}). {each.to_do}"
+        elif not each.prevented_at:
+            yield f"{each.text}. {each.to_do}"
+        elif each.to_resume:
+            yield f"prevented by suspending it: {each.text}. To resume it: {each.to_resume}"
+        else:
+            done.append(each.text)
+    if undoes.omitted_dangers:
+        yield f"the plan had no room for {plural(undoes.omitted_dangers, 'danger')}. List all: {undoes.list_command}"
+    if done:
+        yield f"prevented: {join_first(done, _NAMES_PER_RULE)}"
+
+
+def _prevention_lines(undoes: Undoes) -> Iterator[str]:
+    prevented = [each for each in undoes.dangers if each.prevented_at]
+    shown = Counter[str]()
+    for each in prevented:
+        shown[each.code] += 1
+        if shown[each.code] <= _NAMES_PER_RULE:
+            yield each.text
+    if more := sum(max(count - _NAMES_PER_RULE, 0) for count in shown.values()):
+        yield f"and {more} more: see the steps"
+    if undoes.cannot_prevent:
+        yield f"nothing: {_OPTION} cannot work here, because {undoes.cannot_prevent}"
+    elif undoes.prevention_requested and not prevented:
+        yield f"nothing: no danger was found that {_OPTION} can prevent"
+    elif not undoes.prevention_requested and any(_is_preventable(each.code) for each in undoes.dangers):
+        yield f"nothing. To keep Retain, repeat revocations and suspend Jobs, start a run with {_OPTION}"
+
+
+def _is_preventable(code: str) -> bool:
+    return code in RULES and RULES[code].prevention is not None
+
+
+def _undoes(assessment: Assessment, consequences: Sequence[Consequence]) -> Undoes:
+    return Undoes(
+        basis=sanitize(assessment.basis, _MAX_TEXT),
+        complete=assessment.is_compared and not assessment.gaps,
+        gaps=tuple(sanitize(each, _MAX_TEXT) for each in assessment.gaps),
+        consequences=tuple(consequences),
+        list_command=assessment.list_command,
+    )
+
+
+def _consequence(effect: Effect, *, is_prevented: bool = False) -> Consequence:
+    rule = RULES[effect.code]
+    return Consequence(
+        level=rule.level,
+        code=effect.code,
+        text=sanitize(rule.text.format(effect.subject), _MAX_TEXT),
+        to_do=sanitize(effect.to_do, 2 * _MAX_TEXT),
+        prevented_at=effect.writes[0].path if is_prevented else "",
+        to_resume=sanitize(effect.to_resume, _MAX_TEXT) if is_prevented else "",
+    )

@@ -1,0 +1,123 @@
+"""Objects that change after a backup, and in-memory nodes that plan its restore."""
+
+import json
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Any
+
+from builders.bolt_writer import put
+from builders.fake_node_backups import CLUSTER, attach_transport, with_advancing_clock
+from builders.fake_nodes import nodes_spec
+from builders.gated_cluster import ChangingNodes
+from builders.machine import BackupMachine
+from builders.object_backups import snapshot_of
+from builders.services import MemoryServices, services_with
+from holdfast.engine.restore.run_state import load_plan
+from holdfast.engine.restore.started import start
+from holdfast.models.restore import ChangeRequest, RestorePlan
+
+type Object = dict[str, Any]
+
+RBAC = "rbac.authorization.k8s.io"
+_VERSIONS = {"CronJob": "batch/v1", "Job": "batch/v1", "Deployment": "apps/v1", "StatefulSet": "apps/v1"}
+_VERSIONS |= dict.fromkeys(("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"), f"{RBAC}/v1")
+
+
+def obj(kind: str, path: str, meta: Object | None = None, **fields: Any) -> Object:
+    """Return an object. `path` is NAMESPACE/NAME or NAME."""
+    namespace, _, name = path.rpartition("/")
+    metadata = {"name": name} | ({"namespace": namespace} if namespace else {}) | (meta or {})
+    return {"apiVersion": _VERSIONS.get(kind, "v1"), "kind": kind, "metadata": metadata, **fields}
+
+
+def binding(path: str, role: str, *subjects: str, meta: Object | None = None) -> Object:
+    """A subject is a user, or a ServiceAccount as NAMESPACE/NAME."""
+    named = (each.rpartition("/") for each in subjects)
+    return obj(
+        "RoleBinding" if "/" in path else "ClusterRoleBinding",
+        path,
+        meta,
+        roleRef={"apiGroup": RBAC, "kind": "ClusterRole", "name": role},
+        subjects=[
+            {"kind": "ServiceAccount", "namespace": namespace, "name": name}
+            if namespace
+            else {"kind": "User", "name": name}
+            for namespace, _, name in named
+        ],
+    )
+
+
+def volume(name: str, policy: str, claim: str = "ledger", phase: str = "Bound") -> Object:
+    spec = {"persistentVolumeReclaimPolicy": policy, "csi": {"driver": "disks.example", "volumeHandle": f"vol-{name}"}}
+    spec |= {"claimRef": {"namespace": "shop", "name": claim}}
+    return obj("PersistentVolume", name, spec=spec, status={"phase": phase})
+
+
+def pod_template(image: str = "registry.example/app:1", **spec: Any) -> Object:
+    return {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [{"name": "app", "image": image}], **spec}}
+
+
+@dataclass
+class UndoScene:
+    """Three nodes whose snapshots are `hold`'s argument, or else consist of the objects from `put`."""
+
+    services: MemoryServices
+    nodes: ChangingNodes
+    backup: str = ""
+    runs: int = 0
+    _values: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
+
+    def hold(self, snapshot: bytes, revision: int) -> None:
+        self.nodes.snapshot_file, self.nodes.revision = snapshot, revision
+
+    def put(self, *objects: Object, value: bytes = b"") -> None:
+        for each in objects:
+            self.nodes.revision += 1
+            self._values[_key(each)] = self.nodes.revision, value or json.dumps(each).encode()
+        self._save()
+
+    def delete(self, *objects: Object) -> None:
+        for each in objects:
+            del self._values[_key(each)]
+        self.put(obj("ConfigMap", "default/last-write"))
+
+    def back_up(self) -> str:
+        """The first backup is the one to restore."""
+        clock = self.services.clock
+        outcome = with_advancing_clock(BackupMachine(self.services)).execute(CLUSTER, clock())
+        assert outcome.backup_id, outcome.error
+        clock.advance(timedelta(minutes=1))
+        self.backup = self.backup or outcome.backup_id
+        return outcome.backup_id
+
+    def request(self, **options: Any) -> ChangeRequest:
+        fields = {"cluster": CLUSTER, "backup": self.backup, "allow": ["cluster_healthy"]}
+        return ChangeRequest.model_validate(fields | options)
+
+    def plan(self, **options: Any) -> RestorePlan:
+        """Start a run, and return the plan that waits for approval."""
+        self.runs += 1
+        arguments = self.services, self.request(**options), f"plan-{self.runs}", self.services.clock()
+        state = start(*arguments, None)
+        while state.look:
+            self.services.clock.advance(timedelta(seconds=state.look.wait_s))
+            state = start(*arguments, state.look)
+        return load_plan(self.services, state.run)
+
+    def _save(self) -> None:
+        records = (put(revision, key, value) for key, (revision, value) in self._values.items())
+        self.nodes.snapshot_file = snapshot_of(*records)
+
+
+def undo_scene() -> UndoScene:
+    services = services_with(nodes_spec())
+    scene = UndoScene(services, ChangingNodes(services, revision=1))
+    attach_transport(scene.nodes, polls=0)
+    scene.put(obj("Namespace", "kube-system", {"uid": "first"}), obj("Namespace", "shop"))
+    scene.put(*(obj("ConfigMap", f"default/filler-{number}") for number in range(20)))
+    return scene
+
+
+def _key(each: Object) -> bytes:
+    parts = ("/registry", f"{each['kind'].lower()}s", each["metadata"].get("namespace"), each["metadata"]["name"])
+    return "/".join(filter(None, parts)).encode()

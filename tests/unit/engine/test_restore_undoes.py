@@ -1,0 +1,206 @@
+"""What a plan compares its backup with, where it shows the result, and what the outcome makes of it."""
+
+import base64
+import hashlib
+import json
+from datetime import timedelta
+
+import pytest
+
+from builders.broken_steps import FaultInjector, run_all_phases
+from builders.changes import RUN, restore_plan
+from builders.command_line import holdfast
+from builders.fake_node_backups import CLUSTER
+from builders.gated_cluster import ALL_NODES, gated_cluster
+from builders.http_api import HttpApi
+from builders.live_cluster import live_cluster
+from builders.logged_objects import ENCRYPTED, logged_objects
+from builders.object_backups import RestrictedBucket, backups_of
+from builders.stored_objects import api_objects
+from builders.undoes import UndoScene, binding, obj, undo_scene, volume
+from holdfast.engine.catalogue.standing import find_newest
+from holdfast.engine.chat.run_message import run_message
+from holdfast.engine.restore.approval import request_approval
+from holdfast.engine.restore.impact import estimate_impact
+from holdfast.engine.restore.outcome import finish
+from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.undoes import Moment, assess, follow_up_tasks
+from holdfast.models.restore import RestorePlan
+from holdfast.models.undoes import Undoes
+from holdfast.planning.text.chat_command import parse_command
+
+ADMIN = binding("outside", "cluster-admin", "contractor")
+REGAINS = "User contractor regains cluster-admin"
+PASSWORD = base64.b64encode(b"correct horse").decode()
+
+
+@pytest.fixture
+def scene() -> UndoScene:
+    """Since the backup, an administrator was removed, a volume protected and a password changed."""
+    made = undo_scene()
+    made.put(ADMIN, volume("ledger-disk", "Delete"), obj("Secret", "shop/login", data={"password": PASSWORD}))
+    made.put(binding("staff", "view", "anna"))
+    made.back_up()
+    made.put(volume("ledger-disk", "Retain"), obj("Secret", "shop/login", data={"password": "bmV3"}))
+    made.delete(ADMIN)
+    return made
+
+
+def undoes_of(plan: RestorePlan) -> Undoes:
+    assert plan.undoes
+    return plan.undoes
+
+
+def codes(plan: RestorePlan) -> list[str]:
+    return [each.code for each in undoes_of(plan).consequences]
+
+
+def run(scene: UndoScene, *arguments: str) -> str:
+    result = holdfast(*arguments, services=scene.services, while_waiting=[lambda: None] * 20)
+    assert result.code == 0, result.stderr
+    return " ".join(result.stdout.split())
+
+
+def test_run_compares_with_its_emergency_backup_and_the_digest_covers_it(scene: UndoScene) -> None:
+    plan = scene.plan()
+    assert codes(plan) == ["retain_lost", "access_regained", "secret_reverts"]
+    assert undoes_of(plan).complete
+    assert undoes_of(plan).basis.startswith("Compared with the emergency backup")
+    assert plan.model_copy(update={"undoes": None}).digest != plan.digest
+    assert PASSWORD not in plan.model_dump_json()
+    assert REGAINS in run(scene, *undoes_of(plan).list_command.split()[1:])
+
+
+def test_plan_of_an_earlier_release_keeps_its_digest() -> None:
+    stored = restore_plan().model_dump_json(exclude={"undoes"})
+    assert RestorePlan.model_validate_json(stored).digest == hashlib.sha256(stored.encode()).hexdigest()
+
+
+def test_every_interface_shows_the_dangers(scene: UndoScene) -> None:
+    plan, services = scene.plan(), scene.services
+    services.restore_executions.wait_for("token")
+    request_approval(services, run_of(services.runs.get(CLUSTER, plan.run_id)), "token")
+    assert REGAINS in run(scene, "restore", "approve", plan.run_id, "--cluster", CLUSTER, "--dry-run")
+    assert REGAINS in json.dumps(HttpApi(services).get(f"/clusters/{CLUSTER}/restores/{plan.run_id}").value)
+    message, _ = run_message(services, CLUSTER, plan.run_id)
+    assert (REGAINS in json.dumps(message.blocks), "2 dangers" in message.text) == (True, True)
+
+
+def test_option_reaches_the_plan_from_every_interface(scene: UndoScene) -> None:
+    scene.back_up()
+    text = run(scene, "restore", "plan", CLUSTER, scene.backup, "--allow", "cluster_healthy", "--prevent-dangers")
+    assert text.index("start-api") < text.index("repeat-revocations") < text.index("keep-retain")
+    assert text.index("keep-retain") < text.index("start-controllers")
+    assert "A run compares with its emergency backup" in text
+    assert f"{scene.backup} --prevent-dangers" in text
+    assert parse_command("restore prod-1 latest\u2014prevent-dangers").command_line.endswith(" --prevent-dangers")
+    body = {"backup": scene.backup, "prevent_dangers": True}
+    previewed = HttpApi(scene.services).post(f"/clusters/{CLUSTER}/restore-plans", body).value["plan"]["undoes"]
+    assert (previewed["prevention_requested"], previewed["basis"][:12]) == (True, "Not compared")
+
+
+def test_emptied_cluster_is_compared_by_its_last_good_backup(scene: UndoScene) -> None:
+    good = scene.back_up()
+    emptied = undo_scene()
+    emptied.put(obj("Namespace", "kube-system", {"uid": "second"}))
+    for revision in (emptied.nodes.revision, 10_000):  # the second is refilled beyond the backup's revision
+        scene.hold(emptied.nodes.snapshot_file, revision)
+        plan = scene.plan(prevent_dangers=True)
+        assert codes(plan) == ["retain_lost", "access_regained", "secret_reverts"]
+        assert good in undoes_of(plan).list_command
+
+
+def test_cluster_that_is_down_without_a_newer_backup_shows_the_backup_alone() -> None:
+    scene = undo_scene()
+    scene.put(obj("Job", "shop/migrate", spec={}))
+    scene.back_up()
+    scene.nodes.etcd_down = ALL_NODES
+    assert dict(estimate_impact(scene.plan()))["undoes"].splitlines() == [
+        "unfinished Jobs will run, perhaps again: shop/migrate",
+        "Not compared: nothing newer exists.",
+    ]
+
+
+def test_encrypted_and_damaged_objects_are_counted(scene: UndoScene) -> None:
+    scene.put(obj("Secret", "shop/login"), value=ENCRYPTED)
+    scene.put(volume("ledger-disk", "Retain"), value=b"k8s\0\xff")
+    undoes = undoes_of(scene.plan())
+    assert not undoes.complete
+    assert undoes.gaps == (
+        "Partly compared: could not inspect 1 encrypted Secret.",
+        "Partly compared: could not decode 1 object.",
+    )
+
+
+def test_unreadable_backup_does_not_fail_the_run(scene: UndoScene) -> None:
+    RestrictedBucket.install(scene.services, denied="objects.index")
+    undoes = undoes_of(scene.plan())
+    assert (undoes.complete, undoes.basis[:42]) == (False, "Not compared: the backup could not be read")
+
+
+def test_slow_store_ends_the_comparison(scene: UndoScene) -> None:
+    class SlowBucket(RestrictedBucket):
+        def read(self, key: str, *, start: int = 0, end: int | None = None) -> bytes:
+            scene.services.clock.advance(timedelta(seconds=61 if "snapshot.db" in key else 0))
+            return super().read(key, start=start, end=end)
+
+    scene.back_up()
+    SlowBucket.install(scene.services)
+    spec, now = scene.services.clusters.get(CLUSTER), scene.services.clock()
+    found = assess(scene.services, spec, Moment.of_backup(scene.backup), None, now)
+    assert (found.is_compared, "could not be read within 60 s" in found.basis) == (False, True)
+
+
+def test_log_is_the_present_if_it_is_newer_than_every_backup() -> None:
+    objects = logged_objects()
+    services = objects.cluster.services
+    backup = str(find_newest(services.reader, CLUSTER, objects.now))
+    objects.wait(60)
+    point = objects.put("serviceaccounts/shop/ci", "ServiceAccount")
+    objects.cluster.capture()
+    objects.wait(60)
+    objects.put("secrets/shop/login", "Secret", data={"password": "bmV3"})
+    objects.delete("serviceaccounts/shop/ci")
+    objects.cluster.capture()
+    for source, expected in (((backup,), []), (("--revision", str(point)), ["access_regained"])):
+        undoes = holdfast("object", "diff", CLUSTER, *source, "--consequences", "-o", "json", services=services).value
+        assert [each["code"] for each in undoes["undoes"]["consequences"]] == [*expected, "secret_reverts"]
+        assert undoes["undoes"]["basis"].startswith("Compared with the continuous log")
+
+
+def test_backup_can_be_compared_with_the_running_cluster() -> None:
+    services, (backup,) = backups_of("a")
+    server = live_cluster(services, api_objects().values())
+    command = ("object", "diff", CLUSTER, backup, "live", "--consequences")
+    assert "undoes nothing" in holdfast(*command, services=services).stdout
+    name = next(key[2] for key in server.objects if key[0] == "Node")
+    del server.objects["Node", "", name]
+    assert f"kubectl delete node/{name}" in holdfast(*command, services=services).stdout
+
+
+def test_outcome_lists_what_is_left_to_do(scene: UndoScene) -> None:
+    plan = scene.plan(prevent_dangers=True).model_copy(update={"run_id": RUN, "assumes": None, "emergency": None})
+    plan = plan.model_copy(update={"hash_kv": None, "raised": None, "counts": {}})
+    reports = {
+        "stop_pods": {"stopped": ["etcd"]},
+        "start_pods": {"started": ["etcd"]},
+        "start_api": {"ready": True},
+        "restart_kubelet": {"active": True},
+        "write_watch": {"wrote": True, "seen": True},
+        "api_writes": {"failed": {"1": "500"}},
+    }
+    phases = FaultInjector(plan, scene.services.clusters.get(CLUSTER), reports).scene()  # type: ignore[arg-type]
+    run_all_phases(phases)
+    retain, revoke = finish(phases.services, phases.run).warnings[:2]
+    assert "(preventing it failed with HTTP 500). Set it again: kubectl patch persistentvolume/ledger-disk" in retain
+    assert revoke.endswith("kubectl delete clusterrolebinding/outside")
+
+
+def test_outcome_points_to_the_changes_since_the_plan() -> None:
+    cluster = gated_cluster()
+    outcome = cluster.execute(lambda: cluster.wait(hours=1, writes=5))
+    record = cluster.services.runs.get(CLUSTER, outcome.run_id)
+    *_, task = follow_up_tasks(cluster.services, run_of(record), cluster.plan_of(outcome))
+    assert task.endswith(
+        f"holdfast object diff {CLUSTER} {cluster.backup} {cluster.emergency_backups[-1]} --consequences"
+    )
