@@ -2,6 +2,7 @@
 
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -18,13 +19,16 @@ from holdfast import node
 from holdfast.cli.output.render import console, echo
 from holdfast.cli.restores.plan_view import plan_view
 from holdfast.distributions import distribution_of, planner_of
+from holdfast.distributions.k3s.moved_servers import cleanup_hints
 from holdfast.distributions.k3s.restore import ServerTask, restore_steps
 from holdfast.distributions.k3s.runbook import K3sRunbookText
 from holdfast.engine.restore.step_states import past_no_return
 from holdfast.errors import HoldfastError, RefusedError
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.differences import ClusterComparison, Difference
 from holdfast.models.node import EtcdLayout, NodeSurvey
 from holdfast.models.restore import CHANGE_PHASES, ChangeRequest, RestorePlan
+from holdfast.planning.naming import TOKEN_BUNDLE
 from holdfast.planning.restores.members import member_report
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
@@ -198,6 +202,25 @@ def test_empty_servers_need_mode_new_hosts() -> None:
     empty = seen(*(server(number, own={}) for number in (1, 2, 3)))
     assert refusals(empty) == {"layout_unknown"}
     assert refusals(empty, mode="new-hosts") == set()
+
+
+@pytest.mark.parametrize(
+    ("is_imported", "mode", "advice"),
+    [(False, "etcd", "add --new-hosts"), (True, "etcd", "empty cluster"), (True, "new-hosts", "empty cluster")],
+)
+def test_servers_that_have_never_run_get_a_way_forward(is_imported: bool, mode: str, advice: str) -> None:
+    empty = seen(*(server(number, own={}, etcd=None, topology="none") for number in (1, 2, 3)))
+    token = backup().manifest.bundles[0].model_copy(update={"node": TOKEN_BUNDLE})
+    chosen = replace(backup(bundles=(token,)), plan=None) if is_imported else backup()
+    found = planner_of("k3s").findings(spec(), empty, chosen, request(mode=mode), NOW)
+    assert advice in next(each.hint for each in found if each.code == "layout_unknown")
+
+
+@pytest.mark.parametrize("is_replaced", [True, False])
+def test_a_lost_server_needs_a_replacement_only_if_it_has_none(is_replaced: bool) -> None:
+    differences = (Difference(kind="lost", node="n3"), *[Difference(kind="added", node="n4")] * is_replaced)
+    plan = PLANS["original servers"].model_copy(update={"comparison": ClusterComparison(differences=differences)})
+    assert any("join new servers" in each for each in cleanup_hints(plan)) is not is_replaced
 
 
 @pytest.mark.parametrize(

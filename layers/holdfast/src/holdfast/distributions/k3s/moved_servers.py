@@ -105,7 +105,7 @@ def cleanup_hints(plan: RestorePlan) -> Iterator[str]:
     lost = [each.node for each in plan.comparison.of_kind("lost")]
     if old := [*lost, *(each.before.lower() for each in plan.comparison.of_kind("name"))]:
         yield f"delete the old servers' Nodes if they stay NotReady: kubectl delete node {' '.join(old)}"
-    if lost:
+    if len(lost) > len(plan.comparison.of_kind("added")):
         yield f"to replace {', '.join(lost)}, join new servers with the same token, and add them to the cluster file"
     if moved := plan.comparison.of_kind("address", "stale-address"):
         changes = ", ".join(f"{each.before} is now {each.now}" for each in moved)

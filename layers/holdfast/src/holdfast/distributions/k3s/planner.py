@@ -37,6 +37,11 @@ from holdfast.planning.restores.restore_only_planner import RestoreOnlyPlanner, 
 from holdfast.planning.restores.restore_plan import plan_from_backup
 from holdfast.planning.restores.restore_task import RestoreTask, TaskNode
 
+_FORM_EMPTY_CLUSTER = (
+    "Install the new servers with the backup's token (`token:` in their configuration), let them form an empty "
+    "cluster with etcd, then restore without --new-hosts."
+)
+
 
 @dataclass(frozen=True)
 class K3sPlanner(RestoreOnlyPlanner):
@@ -75,7 +80,7 @@ class K3sPlanner(RestoreOnlyPlanner):
         yield from node_checks.check_reachability(spec, observed, backup)
         yield from node_checks.check_root_access(observed)
         yield from _check_rancher(spec, observed, backup, request)
-        yield from _check_layout(spec, observed, request)
+        yield from _check_layout(spec, observed, backup, request)
         if backup.manifest.snapshot.sqlite:
             yield from check_datastore(spec.id, _etcd_servers(spec, observed), observed)
         else:
@@ -298,10 +303,20 @@ def _check_rancher(
         )
 
 
-def _check_layout(spec: ClusterSpec, observed: ObservedCluster, request: ChangeRequest) -> Iterator[Finding]:
+def _no_servers_hint(backup: ChosenBackup, request: ChangeRequest) -> str:
+    """A server that has never run looks like an agent."""
+    hint = "List the servers in the cluster file, not the agents."
+    if backup.bundle_of(TOKEN_BUNDLE):
+        return f"{hint} If they are new, this backup has no configuration for them. {_FORM_EMPTY_CLUSTER}"
+    return hint if request.mode == "new-hosts" else f"{hint} If they are new, add --new-hosts."
+
+
+def _check_layout(
+    spec: ClusterSpec, observed: ObservedCluster, backup: ChosenBackup, request: ChangeRequest
+) -> Iterator[Finding]:
     if not _etcd_servers(spec, observed):
         reasons = "; ".join(f"{each.node}: {each.etcd_problem or 'it has no etcd'}" for each in observed.surveys)
-        yield refuse("layout_unknown", reasons, "List the servers in the cluster file, not the agents.")
+        yield refuse("layout_unknown", reasons, _no_servers_hint(backup, request))
     unconfigured = [survey.node for survey in _etcd_servers(spec, observed) if not survey.own]
     if unconfigured and request.mode == "etcd":
         yield refuse(
@@ -342,8 +357,7 @@ def _check_bundles(
         yield refuse(
             "bundle_missing",
             "the backup has the server token but no server configuration, because it was taken without node access",
-            "Install the new servers with that token (`token:` in their configuration), let them form an empty "
-            "cluster, then restore in mode etcd.",
+            _FORM_EMPTY_CLUSTER,
         )
     elif missing:
         yield refuse(
