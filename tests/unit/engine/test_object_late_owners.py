@@ -121,3 +121,80 @@ def test_a_run_advances_if_checking_one_kind_takes_longer_than_a_batch() -> None
 
     vars(scene.api).update(request=slowly, concurrency=8)
     assert scene.restore(all_namespaces=True, ready_timeout_s=0).status == "succeeded"
+
+
+@pytest.mark.parametrize("kind", [CLAIM, "Secret"])
+def test_an_object_with_several_owners_gets_none_until_it_can_have_all(kind: str) -> None:
+    shared = owned("v1", kind, "data", DATABASE)
+    (second,) = owned("v1", kind, "data", SERVICE)["metadata"]["ownerReferences"]
+    shared["metadata"]["ownerReferences"].append(second | {"controller": False})
+    scene = scene_with(DATABASE, SERVICE, shared)
+    first_stage = {"namespace": "shop", "exclude_kind": "database"}
+    assert "Database/main" in str(scene.restore(**first_stage).warnings)
+    assert (owners(scene, kind, "data"), scene.plan(**first_stage)[f"{kind}/data"].action) == ([], "keep")
+    scene.restore(namespace="shop")
+    assert owners(scene, kind, "data") == ["Database", "Service"]
+
+
+def test_an_owner_that_is_replaced_during_the_run_leaves_no_stale_reference() -> None:
+    scene = scene_with(DATABASE, *(owned("v1", CLAIM, name, DATABASE) for name in ("a", "b")))
+
+    def replace_owner() -> None:
+        if scene.api.writes[-1] == ("PATCH", CLAIM, "a"):
+            scene.api.objects["Database", "shop", "main"] = SUCCESSOR
+
+    scene.api.after_write = replace_owner
+    scene.restore(namespace="shop", ready_timeout_s=0)
+    assert [owners(scene, CLAIM, name) for name in ("a", "b")] == [["Database"], []]
+
+
+@pytest.mark.parametrize(("policy", "action"), [("Delete", "blocked"), ("Retain", "create")])
+@pytest.mark.parametrize("is_direct", [True, False])
+def test_a_definition_does_not_let_the_garbage_collector_take_a_disk(policy: str, action: str, is_direct: bool) -> None:
+    spec = {"group": "shop.example", "names": {"kind": "Database", "plural": "databases"}}
+    name, workload = "databases.shop.example", owned("apps/v1", "StatefulSet", "db", DATABASE, spec={})
+    claim = owned("v1", CLAIM, "data", DATABASE if is_direct else workload)
+    definition = stored_object("apiextensions.k8s.io/v1", "CustomResourceDefinition", name, namespace="", spec=spec)
+    scene = scene_with(definition, workload, claim)
+    scene.api.objects |= {("StatefulSet", "shop", "db"): workload, (CLAIM, "shop", "data"): claim}
+    provision(scene, policy)
+    item = scene.plan(names=(f"crd/{name}",))[f"CustomResourceDefinition/{name}"]
+    assert (item.action, "remove the owner Database/main" in item.reason) == (action, policy == "Delete")
+
+
+@pytest.mark.parametrize(("policy", "action"), [("Delete", "blocked"), ("Retain", "overwrite")])
+def test_the_claims_in_a_namespace_depend_on_its_owner(policy: str, action: str) -> None:
+    org = stored_object("shop.example/v1", "Org", "acme", namespace="")
+    tenant = owned("shop.example/v1", "Tenant", "team", org, spec={"size": 1})
+    del tenant["metadata"]["namespace"]
+    scene = scene_with(org, tenant, stored_object("v1", CLAIM, "data"))
+    scene.restore(names=("tenant/team", "pvc/data"), namespace="shop", ready_timeout_s=0)
+    provision(scene, policy)
+    live = scene.api.objects["Tenant", "", "team"]
+    references = owned("v1", "Namespace", "shop", live)["metadata"]["ownerReferences"]
+    scene.api.objects["Namespace", "", "shop"]["metadata"]["ownerReferences"] = references
+    scene.api.objects["Org", "", "acme"] = org | {"metadata": org["metadata"] | {"uid": "new"}}
+    scene.restore(names=("tenant/team",))
+    assert owners(scene, "Tenant", "team", "") == (["Org"] if policy == "Retain" else [])
+    scene.api.objects["Tenant", "", "team"]["spec"] = {"size": 2}
+    assert scene.plan(names=("tenant/team",), overwrite=True)["Tenant/team"].action == action
+
+
+def test_a_claim_that_its_controller_has_adopted_can_still_be_freed() -> None:
+    scene = scene_with(DATABASE, owned("v1", CLAIM, "data", DATABASE))
+    for kind in ("pvc", "database"):
+        scene.restore(namespace="shop", kind=kind, ready_timeout_s=0)
+    adopted = owned("v1", CLAIM, "data", scene.api.objects["Database", "shop", "main"])
+    scene.api.objects[CLAIM, "shop", "data"]["metadata"]["ownerReferences"] = adopted["metadata"]["ownerReferences"]
+    assert scene.restore(namespace="shop", ready_timeout_s=0).status == "succeeded"
+    del scene.api.objects[CLAIM, "shop", "data"]["metadata"]["ownerReferences"]
+    assert scene.plan(namespace="shop")[f"{CLAIM}/data"].action == "keep"
+
+
+@pytest.mark.parametrize(("phase", "action"), [("Running", "create"), ("Succeeded", "skip")])
+def test_a_bare_pod_comes_back_with_the_data_that_it_owns(phase: str, action: str) -> None:
+    spec = {"volumes": [{"name": "scratch", "ephemeral": {}}]}
+    pod = stored_object("v1", "Pod", "driver", spec=spec, status={"phase": phase})
+    names = (("ConfigMap", "settings"), (CLAIM, "data"), (CLAIM, "driver-scratch"))
+    plan = scene_with(pod, *(owned("v1", kind, name, pod) for kind, name in names)).plan(namespace="shop")
+    assert [plan[f"{kind}/{name}"].action for kind, name in names] == [action, action, "skip"]

@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from threading import Lock
 
@@ -94,11 +94,20 @@ class LiveLookup:
 
     def owner(self, namespace: str, reference: Object) -> Object | None:
         """Read the owner in the reference's API version if that is served, because another may need a webhook."""
+        return self._owner(self._get, namespace, reference)
+
+    def fresh_owner(self, namespace: str, reference: Object) -> Object | None:
+        """Return the owner as it is now, even if it has been read before."""
+        return self._owner(self._cluster.get, namespace, reference)
+
+    def _owner(
+        self, read: Callable[[Resource, str, str], Object | None], namespace: str, reference: Object
+    ) -> Object | None:
         api_version, kind = reference["apiVersion"], reference["kind"]
         group = api_version.rpartition("/")[0]
         resource = self._cluster.resource(api_version, kind) if _API_VERSION.fullmatch(api_version) else None
         resource = resource or next((each for each in self._cluster.resources(group) if each.kind == kind), None)
-        owner = self._get(resource, namespace, reference["name"]) if resource and reference["name"] else None
+        owner = read(resource, namespace, reference["name"]) if resource and reference["name"] else None
         return owner if owner and not owner["metadata"].get("deletionTimestamp") else None
 
     def neighbours(self, api_version: str, kind: str, namespace: str, name: str) -> list[Object]:

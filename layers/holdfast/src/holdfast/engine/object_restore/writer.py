@@ -14,6 +14,7 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.candidates import Candidate, undecodable_obstacle
 from holdfast.planning.object_restore.comparison import deviations, differences, overwrite_patch, version_of
 from holdfast.planning.object_restore.completion import (
+    can_link_now,
     is_restored_from,
     is_safe_owner,
     may_own,
@@ -189,21 +190,24 @@ class LiveWriter:
         is_risky = created.result != "created"
         if wanted and is_risky and (live := self.lookup.current(candidate)):
             wanted = missing_owners(candidate, live)
-        references, absent, notes = [], [], []
+        references, available, absent, notes = [], [], [], []
+        # The uid of an owner that has just been replaced makes the garbage collector delete the object. That is
+        # harmless only for the state of a rollout.
+        find_owner = self.lookup.owner if self._generated.rollout_part_of(candidate) else self.lookup.fresh_owner
         for reference in wanted:
-            owner, name = (
-                self.lookup.owner(candidate.key.namespace, reference),
-                f"{reference['kind']}/{reference['name']}",
-            )
+            owner, name = find_owner(candidate.key.namespace, reference), f"{reference['kind']}/{reference['name']}"
             if owner is None:
                 absent.append(reference)
                 is_selected = self._generated.selected_owner(candidate, reference)
                 notes.append(f"{name}, which is {'not back yet' if is_selected else 'gone'}")
             elif may_own(candidate, reference, owner, self._backup_id):
+                available.append(reference)
                 references.append(reference | {"apiVersion": owner["apiVersion"], "uid": owner["metadata"]["uid"]})
                 is_risky = is_risky or not is_safe_owner(reference, owner, self._backup_id)
             else:
                 notes.append(f"{name}, which could delete it")
+        if references and notes and not can_link_now(wanted, available, self.lookup.current(candidate)):
+            return _without(created, "owners", f"it gets all or none, and cannot have {join_first(notes, 3)}")
         adopted = self.lookup.current(candidate) if references and is_risky else None
         if adopted and (obstacle := DependentClaims(self.lookup.neighbours).adoption_obstacle(adopted)):
             return _without(created, "owners", obstacle.reason)

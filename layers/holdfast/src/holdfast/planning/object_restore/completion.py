@@ -76,12 +76,26 @@ def missing_owners(candidate: Candidate, live: Object) -> list[Object]:
     return [each for each in absent if not (is_controlled and each.get("controller"))]
 
 
+def awaits_owners(live: Object) -> bool:
+    return AWAITED_OWNERS in _annotations(live)
+
+
 def may_own(candidate: Candidate, reference: Object, owner: Object, backup_id: str) -> bool:
     """Return whether to link the owner. Data goes only to a safe one, and a copy's data not to the original's."""
     if candidate.key.resource not in _HOLD_DATA:
         return True
     owns_original = candidate.is_beside_original and not owner["metadata"].get("namespace")
     return not owns_original and is_safe_owner(reference, owner, backup_id)
+
+
+def can_link_now(missing: list[Object], available: list[Object], live: Object | None) -> bool:
+    """Return whether the object may get the `available` ones of its `missing` owners.
+
+    An object lasts as long as any of its owners, so with only some of them it could be deleted sooner than the
+    original. Jobs and pods are not waited for, because they end anyway.
+    """
+    awaited = (each for each in missing if each not in available and each["kind"] not in ("Job", "Pod"))
+    return bool(available) and (bool(dig(live, "metadata", "ownerReferences")) or not any(awaited))
 
 
 def is_safe_owner(reference: Object, owner: Object, backup_id: str) -> bool:

@@ -11,7 +11,14 @@ from holdfast.objects.etcd_key import ParsedKey
 from holdfast.objects.key_names import is_plain_name, missing_keys
 from holdfast.planning.object_restore.candidates import Candidate, Obstacle, undecodable_obstacle
 from holdfast.planning.object_restore.comparison import differences, removals, version_of
-from holdfast.planning.object_restore.completion import is_restored_from, may_own, missing_owners, untrimming_patch
+from holdfast.planning.object_restore.completion import (
+    awaits_owners,
+    can_link_now,
+    is_restored_from,
+    may_own,
+    missing_owners,
+    untrimming_patch,
+)
 from holdfast.planning.object_restore.dependencies import DEFINITIONS, drop_default_marker
 from holdfast.planning.object_restore.dependent_claims import DependentClaims
 from holdfast.planning.object_restore.field_managers import lacks_managers
@@ -137,7 +144,10 @@ class _Decider:
         if untrimming_patch(candidate, live):
             yield "contents"
         if is_restored_from(live, self._backup_id):
-            if any(self._can_link(candidate, each) for each in missing_owners(candidate, live)):
+            missing = missing_owners(candidate, live)
+            available = [each for each in missing if self._can_link(candidate, each)]
+            # If a controller has adopted the object, the annotation must still go, or it would undo a later release.
+            if can_link_now(missing, available, live) or (awaits_owners(live) and not missing):
                 yield "owners"
             if lacks_managers(candidate.stored, live):
                 yield "managers"

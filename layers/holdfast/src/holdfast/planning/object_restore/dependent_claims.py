@@ -1,14 +1,15 @@
 """Refuse a write that could release a volume which is not retained.
 
-This starts from the claims, not from a list of dangerous fields. A claim goes when its owner does, and a claim that is
-being deleted goes with the last pod that uses it. So it depends on these objects, and on all that control them.
+This starts from the claims, not from a list of dangerous fields. A claim goes when its owner or its namespace does, and
+a claim that is being deleted goes with the last pod that uses it. So it depends on these objects, and on all that
+control them.
 """
 
 from collections.abc import Iterable, Iterator
-from functools import cache
+from functools import cache, cached_property
 
 from holdfast.errors import PermanentError
-from holdfast.planning.object_restore.candidates import Obstacle
+from holdfast.planning.object_restore.candidates import CRD_GROUP_KIND, Obstacle
 from holdfast.planning.object_restore.comparison import differences
 from holdfast.planning.object_restore.manifest import Object, dig, group_kind, manifest_of
 from holdfast.planning.object_restore.safeguards import Neighbours
@@ -26,6 +27,8 @@ class DependentClaims:
 
     def obstacle(self, manifest: Object, live: Object | None) -> Obstacle | None:
         """Return what blocks writing the manifest in place of `live`, or creating it if that is None."""
+        if manifest and live is None and _kind(manifest) == CRD_GROUP_KIND:
+            return self._first_obstacle(self._collected(manifest), None)
         if not manifest or not _can_end_objects(manifest, live):
             return None
         return self._first_obstacle(self._endangered(manifest, live), live)
@@ -52,10 +55,36 @@ class DependentClaims:
         claims = self._read("v1", "PersistentVolumeClaim", _namespace(neighbour), "")
         return (each for each in claims if dig(each, "spec", "volumeName"))
 
+    def _namespace_of(self, claim: Object) -> Iterator[Object]:
+        return (each for each in self._owned_namespaces if each["metadata"]["name"] == _namespace(claim))
+
+    @cached_property
+    def _owned_namespaces(self) -> list[Object]:
+        return [each for each in self._read("v1", "Namespace", "", "") if each["metadata"].get("ownerReferences")]
+
+    def _owners(self, claim: Object, written: Object) -> Iterator[Object]:
+        """Yield a claim's owners, and its namespace's if the written object has the scope to be one of them."""
+        for each in (claim, *(() if _namespace(written) else self._namespace_of(claim))):
+            yield from entries(each, "metadata", "ownerReferences")
+
+    def _collected(self, definition: Object) -> Iterator[tuple[Object, str]]:
+        """Yield the bound claims that the garbage collector would delete once it can tell that their owner is gone."""
+        defined = f"{dig(definition, 'spec', 'names', 'kind')}.{dig(definition, 'spec', 'group')}"
+        for claim in self._bound_claims(definition):
+            for each in (each for first in (claim, *self._namespace_of(claim)) for each in self._with_ancestors(first)):
+                owners = entries(each, "metadata", "ownerReferences")
+                gone = next((owner for owner in owners if _kind(owner) == defined), None)
+                if gone and not any(self._exists(owner, each) for owner in owners):
+                    orphan, lost = f"{each['kind']}/{each['metadata']['name']}", f"{gone['kind']}/{gone['name']}"
+                    yield claim, f"in namespace {_namespace(claim)}, unless you remove the owner {lost} from {orphan}"
+
+    def _exists(self, reference: Object, owned: Object) -> bool:
+        return reference.get("uid") in map(_uid, self._resolve(reference, owned))
+
     def _owned(self, live: Object) -> Iterator[tuple[Object, str]]:
         """Yield the bound claims that the garbage collector would delete with an object, except those of pods."""
         for claim in self._bound_claims(live):
-            for owner in entries(claim, "metadata", "ownerReferences"):
+            for owner in self._owners(claim, live):
                 if _kind(owner) != "Pod" and self._descends_from(live, owner, claim):
                     yield claim, f"which belongs to {owner['kind']}/{owner['name']}"
 
@@ -65,7 +94,7 @@ class DependentClaims:
             for pod in self._users(claim) if claim["metadata"].get("deletionTimestamp") else ():
                 if self._acts_on(manifest, live, pod):
                     yield claim, f"which is being deleted and lasts only as long as Pod/{pod['metadata']['name']}"
-            for owner in entries(claim, "metadata", "ownerReferences"):
+            for owner in self._owners(claim, manifest):
                 if self._could_remove(manifest, live, owner, claim):
                     yield claim, f"which belongs to {owner['kind']}/{owner['name']}"
 

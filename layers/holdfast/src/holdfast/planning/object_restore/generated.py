@@ -94,10 +94,18 @@ class GeneratedObjects:
     def _is_managed_by(self, candidate: Candidate, owner: Object) -> bool:
         kind, namespace = group_kind(owner["apiVersion"], owner["kind"]), candidate.key.namespace
         if kind in ("Node", "Pod"):
-            return True
+            return not self._is_data_of_bare_pod(candidate, owner)
         if not owner.get("controller") or candidate.key.resource in _DATA_RESOURCES | _CONTAINERS:
             return False
         return bool(self.selected_owner(candidate, owner) or (self._live_owner and self._live_owner(namespace, owner)))
+
+    def _is_data_of_bare_pod(self, candidate: Candidate, owner: Object) -> bool:
+        """Return whether the owner is a pod that is restored, and for which nothing would recreate the object."""
+        pod = self.selected_owner(candidate, owner) if candidate.key.resource in _DATA_RESOURCES else None
+        if pod is None or pod.group_kind != "Pod" or pod.owners or self.skip_reason(pod):
+            return False
+        ephemeral = (f"{pod.key.name}-{each['name']}" for each in entries(pod.spec, "volumes") if "ephemeral" in each)
+        return candidate.key.resource != "persistentvolumeclaims" or candidate.key.name not in ephemeral
 
     def _is_generated(self, candidate: Candidate) -> bool:
         resource, namespace, name = candidate.key
