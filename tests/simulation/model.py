@@ -339,7 +339,9 @@ class ClusterModel:
         ancestors = (each.state for each in accepted if each.state and set(each.state.writes) <= set(writes))
         is_after_loss = loss and not any(each.loss == loss for each in ancestors)
         # The cluster from before an accepted rebuild came back, which may be a restore or a stale disk.
-        is_back = any(each.state and each.state.loss > loss for each in accepted)
+        # The first backup needs no acceptance.
+        first = [each for each in self.own()[-1:] if each.id < backup.id]
+        is_back = any(each.state and each.state.loss > loss for each in (*accepted, *first))
         unclear = {"emptied": is_after_loss or is_back or "secrets" in backup.gaps, "future": backup.is_misdated}
         unclear["damaged"] = backup.damaged_at is not None
         doubts = self.doubts(backup, now) | {name for name, holds in unclear.items() if holds}
