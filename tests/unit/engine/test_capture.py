@@ -342,6 +342,18 @@ def test_key_with_a_reused_name_starts_a_backup(cluster: LoggedCluster, between:
     assert capture(cluster).due_backup is not None
 
 
+def test_key_name_from_before_a_break_starts_a_backup(cluster: LoggedCluster) -> None:
+    cluster.put("/registry/secrets/default/s", b"k8s:enc:aescbc:v1:key1:x")
+    capture(cluster)
+    cluster.put("/registry/secrets/default/s", b"k8s:enc:aescbc:v1:key2:x")
+    cluster.services.member.compact_revision = cluster.put("/a")
+    capture(cluster)
+    cluster.backup()
+    assert capture(cluster).due_backup is None
+    cluster.put("/registry/secrets/default/s", b"k8s:enc:aescbc:v1:key1:y")
+    assert capture(cluster).due_backup is not None
+
+
 def test_resources_with_different_keys_start_no_more_backups(cluster: LoggedCluster) -> None:
     due = []
     for _ in range(2):

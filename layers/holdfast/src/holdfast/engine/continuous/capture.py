@@ -99,6 +99,7 @@ def _store(services: Services, source: Source, stored: CaptureState | None) -> C
 def _start_timeline(
     services: Services, source: Source, previous: CaptureState | None, reason: TimelineReason
 ) -> CaptureState:
+    """Start a timeline that knows no encryption key yet, because the keys may have changed during the break."""
     cluster_id, changes = source.spec.id, source.poll(0, None)
     head = changes.head
     timeline = timeline_id(head.started_at, reason, head.revision)
@@ -112,8 +113,6 @@ def _start_timeline(
         etcd_cluster_id=head.cluster_id,
         etcd_member_id=head.member_id,
         etcd_version=head.version,
-        key_names=previous.key_names if previous else (),
-        writing_keys=previous.writing_keys if previous else {},
         due_backup=DueBackup(since=head.started_at, revision=head.revision),
         deletions=after_break(previous.deletions) if previous and previous.deletions else None,
     )
