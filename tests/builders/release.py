@@ -14,7 +14,7 @@ import pytest
 
 from builders.embedded import PROJECT
 
-LAST_RELEASE = "0b74cdb6eb1a"
+LAST_RELEASE, EARLIER_RELEASE = "f7f0f3994bdd", "0b74cdb6eb1a"
 _RUN = "from holdfast.cli.main import run; run()"
 
 
@@ -33,12 +33,12 @@ class Release:
         return json.loads(result.stdout)
 
 
-def last_release(folder: Path) -> Release:
-    """Extract the last release. Skip the test if the history is missing, as in a shallow clone or a source archive."""
-    packed = subprocess.run(["git", "archive", LAST_RELEASE], cwd=PROJECT, capture_output=True, check=False)
+def last_release(folder: Path, commit: str = LAST_RELEASE) -> Release:
+    """Extract a release. Skip the test if the history is missing, as in a shallow clone or a source archive."""
+    packed = subprocess.run(["git", "archive", commit], cwd=PROJECT, capture_output=True, check=False)
     if packed.returncode != 0:
         pytest.skip(
-            f"NOT TESTED: the update from the last release. Its commit {LAST_RELEASE} is not in the history of this"
+            f"NOT TESTED: the update from an earlier release. Its commit {commit} is not in the history of this"
             f" clone (git fetch --unshallow): {packed.stderr.decode(errors='replace').strip()}"
         )
     with tarfile.open(fileobj=BytesIO(packed.stdout)) as archive:

@@ -1,12 +1,15 @@
-"""Upgrading the last release with `holdfast deploy` while it is in use loses nothing.
+"""Upgrading an earlier release with `holdfast deploy` while it is in use loses nothing.
 
 Both releases are deployed on this package's probe stack, which has the limits of a new AWS account.
 """
 
+import base64
 import json
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,15 +17,22 @@ import pytest
 import yaml
 
 from builders.command_line import holdfast
+from builders.control_plane import TOKEN, control_plane, require_programs
 from builders.http_client import HttpClient
 from builders.kubeadm_node import KubeadmCluster, kubeadm_cluster
 from builders.probe import Probe
 from builders.product import session_of
-from builders.release import Release, last_release
+from builders.release import EARLIER_RELEASE, Release, last_release
 from builders.ssh_keys import client_key
 from builders.waiting import wait_for
 from holdfast.engine.catalogue.catalog import list_backups, load_manifest
+from holdfast.engine.continuous.timeline import read_timeline
+from holdfast.engine.restore.run_state import find_record
 from holdfast.local.deploy import REGION
+from holdfast.models.run import Outcome
+from holdfast.models.schedule import CONTINUOUS_PURPOSES
+from holdfast.planning.naming import schedule_name
+from holdfast.schedules.eventbridge import SCHEDULED_TIME
 from holdfast.settings import Settings
 from holdfast.version import release
 from holdfast.wiring import AwsServices
@@ -31,6 +41,8 @@ from holdfast.wiring import AwsServices
 pytestmark = pytest.mark.timeout(1800)
 SECRET = "holdfast/kept/ssh"
 KEPT, MADE = b"/registry/configmaps/kept/1", b"/registry/configmaps/made-since/1"
+CONFIG_MAPS = "/registry/configmaps/default/"
+NIGHTLY = {"cron": "15 2 * * *"}
 DEADLINE_S = 400
 
 
@@ -55,17 +67,22 @@ class Updated:
     api: HttpClient
 
 
-def cluster_file(folder: Path, cluster: KubeadmCluster, name: str, schedule: dict[str, Any] | None) -> Path:
+def cluster_file(
+    folder: Path, cluster: KubeadmCluster, name: str, schedule: dict[str, Any] | None, secret: str = SECRET, **more: Any
+) -> Path:
     (node,) = cluster.nodes
     host = {"name": node.name, "host": node.address, "port": node.ssh_port, "host_keys": list(node.fingerprints)}
-    transport = {"kind": "ssh", "user": "core", "credentials": SECRET, "nodes": [host]}
-    file = folder / f"{name}.yaml"
-    file.write_text(yaml.safe_dump({"id": name, "driver": "kubeadm", "transport": transport, "schedule": schedule}))
+    transport = {"kind": "ssh", "user": "core", "credentials": secret, "nodes": [host]}
+    return write_file(folder, id=name, driver="kubeadm", transport=transport, schedule=schedule, **more)
+
+
+def write_file(folder: Path, **spec: Any) -> Path:
+    file = folder / f"{spec['id']}.yaml"
+    file.write_text(yaml.safe_dump(spec))
     return file
 
 
-@pytest.fixture
-def updated(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Updated]:
+def use_stack(probe: Probe, monkeypatch: pytest.MonkeyPatch, stack: str) -> None:
     for name in ("AWS_PROFILE", "HOLDFAST_OUTPUT"):
         monkeypatch.delenv(name, raising=False)
     for name, value in {
@@ -73,18 +90,172 @@ def updated(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> It
         "AWS_ACCESS_KEY_ID": "test",
         "AWS_SECRET_ACCESS_KEY": "test",
         "AWS_REGION": REGION,
-        "HOLDFAST_STACK": "updated",
+        "HOLDFAST_STACK": stack,
     }.items():
         monkeypatch.setenv(name, value)
+
+
+def store_secret(probe: Probe, outputs: dict[str, str], name: str, **fields: str) -> None:
+    secrets = probe.client("secretsmanager")
+    secrets.create_secret(Name=name, SecretString=json.dumps(fields), KmsKeyId=outputs["SecretsKeyArn"])
+
+
+def removed_data(changes: list[dict[str, Any]]) -> list[str]:
+    removed = [each["resource"] for each in changes if each["action"] == "Remove"]
+    return [name for name in removed if name.endswith(("Bucket", "Key", "Table", "Logs"))]
+
+
+@dataclass
+class Installation:
+    """A stack of the last release, in use.
+
+    The cluster `logged` has a continuous log, in which the ConfigMap `short-lived` exists only at `revision`, and the
+    run `restore`, which waits for approval. The cluster `listed` has a backup through its API, with the Secret `pin`.
+    """
+
+    old: Release
+    services: AwsServices
+    cluster: KubeadmCluster
+    files: tuple[Path, Path]
+    revision: int
+    restore: str
+
+
+def put_config_map(cluster: KubeadmCluster, name: str) -> int:
+    content = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "default"}}
+    return cluster.writer().put(f"{CONFIG_MAPS}{name}".encode(), json.dumps(content | {"data": {"of": name}}).encode())
+
+
+def await_log(services: AwsServices, revision: int) -> None:
+    def is_recoverable() -> bool:
+        return any(each.last_revision >= revision for each in read_timeline(services.reader, "logged").ranges)
+
+    wait_for(is_recoverable, f"revision {revision} in the log", DEADLINE_S)
+
+
+@pytest.fixture
+def installation(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Installation]:
+    use_stack(probe, monkeypatch, "in-use")
     old = last_release(tmp_path / "release")
+    require_programs("kube-apiserver", "kube-controller-manager", "kubectl")
+    outputs = old.holdfast("deploy", "--yes")["outputs"]
+    services = AwsServices(Settings.from_outputs(outputs), session_of(probe.info), probe.info.endpoint)
+    with ExitStack() as stack:
+        cluster = stack.enter_context(kubeadm_cluster(tmp_path, members=1, api=True))
+        kept = put_config_map(cluster, "kept")
+        store_secret(probe, outputs, "holdfast/logged/ssh", private_key=client_key().private_key.get_secret_value())
+        logged = cluster_file(tmp_path, cluster, "logged", NIGHTLY, "holdfast/logged/ssh", continuous={"every": "10s"})
+        old.holdfast("cluster", "apply", "-f", str(logged))
+        for purpose in CONTINUOUS_PURPOSES:  # the probe stack outlives this test
+            stack.callback(services.schedules.remove, "logged", purpose)
+
+        # Meanwhile, the first capture starts a backup of `logged`.
+        plane = stack.enter_context(control_plane(tmp_path / "plane"))
+        plane.kubectl("create", "secret", "generic", "pin", "--from-literal=pin=4711")
+        ca = (plane.folder / "apiserver.crt").read_text()
+        store_secret(probe, outputs, "holdfast/listed/backup", server=plane.server, ca=ca, token=TOKEN)
+        transport = {"kind": "api", "credentials": "holdfast/listed/backup"}
+        listed = write_file(tmp_path, id="listed", driver="kubernetes", transport=transport, schedule=NIGHTLY)
+        old.holdfast("cluster", "apply", "-f", str(listed))
+        old.holdfast("backup", "run", "listed", "--wait")
+
+        await_log(services, kept)
+        revision = put_config_map(cluster, "short-lived")
+        cluster.writer().delete_prefix(f"{CONFIG_MAPS}short-lived".encode())
+        wait_for(lambda: all(run.outcome for run in services.runs.list("logged", 5)), "the first backup", DEADLINE_S)
+        restore = old.holdfast("restore", "run", "logged", "latest", "--allow", "cluster_healthy")["started"]["run_id"]
+
+        def is_waiting() -> bool:
+            record = find_record(services, "logged", restore)
+            assert record is None or record.outcome is None, record
+            return record is not None and record.question is not None
+
+        wait_for(is_waiting, "the request for approval", DEADLINE_S)
+        await_log(services, revision + 1)
+        yield Installation(old, services, cluster, (logged, listed), revision, restore)
+
+
+def invoke(probe: Probe, function: str, payload: str) -> Any:
+    response = probe.client("lambda").invoke(FunctionName=function, Payload=payload)
+    result = json.loads(response["Payload"].read())
+    assert "FunctionError" not in response, result
+    return result
+
+
+def fire_schedule(probe: Probe, group: str, cluster_id: str) -> str:
+    """Send a backup schedule's stored event to its stored target now, and return the run's id."""
+    target = probe.client("scheduler").get_schedule(GroupName=group, Name=schedule_name(cluster_id, "backup"))["Target"]
+    event = target["Input"].replace(SCHEDULED_TIME, f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}")
+    return str(invoke(probe, target["Arn"], event)["run_id"])
+
+
+def await_success(services: AwsServices, cluster_id: str, run_id: str) -> Outcome:
+    def outcome() -> Outcome | None:
+        record = find_record(services, cluster_id, run_id)
+        return record.outcome if record else None
+
+    result = wait_for(outcome, f"the end of {run_id}", DEADLINE_S)
+    assert (result.status, result.error) == ("succeeded", None)
+    return result
+
+
+def test_upgrade_keeps_the_log_api_backups_and_a_waiting_restore(installation: Installation, probe: Probe) -> None:
+    services, cluster = installation.services, installation.cluster
+    cli = partial(current_cli, services=services)
+
+    def backups_of(cluster_id: str) -> dict[str, int]:
+        return {each.backup_id: each.size for each in list_backups(services.reader, cluster_id)}
+
+    backups = {name: backups_of(name) for name in ("logged", "listed")}
+    (log_before,) = read_timeline(services.reader, "logged").ranges
+
+    deployed = current_cli("deploy", "--yes", "--parameter", "ScheduledDrills=no")
+
+    assert (deployed["outputs"]["Release"], removed_data(deployed["changes"])) == (release(), [])
+    assert {name: backups_of(name) for name in backups} == backups
+    for file in installation.files:
+        assert cli("cluster", "apply", "-f", str(file))["applied"]["change"] == "unchanged"
+
+    # The old schedules still work, and the new release continues the old one's log without a gap.
+    scheduled = fire_schedule(probe, deployed["outputs"]["ScheduleGroup"], "listed")
+    made_since = put_config_map(cluster, "made-since")
+    await_log(services, made_since)
+    timeline = read_timeline(services.reader, "logged")
+    assert [(each.timeline, each.first_revision) for each in timeline.ranges] == [
+        (log_before.timeline, log_before.first_revision)
+    ]
+    assert timeline.gaps == ()
+    assert invoke(probe, "in-use-rollup", json.dumps({"cluster": "logged"}))["written"]
+    for name, revision in (("short-lived", installation.revision), ("made-since", made_since)):
+        past = cli("object", "get", "logged", f"cm/{name}", "-n", "default", "--revision", str(revision))
+        assert past["data"] == {"of": name}
+
+    (old_backup,) = backups["listed"]
+    new_backup = await_success(services, "listed", scheduled).backup_id or ""
+    assert load_manifest(services.reader, "listed", new_backup)[0].holdfast_version == release()
+    cli("backup", "verify", "listed", old_backup)
+    secret = cli("object", "get", "listed", old_backup, "secret/pin", "-n", "default", "--reveal")
+    assert base64.b64decode(secret["data"]["pin"]) == b"4711"
+
+    cli("restore", "approve", installation.restore, "--cluster-id", "logged")
+    await_success(services, "logged", installation.restore)
+    cluster.wait_until_healthy()
+    (member,) = cluster.endpoints
+    assert [cluster.client().key_count(member, CONFIG_MAPS + name) for name in ("kept", "made-since")] == [1, 0]
+    status = installation.old.holdfast("restore", "status", installation.restore)
+    assert status["status"]["record"]["status"] == "succeeded"
+    undone = read_timeline(services.reader, "logged").ranges[0]
+    assert (undone.first_revision, undone.last_revision >= made_since) == (log_before.first_revision, True)
+
+
+@pytest.fixture
+def updated(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Updated]:
+    use_stack(probe, monkeypatch, "updated")
+    old = last_release(tmp_path / "release", EARLIER_RELEASE)
     with kubeadm_cluster(tmp_path, members=1, api=True) as cluster:
         outputs = old.holdfast("deploy", "--yes", "--parameter", "HttpApi=yes")["outputs"]
-        probe.client("secretsmanager").create_secret(
-            Name=SECRET,
-            SecretString=json.dumps({"private_key": client_key().private_key.get_secret_value()}),
-            KmsKeyId=outputs["SecretsKeyArn"],
-        )
-        file = cluster_file(tmp_path, cluster, "kept", {"cron": "15 2 * * *"})
+        store_secret(probe, outputs, SECRET, private_key=client_key().private_key.get_secret_value())
+        file = cluster_file(tmp_path, cluster, "kept", NIGHTLY)
         old.holdfast("cluster", "apply", "-f", str(file))
         cluster.writer().put_many([(KEPT, b"kept")])
         old.holdfast("backup", "run", "kept", "--wait")
@@ -108,9 +279,9 @@ def updated(probe: Probe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> It
         )
 
 
+@pytest.mark.exhaustive
 def test_upgrade_keeps_backups_pending_restores_and_schedules(updated: Updated) -> None:
-    removed = [each["resource"] for each in updated.changes if each["action"] == "Remove"]
-    assert [name for name in removed if name.endswith(("Bucket", "Key", "Table", "Logs"))] == []
+    assert removed_data(updated.changes) == []
 
     services = updated.services
     (backup,) = updated.before["backups"]
@@ -122,7 +293,7 @@ def test_upgrade_keeps_backups_pending_restores_and_schedules(updated: Updated) 
         since = (each for each in services.runs.list("timed", 10) if each.started_at > updated.updated_at)
         return any(each.status == "succeeded" for each in since)
 
-    wait_for(scheduled_backup_succeeded, "a backup by the schedule of the last release", DEADLINE_S)
+    wait_for(scheduled_backup_succeeded, "a backup by the schedule of the old release", DEADLINE_S)
     # Remove the schedule so that its backups do not interfere with the restore.
     timed = cluster_file(updated.file.parent, updated.cluster, "timed", None)
     current_cli("cluster", "apply", "-f", str(timed), services=services)
