@@ -5204,7 +5204,7 @@ Resources:
 Outputs:
   Release:
     Description: Version of the package that this template belongs to
-    Value: "0.2.0"
+    Value: "0.3.0"
   SnapshotsBucket:
     Value: !Ref SnapshotsBucket
   SecretsBucket:
