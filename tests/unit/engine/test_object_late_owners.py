@@ -75,6 +75,22 @@ def test_a_disk_does_not_come_to_depend_on_a_job_through_its_owner(stages: tuple
     assert len(owners(scene, CLAIM, "data") + owners(scene, "ConfigMap", "anchor")) == 1
 
 
+@pytest.mark.parametrize("kind", [CLAIM, "ConfigMap"])
+def test_a_disk_does_not_come_to_depend_on_a_distant_job(kind: str) -> None:
+    top = owned("v1", "ConfigMap", "top", JOB)
+    middle = owned("v1", "ConfigMap", "middle", top)
+    anchor = owned("v1", "ConfigMap", "anchor", middle)
+    scene = scene_with(JOB, top, middle, anchor, owned("v1", CLAIM, "data", anchor))
+    first, second = ["pvc/data"], ["job/load", "cm/top", "cm/middle"]
+    (second if kind == CLAIM else first).append("cm/anchor")
+    for names in (first, second):
+        scene.restore(namespace="shop", names=names, ready_timeout_s=0)
+    provision(scene)
+    scene.restore(namespace="shop", ready_timeout_s=0)
+    assert owners(scene, "ConfigMap", "middle") + owners(scene, "ConfigMap", "top") == ["ConfigMap", "Job"]
+    assert owners(scene, kind, "data" if kind == CLAIM else "anchor") == []
+
+
 def test_the_data_of_a_copy_does_not_go_with_the_owner_of_the_original() -> None:
     namespace = stored_object("v1", "Namespace", "shop", namespace="")
     scene = scene_with(owned("v1", CLAIM, "data", namespace))

@@ -194,16 +194,17 @@ class LiveWriter:
         # The uid of an owner that has just been replaced makes the garbage collector delete the object. That is
         # harmless only for the state of a rollout.
         find_owner = self.lookup.owner if self._generated.rollout_part_of(candidate) else self.lookup.fresh_owner
+        find_ancestor = partial(self.lookup.owner, candidate.key.namespace)
         for reference in wanted:
             owner, name = find_owner(candidate.key.namespace, reference), f"{reference['kind']}/{reference['name']}"
             if owner is None:
                 absent.append(reference)
                 is_selected = self._generated.selected_owner(candidate, reference)
                 notes.append(f"{name}, which is {'not back yet' if is_selected else 'gone'}")
-            elif may_own(candidate, reference, owner, self._backup_id):
+            elif may_own(candidate, reference, owner, self._backup_id, find_ancestor):
                 available.append(reference)
                 references.append(reference | {"apiVersion": owner["apiVersion"], "uid": owner["metadata"]["uid"]})
-                is_risky = is_risky or not is_safe_owner(reference, owner, self._backup_id)
+                is_risky = is_risky or not is_safe_owner(reference, owner, self._backup_id, find_ancestor)
             else:
                 notes.append(f"{name}, which could delete it")
         if references and notes and not can_link_now(wanted, available, self.lookup.current(candidate)):

@@ -6,7 +6,10 @@ what the object would not show otherwise. Both are removed once it is done.
 
 import hashlib
 import json
+from collections.abc import Callable
+from functools import partial
 
+from holdfast.errors import none_on
 from holdfast.planning.object_restore.candidates import Candidate
 from holdfast.planning.object_restore.dependencies import DEFAULT_MARKERS, DEFINITIONS
 from holdfast.planning.object_restore.manifest import (
@@ -25,6 +28,9 @@ from holdfast.planning.object_restore.workloads import entries
 # The garbage collector deletes these with their owner, and data goes with them.
 _HOLD_DATA = frozenset((DEFINITIONS, "namespaces", "persistentvolumeclaims", "persistentvolumes"))
 _REFERENCE_FIELDS = ("apiVersion", "kind", "name")
+
+# Returns the live object that an owner reference names, if any.
+type FindOwner = Callable[[Object], Object | None]
 
 
 def is_restored_from(live: Object, backup_id: str) -> bool:
@@ -80,12 +86,14 @@ def awaits_owners(live: Object) -> bool:
     return AWAITED_OWNERS in _annotations(live)
 
 
-def may_own(candidate: Candidate, reference: Object, owner: Object, backup_id: str) -> bool:
+def may_own(
+    candidate: Candidate, reference: Object, owner: Object, backup_id: str, find: FindOwner = lambda _: None
+) -> bool:
     """Return whether to link the owner. Data goes only to a safe one, and a copy's data not to the original's."""
     if candidate.key.resource not in _HOLD_DATA:
         return True
     owns_original = candidate.is_beside_original and not owner["metadata"].get("namespace")
-    return not owns_original and is_safe_owner(reference, owner, backup_id)
+    return not owns_original and is_safe_owner(reference, owner, backup_id, find)
 
 
 def can_link_now(missing: list[Object], available: list[Object], live: Object | None) -> bool:
@@ -98,11 +106,23 @@ def can_link_now(missing: list[Object], available: list[Object], live: Object | 
     return bool(available) and (bool(dig(live, "metadata", "ownerReferences")) or not any(awaited))
 
 
-def is_safe_owner(reference: Object, owner: Object, backup_id: str) -> bool:
+def is_safe_owner(reference: Object, owner: Object, backup_id: str, find: FindOwner = lambda _: None) -> bool:
     """Return whether this is the backup's owner, not a successor with its name, and does not end with a Job."""
     is_same = owner["metadata"]["uid"] == reference.get("uid") or is_restored_from(owner, backup_id)
-    chain = (reference, *entries(owner, "metadata", "ownerReferences"))
-    return is_same and all(each.get("kind") != "Job" for each in chain)
+    return is_same and reference.get("kind") != "Job" and not _descends_from_job(owner, find)
+
+
+def _descends_from_job(live: Object, find: FindOwner) -> bool:
+    """Follow the owners as far as the user may read them."""
+    pending, seen = list(entries(live, "metadata", "ownerReferences")), set()
+    while pending:
+        if (reference := pending.pop()).get("kind") == "Job":
+            return True
+        if _name(reference) not in seen:
+            seen.add(_name(reference))
+            owner = none_on("kubernetes_forbidden", partial(find, reference))
+            pending += entries(owner or {}, "metadata", "ownerReferences")
+    return False
 
 
 def untrimming_patch(candidate: Candidate, live: Object) -> Object | None:

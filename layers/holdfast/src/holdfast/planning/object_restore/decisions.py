@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from copy import deepcopy
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Protocol
 
 from holdfast.errors import PermanentError, TransientError
@@ -155,8 +155,9 @@ class _Decider:
     def _can_link(self, candidate: Candidate, reference: Object) -> bool:
         """Return whether the owner exists or is about to, or may do so behind a webhook that is still starting."""
         try:
-            if owner := self._cluster.owner(candidate.key.namespace, reference):
-                return may_own(candidate, reference, owner, self._backup_id)
+            find = partial(self._cluster.owner, candidate.key.namespace)
+            if owner := find(reference):
+                return may_own(candidate, reference, owner, self._backup_id, find)
         except TransientError as error:
             if error.code != CONVERSION_UNAVAILABLE:
                 raise
