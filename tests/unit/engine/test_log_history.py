@@ -354,6 +354,19 @@ def test_a_damaged_file_with_a_backups_revision_is_not_offered_and_a_backup_foll
     assert (cluster.offered()[-1], cluster.gaps(), cluster.has_alarm()) == (cluster.revision, ["damaged"], False)
 
 
+def test_a_merge_that_does_without_a_damaged_file_marks_it() -> None:
+    cluster = captured_cluster()
+    services = cluster.services
+    cluster.write()
+    cluster.proved_backup()
+    roll_up(services, CLUSTER)
+    (file,) = cluster.files("rollup")
+    cluster.hours(2)
+    services.bucket.put(signature_key(file.key), b"{")
+    merge_point(services, CLUSTER, RecoveryTarget(revision=cluster.revision), "a", sleep=lambda _: run_merges(services))
+    assert "damaged" in cluster.gaps()
+
+
 @pytest.mark.parametrize("off", [{"paused": True}, False])
 def test_a_pause_is_a_gap_without_an_alarm(off: object) -> None:
     cluster = captured_cluster()

@@ -13,7 +13,8 @@ from holdfast.engine.backups.packed_database import PackedDatabase
 from holdfast.engine.backups.transfer import transfer_packed
 from holdfast.engine.catalogue.plans import read_backup_plan
 from holdfast.engine.catalogue.signing import load_signed
-from holdfast.engine.continuous.damage import marking_damage
+from holdfast.engine.continuous.damage import mark_damage_at_base, marking_damage
+from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merged import (
     CAPTURE_POLL_S,
     backup_of_point,
@@ -151,6 +152,8 @@ def merge_snapshot(services: Services, state: BackupState, work_dir: Path) -> Ba
             clock=services.clock,
             progress=ProgressReporter(services, run, "Snapshot", packed.raw_size).report,
         )
+    log = open_log(services, run.cluster_id, point.timeline, merge.origin.allowed)
+    mark_damage_at_base(services, run.cluster_id, log, point.base_revision)
     bundles = merge.bundles
     if merge.next_bundles:
         with download_snapshot(services.reader, snapshot, work_dir) as source:
