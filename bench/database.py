@@ -43,18 +43,21 @@ class _FileWriter(bolt.BoltWriter):
         return page_id
 
 
-def write_snapshot(path: Path, size: int, *, omit_every: int = 0, with_sample: bool = False) -> None:
+def write_snapshot(
+    path: Path, size: int, *, omit_every: int = 0, with_sample: bool = False, change_every: int = 0
+) -> None:
     """Write a snapshot of about `size` bytes, in which every record is a live Kubernetes object.
 
     `omit_every` leaves out each nth object, so that the snapshot differs slightly from one without it. `with_sample`
     adds a real cluster's cluster-scoped objects at the start, and spreads its `SAMPLE_NAMESPACE` over the whole file.
+    `change_every` gives each nth object the value of another of its kind.
     """
     with path.open("w+b") as file:
         writer = _FileWriter(file)
         buckets = bolt.etcd_buckets([]) | {name: [] for name in _EMPTY_BUCKETS}
         roots = {name: writer.tree(items) for name, items in buckets.items() if name != b"key"}
         roots[b"key"] = _write_keys(
-            writer, size, omit_every, _with_sample(writer, size) if with_sample else _generated()
+            writer, size, omit_every, _with_sample(writer, size) if with_sample else _generated(change_every)
         )
         entries = [(name, struct.pack("<QQ", root, 0)) for name, root in sorted(roots.items())]
         root = writer.add(bolt.LEAF, len(entries), bolt.leaf_body(entries, kind=1))
@@ -80,9 +83,13 @@ def _write_keys(writer: _FileWriter, size: int, omit_every: int, values: Iterato
     return level[0][1]
 
 
-def _generated() -> Iterator[tuple[bytes, bytes]]:
+def _generated(change_every: int = 0) -> Iterator[tuple[bytes, bytes]]:
+    previous: dict[bytes, bytes] = {}
     for number, (key, value) in enumerate(cycle(islice(objects(), DISTINCT_VALUES)), start=2):
-        yield b"%s-%d" % (key, number), value
+        resource = key.split(b"/")[2]
+        is_changed = change_every and number % change_every == 0
+        yield b"%s-%d" % (key, number), previous.get(resource, value) if is_changed else value
+        previous[resource] = value
 
 
 def _with_sample(writer: _FileWriter, size: int) -> Iterator[tuple[bytes, bytes]]:

@@ -1,4 +1,4 @@
-"""Measure a search across many backups, the read of one object from a large backup, a plan, the history and a diff.
+"""Measure a search across many backups, reading one object, a plan, the history, a diff, and what a restore undoes.
 
 python -m bench.objects -o json
 
@@ -41,6 +41,7 @@ from holdfast.engine.objects.sorted_file import SortedFile, write_sorted
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
+from holdfast.engine.restore.undoes import Moment, assess
 from holdfast.errors import HoldfastError
 from holdfast.models.object_restore import ObjectRequest
 from holdfast.models.restore import ChangeRequest
@@ -114,6 +115,20 @@ def _plan(backup: str, services: MemoryServices) -> None:
         raise BenchError(f"the plan does not restore {SAMPLE_NAMESPACE}")
 
 
+def _compare(backup: str, emergency: str, services: MemoryServices) -> None:
+    moments = Moment.of_backup(backup), Moment.of_backup(emergency, is_emergency=True)
+    found = assess(services, services.clusters.get(CLUSTER), *moments, services.clock())
+    if found.gaps or not found.is_compared:
+        raise BenchError(" ".join((found.basis, *found.gaps)))
+
+
+def _back_up(services: MemoryServices, path: Path) -> str:
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
+        backup = back_up(services, cast("bytes", content))
+    path.unlink()
+    return backup
+
+
 def _verify(backup: str, folder: Path, services: MemoryServices) -> None:
     verify_backup(services.reader, CLUSTER, backup, signing=services.signing, work_dir=folder, clock=services.clock)
 
@@ -143,9 +158,7 @@ def measure_one_backup(target: Target, megabytes: int, folder: Path) -> dict[str
     """Back up a generated database, index it again, read one Deployment, and plan the restore of a namespace."""
     services, path = _services(target, target.client()), folder / "snapshot.db"
     write_snapshot(path, megabytes * 10**6, with_sample=True)
-    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
-        backup = back_up(services, cast("bytes", content))
-    path.unlink()
+    backup = _back_up(services, path)
     with open_backup(services, CLUSTER, backup) as snapshot:
         *_, entry = islice(snapshot.entries(Filter.parse(kind="deployments")), megabytes * 10)
     name = entry.key.decode().rpartition("/")[2]
@@ -166,11 +179,22 @@ def measure_one_backup(target: Target, megabytes: int, folder: Path) -> dict[str
     }
 
 
+def measure_undoes(target: Target, megabytes: int, folder: Path) -> Figures:
+    """Compare a backup with a later one in which 1 % has changed. Like an emergency backup, that has no index."""
+    services, path, backups = _services(target, target.client()), folder / "snapshot.db", []
+    for change_every in (0, 100):
+        write_snapshot(path, megabytes * 10**6, change_every=change_every)
+        backups.append(_back_up(services, path))
+    older, newer = backups
+    services.remover.remove([backup_key(CLUSTER, newer, each) for each in INDEX_FILES])
+    return {"mb": megabytes} | _measure(target, partial(_compare, older, newer))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description="measure finding and reading objects in backups")
     parser.add_argument("--backups", type=int, default=1000, help="backups to search (default 1000)")
     parser.add_argument(
-        "--mb", type=int, default=2000, help="database size; also measures a tenth of that size (default 2000)"
+        "--mb", type=int, default=2000, help="database size; also measures a tenth and half of it (default 2000)"
     )
     parser.add_argument("--s3", default="localstack", help="localstack, ceph, or the URL of an S3 server")
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
@@ -184,6 +208,8 @@ def main() -> int:
                 console.print(f"backing up {megabytes} MB")
                 measured = measure_one_backup(with_bucket(target), megabytes, Path(name))
                 figures |= {f"{label}_{operation}": values for operation, values in measured.items()}
+            console.print("finding out what a restore undoes")
+            figures["undoes"] = measure_undoes(with_bucket(target), max(arguments.mb // 2, 1), Path(name))
             console.print("measuring the history and a diff")
             figures |= {"history": measure_history(arguments.backups), "diff": measure_diff(Path(name))}
     except BenchError as error:
@@ -196,6 +222,7 @@ def main() -> int:
         "peak_within_200_mb": max(find["peak_mb"], get["peak_mb"]) <= 200,
         "peak_within_10_percent_at_ten_times_the_size": get["peak_mb"] <= 1.1 * figures["small_get"]["peak_mb"],
         "plan_within_3_s_of_cpu": figures["large_plan"]["cpu_seconds"] <= 3,
+        "undoes_within_20_s_of_cpu": figures["undoes"]["cpu_seconds"] <= 20,
         "history_within_1_mb_per_backup": figures["history"]["mean_mb"] <= 1,
         "diff_within_a_quarter_of_the_baseline": figures["diff"]["ratio"] <= 0.25,
     }
