@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -16,6 +17,8 @@ from builders.http_api import HttpApi
 from builders.live_cluster import live_cluster
 from builders.logged_objects import ENCRYPTED, logged_objects
 from builders.object_backups import RestrictedBucket, backups_of
+from builders.rancher_runs import rancher_cluster
+from builders.services import services_with
 from builders.stored_objects import api_objects
 from builders.undoes import UndoScene, binding, obj, undo_scene, volume
 from holdfast.engine.catalogue.standing import find_newest
@@ -24,8 +27,10 @@ from holdfast.engine.restore.approval import request_approval
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.outcome import finish
 from holdfast.engine.restore.run_state import run_of
+from holdfast.engine.restore.started import preview
 from holdfast.engine.restore.undoes import Moment, assess, follow_up_tasks
-from holdfast.models.restore import RestorePlan
+from holdfast.models.rancher_restore import RancherRequest
+from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.undoes import Undoes
 from holdfast.planning.text.chat_command import parse_command
 
@@ -121,6 +126,16 @@ def test_cluster_that_is_down_without_a_newer_backup_shows_the_backup_alone() ->
     ]
 
 
+def test_restore_by_rancher_says_that_it_cannot_compare_or_prevent(tmp_path: Path) -> None:
+    request = ChangeRequest(cluster=CLUSTER, rancher=RancherRequest(), prevent_dangers=True)
+    with rancher_cluster(tmp_path) as cluster:
+        services = cluster.scene.services
+        plan = preview(services, services.clusters.get(CLUSTER), request, "preview", wait=lambda _: None)
+    summary = dict(estimate_impact(plan))
+    assert summary["undoes"].startswith("Not compared")
+    assert "Rancher starts the API servers and the controllers together" in summary["prevents"]
+
+
 def test_encrypted_and_damaged_objects_are_counted(scene: UndoScene) -> None:
     scene.put(obj("Secret", "shop/login"), value=ENCRYPTED)
     scene.put(volume("ledger-disk", "Retain"), value=b"k8s\0\xff")
@@ -166,6 +181,10 @@ def test_log_is_the_present_if_it_is_newer_than_every_backup() -> None:
         undoes = holdfast("object", "diff", CLUSTER, *source, "--consequences", "-o", "json", services=services).value
         assert [each["code"] for each in undoes["undoes"]["consequences"]] == [*expected, "secret_reverts"]
         assert undoes["undoes"]["basis"].startswith("Compared with the continuous log")
+    objects.put("serviceaccounts/shop/ci", "ServiceAccount")
+    objects.cluster.capture()
+    command = undoes["undoes"]["list_command"].split()[1:]
+    assert "shop/ci" in holdfast(*command, services=services).stdout, "it must compare with the same point later"
 
 
 def test_backup_can_be_compared_with_the_running_cluster() -> None:
@@ -176,6 +195,18 @@ def test_backup_can_be_compared_with_the_running_cluster() -> None:
     name = next(key[2] for key in server.objects if key[0] == "Node")
     del server.objects["Node", "", name]
     assert f"kubectl delete node/{name}" in holdfast(*command, services=services).stdout
+
+
+def test_command_for_a_newer_value_can_be_followed(scene: UndoScene) -> None:
+    plan, services = scene.plan(), scene.services
+    spec = services.clusters.get(CLUSTER)
+    moments = Moment.of_backup(scene.backup), Moment.of_backup(str(plan.emergency), is_emergency=True)
+    task = assess(services, spec, *moments, services.clock()).effects[-1].to_do
+    services.clusters.put(services_with().clusters.get(CLUSTER), replace=True)
+    namespaces = obj("Namespace", "kube-system", {"uid": "first"}), obj("Namespace", "shop")
+    login = obj("Secret", "shop/login", {"uid": "1", "resourceVersion": "1"}, data={"password": PASSWORD})
+    live_cluster(services, (*namespaces, login))
+    assert "overwrite" in run(scene, *task.partition(": holdfast ")[2].split(), "--dry-run")
 
 
 def test_outcome_lists_what_is_left_to_do(scene: UndoScene) -> None:

@@ -170,6 +170,11 @@ def test_what_went_with_an_application_or_belongs_to_kubernetes_is_not_deleted_a
     assert not any(each.writes for each in found)
 
 
+def test_a_job_that_was_cleaned_up_hides_no_revocation() -> None:
+    finished = job("Complete") | {"spec": {"template": pod_template(serviceAccountName="ci")}}
+    assert [bool(each.writes) for each in effects((finished, {}), (ACCOUNT, {}))] == [True]
+
+
 def test_a_malformed_object_is_counted_and_spares_the_others() -> None:
     objects = [change(cron_job("19T02:00"), cron_job("soon")), change(ADMIN, {})]
     found = effects_of(Changes(objects, Present(NOW, ""), NOW))

@@ -1,5 +1,6 @@
 """`holdfast object diff --consequences`: everything that restoring a backup undoes."""
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,9 +10,10 @@ from holdfast.cli.ids import resolve_backup, resolve_cluster
 from holdfast.cli.objects.options import open_backup_snapshot
 from holdfast.cli.output.render import print_result
 from holdfast.cli.point_backup import readable_backup
+from holdfast.engine.continuous.points import resolve_point
 from holdfast.engine.live.connection import connect_to_list
 from holdfast.engine.objects.snapshot import Snapshot
-from holdfast.engine.restore.undoes import Comparison, Moment
+from holdfast.engine.restore.undoes import REVISION_PREFIX, Comparison, Moment
 from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.undoes import Undoes
 from holdfast.planning.undoes.section import NOTHING_FOUND, full_list
@@ -27,7 +29,7 @@ def show_consequences(
     decrypt: bool,
     encryption_config: Path | None,
 ) -> None:
-    """Compare with `other`: a backup, `live`, or "" for the newest good backup or point."""
+    """Compare with `other`: a backup, `revision=N`, `live`, or "" for the newest good backup or point."""
     services, cluster = session.services, resolve_cluster(session, cluster)
     spec = services.clusters.get(cluster)
     backup, point = readable_backup(session, cluster, source, allow)
@@ -42,8 +44,11 @@ def show_consequences(
         comparison = Comparison(services, spec, services.clock(), open_snapshot, allow=allow)
         if other.strip().lower() == "live":
             found = comparison.with_live(restored, stack.enter_context(connect_to_list(services, spec)))
+        elif match := re.fullmatch(f"{REVISION_PREFIX}([1-9][0-9]{{0,17}})", other.strip()):
+            later = resolve_point(services, cluster, RecoveryTarget(revision=int(match[1])), allow=allow)
+            found = comparison.with_other(restored, Moment.of_point(later))
         elif other:
-            found = comparison.with_backup(restored, resolve_backup(session, cluster, other))
+            found = comparison.with_other(restored, Moment.of_backup(resolve_backup(session, cluster, other)))
         else:
             found = comparison.with_newest(restored)
     undoes = full_list(found)

@@ -42,6 +42,8 @@ from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes
 _TIME_LIMIT, _LOG_TIME_LIMIT = timedelta(seconds=60), timedelta(seconds=35)
 # Decoded objects take about ten times their stored size.
 _MAX_OBJECTS, _MAX_BYTES = 20_000, 64_000_000
+# Names a point as the second argument of `holdfast object diff --consequences`.
+REVISION_PREFIX = "revision="
 _LOG = logging.getLogger(__name__)
 
 
@@ -197,10 +199,12 @@ class Comparison:
         basis = f"Not compared: {reason}."
         return replace(alone, basis=basis) if alone else Assessment(basis, gaps=(f"Not inspected: {problems[-1]}.",))
 
-    def with_backup(self, restored: Moment, other: str) -> Assessment:
-        """Compare with another backup. Raises the errors of reading either."""
+    def with_other(self, restored: Moment, other: Moment) -> Assessment:
+        """Compare with a given backup or point. Raises the errors of reading either."""
+        if other.at < restored.at:
+            return Assessment(f"Not compared: {other} is older. Name the backup to restore first.")
         try:
-            return self._with_moment(restored, Moment.of_backup(other))
+            return self._with_moment(restored, other)
         except _NotComparableError as error:
             return Assessment(f"Not compared: {other} {error}.")
 
@@ -221,7 +225,7 @@ class Comparison:
         basis = f"Compared with {present}. {'Later changes are not included.' if present.is_emergency else unknown}"
         source = f"{self._spec.id} {present.arguments}{' --allow backup_not_verified' if present.is_emergency else ''}"
         found = self._judge(reading, objects, Present(present.at, source), basis)
-        other = "" if present.timeline else present.backup
+        other = f"{REVISION_PREFIX}{present.revision}" if present.timeline else present.backup
         return replace(found, list_command=_list_command(self._spec.id, restored.arguments, other))
 
     def _judge(self, reading: ObjectReading, objects: list[ObjectChange], present: Present, basis: str) -> Assessment:

@@ -133,7 +133,8 @@ class Changes:
 
     @cached_property
     def accounts_of_deleted_workloads(self) -> frozenset[tuple[str, str]]:
-        deleted = (each for each in self.of(*WORKLOADS, "jobs") if each.is_deleted or each.is_recreated)
+        """Jobs do not count: they are deleted all the time, which would hide a revocation."""
+        deleted = (each for each in self.of(*WORKLOADS) if each.is_deleted or each.is_recreated)
         accounts = ((each.key.namespace, pod_spec(each.before).get("serviceAccountName")) for each in deleted)
         return frozenset((namespace, name) for namespace, name in accounts if isinstance(name, str))
 
