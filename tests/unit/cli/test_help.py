@@ -37,6 +37,20 @@ def test_no_help_shows_a_python_type_or_breaks_a_list_of_choices_at_80_columns()
 
 
 @pytest.mark.usefixtures("_reloaded")
+@pytest.mark.parametrize(
+    ("path", "choices"),
+    [
+        ((), "<human|wide|json|yaml|name>"),
+        (("restore", "run"), "<etcd|full|one-first|new-hosts>"),
+        (("rancher", "restore"), "<none|kubernetesversion|all>"),
+    ],
+)
+def test_a_wide_terminal_lists_an_options_choices(path: tuple[str, ...], choices: str) -> None:
+    assert choices not in holdfast(*path, "--help", columns=80).stdout
+    assert choices in holdfast(*path, "--help", columns=140).stdout
+
+
+@pytest.mark.usefixtures("_reloaded")
 def test_long_option_names_are_not_cut_off_on_a_narrow_terminal() -> None:
     text = holdfast("object", "extract", "--help", columns=60).stdout
     assert {"--encryption-config", "--allow-unknown-fields"} <= set(re.findall(r"--[a-z-]+", text))

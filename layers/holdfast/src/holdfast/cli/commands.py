@@ -21,6 +21,8 @@ from holdfast.cli.options import GLOBAL_OPTIONS_HELP, misuses_name_output, move_
 COMPLETION_VARIABLE = "_HOLDFAST_COMPLETE"
 # On a terminal narrower than this, the tables in Typer's rich help cut off option names.
 _MIN_RICH_WIDTH = 80
+# On a terminal narrower than this, a long list of choices breaks in mid-word and squeezes every description.
+_MIN_CHOICES_WIDTH = 140
 
 
 class Entry(NamedTuple):
@@ -192,7 +194,10 @@ def _is_narrow_terminal() -> bool:
 
 
 def _hide_flag_types(command: Any) -> None:
-    """Hide Typer's <bool>, which suggests that a flag takes a value, and the Python types of arguments."""
+    """Hide Typer's <bool>, which suggests that a flag takes a value, and the Python types of arguments.
+
+    An option's choices replace its metavar if the terminal has room for them.
+    """
     get_params = command.get_params
 
     def without_types(context: Any) -> Any:
@@ -202,6 +207,8 @@ def _hide_flag_types(command: Any) -> None:
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda **_: None
+            elif parameter.type_descriptor.is_choice and shutil.get_terminal_size().columns >= _MIN_CHOICES_WIDTH:
+                parameter.display_type_rich = parameter.display_type
         return parameters
 
     command.get_params = without_types
