@@ -12,6 +12,7 @@ from builders.gated_cluster import ChangingNodes
 from builders.machine import BackupMachine
 from builders.object_backups import snapshot_of
 from builders.services import MemoryServices, services_with
+from holdfast.engine.restore.history import read_history, record_restore
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
 from holdfast.models.restore import ChangeRequest, RestorePlan
@@ -66,6 +67,7 @@ class UndoScene:
     backup: str = ""
     runs: int = 0
     _values: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
+    _saved: dict[str | None, dict[bytes, tuple[int, bytes]]] = field(default_factory=dict)
 
     def hold(self, snapshot: bytes, revision: int) -> None:
         self.nodes.snapshot_file, self.nodes.revision = snapshot, revision
@@ -88,6 +90,7 @@ class UndoScene:
         assert outcome.backup_id, outcome.error
         clock.advance(timedelta(minutes=1))
         self.backup = self.backup or outcome.backup_id
+        self._saved[outcome.backup_id] = dict(self._values)
         return outcome.backup_id
 
     def request(self, **options: Any) -> ChangeRequest:
@@ -102,7 +105,18 @@ class UndoScene:
         while state.look:
             self.services.clock.advance(timedelta(seconds=state.look.wait_s))
             state = start(*arguments, state.look)
-        return load_plan(self.services, state.run)
+        plan = load_plan(self.services, state.run)
+        self._saved[plan.emergency] = dict(self._values)
+        return plan
+
+    def restore(self, plan: RestorePlan) -> None:
+        """Leave the nodes and the restore history as the plan's run would, without its writes to the API."""
+        self.services.clock.advance(timedelta(minutes=1))
+        record_restore(self.services, plan, read_history(self.services.reader, CLUSTER))
+        self._values = dict(self._saved[plan.backup_id])
+        self.nodes.revision += 10**9
+        self.put(obj("ConfigMap", "default/last-write"))
+        self.services.clock.advance(timedelta(minutes=1))
 
     def _save(self) -> None:
         records = (put(revision, key, value) for key, (revision, value) in self._values.items())

@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import json
+import shlex
 from datetime import timedelta
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from builders.http_api import HttpApi
 from builders.live_cluster import live_cluster
 from builders.logged_objects import ENCRYPTED, logged_objects
 from builders.object_backups import RestrictedBucket, backups_of
+from builders.phases import PhaseScene, failing
 from builders.rancher_runs import rancher_cluster
 from builders.services import services_with
 from builders.stored_objects import api_objects
@@ -25,14 +27,17 @@ from holdfast.engine.catalogue.standing import find_newest
 from holdfast.engine.chat.run_message import run_message
 from holdfast.engine.restore.approval import request_approval
 from holdfast.engine.restore.impact import estimate_impact
-from holdfast.engine.restore.outcome import finish
+from holdfast.engine.restore.outcome import finish, stop_unreported
 from holdfast.engine.restore.run_state import run_of
 from holdfast.engine.restore.started import preview
 from holdfast.engine.restore.undoes import Moment, assess, follow_up_tasks
+from holdfast.errors import PermanentError
 from holdfast.models.rancher_restore import RancherRequest
 from holdfast.models.restore import ChangeRequest, RestorePlan
 from holdfast.models.undoes import Undoes
+from holdfast.planning.naming import run_key
 from holdfast.planning.text.chat_command import parse_command
+from holdfast.planning.undoes.section import to_do_list
 
 ADMIN = binding("outside", "cluster-admin", "contractor")
 REGAINS = "User contractor regains cluster-admin"
@@ -209,7 +214,7 @@ def test_command_for_a_newer_value_can_be_followed(scene: UndoScene) -> None:
     assert "overwrite" in run(scene, *task.partition(": holdfast ")[2].split(), "--dry-run")
 
 
-def test_outcome_lists_what_is_left_to_do(scene: UndoScene) -> None:
+def guarded_run(scene: UndoScene, failed: dict[str, str]) -> PhaseScene:
     plan = scene.plan(prevent_dangers=True).model_copy(update={"run_id": RUN, "assumes": None, "emergency": None})
     plan = plan.model_copy(update={"hash_kv": None, "raised": None, "counts": {}})
     reports = {
@@ -218,9 +223,71 @@ def test_outcome_lists_what_is_left_to_do(scene: UndoScene) -> None:
         "start_api": {"ready": True},
         "restart_kubelet": {"active": True},
         "write_watch": {"wrote": True, "seen": True},
-        "api_writes": {"failed": {"1": "500"}},
+        "api_writes": {"failed": failed},
     }
-    phases = FaultInjector(plan, scene.services.clusters.get(CLUSTER), reports).scene()  # type: ignore[arg-type]
+    return FaultInjector(plan, scene.services.clusters.get(CLUSTER), reports).scene()  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [("count_keys", None), ("start_api", "(not prevented until the run is resumed)"), ("node_ready", "prevented: ")],
+)
+def test_failed_run_lists_the_dangers_once_its_api_may_serve(
+    scene: UndoScene, script: str, expected: str | None
+) -> None:
+    phases = guarded_run(scene, {})
+    phases.nodes.reports[script] = lambda _: failing()
+    with pytest.raises(PermanentError):
+        run_all_phases(phases)
+    tasks = [each for each in stop_unreported(phases.services, phases.run, None).warnings if REGAINS in each]
+    assert [str(expected) in each for each in tasks] == ([True] if expected else [])
+
+
+def test_runbook_says_how_to_resume_what_it_suspends() -> None:
+    scene, job = undo_scene(), obj("Job", "shop/migrate", spec={"suspend": False})
+    scene.put(job)
+    scene.back_up()
+    scene.delete(job)
+    key = run_key(CLUSTER, scene.plan(prevent_dangers=True).run_id, "runbook.md")
+    assert b"To resume it: kubectl patch job/migrate" in scene.services.reader.read(key)
+
+
+def test_command_keeps_the_names_of_oidc_users() -> None:
+    scene, admins = undo_scene(), binding("admins", "cluster-admin", "eve")
+    kept = [{"kind": "User", "name": name} for name in ("https://login.example#1234", "bob@corp.example")]
+    scene.put(admins | {"subjects": kept + admins["subjects"]})
+    scene.back_up()
+    scene.put(admins | {"subjects": kept})
+    (task,) = to_do_list(undoes_of(scene.plan()), {})
+    assert json.loads(shlex.split(task)[-1]) == {"subjects": kept}
+
+
+def test_undoing_a_restore_does_not_revoke_what_that_restore_removed(scene: UndoScene) -> None:
+    scene.put(binding("new-team", "admin", "bob"), obj("ServiceAccount", "shop/ci"), volume("orders", "Delete"))
+    scene.put(binding("staff", "view"), binding("staff-2", "edit", "anna"))
+    older = scene.back_up()
+    mistake = scene.plan()
+    scene.restore(mistake)
+    options = {"backup": older, "prevent_dangers": True}
+    undoing = scene.plan(**options)
+    assert (undoes_of(undoing).dangers, undoes_of(undoing).complete) == ((), False)
+    assert not any(step.script == "api_writes" for step in undoing.steps)
+    scene.restore(undoing)
+    scene.delete(binding("new-team", "admin", "bob"))
+    assert codes(scene.plan(**options)) == ["access_regained"], "the cluster descends from that backup again"
+
+
+def test_second_restore_does_not_call_the_dangers_of_the_first_harmless(scene: UndoScene) -> None:
+    scene.restore(scene.plan())
+    scene.delete(binding("staff", "view", "anna"))
+    plan = scene.plan(prevent_dangers=True)
+    assert (codes(plan), undoes_of(plan).complete) == (["access_regained"], False)
+    *_, task = to_do_list(undoes_of(plan), {})
+    assert REGAINS in run(scene, *task.partition("To list it: holdfast ")[2].split())
+
+
+def test_outcome_lists_what_is_left_to_do(scene: UndoScene) -> None:
+    phases = guarded_run(scene, {"1": "500"})
     run_all_phases(phases)
     retain, revoke = finish(phases.services, phases.run).warnings[:2]
     assert "(preventing it failed with HTTP 500). Set it again: kubectl patch persistentvolume/ledger-disk" in retain

@@ -405,6 +405,7 @@ class Failure(Model):
     phase: str
     goes_back: bool  # the run is before its point of no return and will be rolled back
     redrives: int = 0  # the execution's redrive count when it failed
+    warnings: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)  # for the outcome
 
 
 class ExecutionContext(StoredModel):

@@ -35,7 +35,7 @@ from holdfast.engine.restore.run_state import (
     take_over,
 )
 from holdfast.engine.restore.step_states import past_no_return
-from holdfast.engine.restore.undoes import follow_up_tasks
+from holdfast.engine.restore.undoes import follow_up_tasks, tasks_after_failure
 from holdfast.engine.run_spec import pin_run_storage
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError
@@ -60,8 +60,16 @@ from holdfast.models.restore import (
 from holdfast.models.run import UNKNOWN_CLUSTER, CaughtError, Outcome, Progress, StatusChangeEvent
 from holdfast.planning.naming import run_key
 from holdfast.planning.object_restore.summary import PREDICTIONS
+from holdfast.planning.restores.preparation import describe_leftovers
 from holdfast.planning.restores.rancher_plan import rancher_notes
-from holdfast.planning.restores.restore_advice import caught_error, failed_phase, rerun_command, with_advice, with_step
+from holdfast.planning.restores.restore_advice import (
+    PLAN_OUTDATED,
+    caught_error,
+    failed_phase,
+    rerun_command,
+    with_advice,
+    with_step,
+)
 
 
 def decide(services: Services, event: ChangeFailedEvent) -> Failure:
@@ -74,16 +82,18 @@ def decide(services: Services, event: ChangeFailedEvent) -> Failure:
     if phase in ("", "Phase"):  # "Phase" is the name of the Lambda function that runs every phase
         phase = _current_phase(services, run)
     roll_back = False
+    warnings: tuple[str, ...] = ()
     if run is not None:
         pin_run_storage(services, run)
     if run is not None and not is_ended_or_superseded(services, run):
-        if run.job != "restore-objects":
-            stop_node_steps(services, run.cluster_id, run.run_id)
+        problems = stop_node_steps(services, run.cluster_id, run.run_id) if run.job != "restore-objects" else ()
         plan, journal = plan_if_intact(services, run), Journal(services, run)
+        if problems and plan and plan.preparation and not _has_begun(plan, journal):
+            warnings = (describe_leftovers(plan.preparation, "; ".join(problems)),)
         roll_back = plan is not None and _has_begun(plan, journal) and not past_no_return(plan, journal)
         roll_back = roll_back and not needs_new_approval(find_record(services, run.cluster_id, run.run_id))
     error = caught_error(event.error, phase)
-    return Failure(error=error, phase=phase, goes_back=roll_back, redrives=event.execution.redrives)
+    return Failure(error=error, phase=phase, goes_back=roll_back, redrives=event.execution.redrives, warnings=warnings)
 
 
 def _has_begun(plan: RestorePlan | None, journal: Journal) -> bool:
@@ -311,10 +321,16 @@ def _conclude(services: Services, run: ChangeRun | None, execution: ExecutionCon
         error=error,
         warnings=(
             *((rollback_warning,) if rollback_warning else ()),
+            *failure.warnings,
             *(journal.still_down_warnings() if journal else ()),
             *(
                 distribution_of(plan.driver).unreverted_changes(plan, journal)
                 if plan and journal and not (plan.objects or plan.rancher)
+                else ()
+            ),
+            *(
+                tasks_after_failure(services, run, plan, journal)
+                if run and plan and journal and error.code != PLAN_OUTDATED
                 else ()
             ),
             *(later_backup_notes(services, run) if run else ()),

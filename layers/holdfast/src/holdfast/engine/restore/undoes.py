@@ -11,6 +11,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cache, partial
 
+from pydantic import ValidationError
+
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.continuous.log import open_log
@@ -20,7 +22,9 @@ from holdfast.engine.objects.changed_objects import READ, Limits, ObjectReading,
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.emergency import later_backups
+from holdfast.engine.restore.history import read_history
 from holdfast.engine.restore.journal import Journal
+from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
 from holdfast.etcd.format.source import PageSource
@@ -30,10 +34,11 @@ from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.planning.continuous.merges import merge_overrides
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
-from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.naming import parse_backup_id, run_key
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
-from holdfast.planning.undoes.prevention import SCRIPT, failed_paths
+from holdfast.planning.undoes.earlier_restores import restores_between
+from holdfast.planning.undoes.prevention import SCRIPT, failed_paths, unsent_paths
 from holdfast.planning.undoes.rules import effects_in_backup, effects_of, is_other_cluster
 from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes
 
@@ -146,7 +151,7 @@ def _emergency_backup(plan: RestorePlan) -> Moment | None:
 
 
 def follow_up_tasks(services: Services, run: ChangeRun, plan: RestorePlan | None) -> tuple[str, ...]:
-    """Return the to-do list for the outcome of a successful run."""
+    """Return the to-do list for the outcome of a run that has put the restored data into service."""
     if plan is None or plan.undoes is None:
         return ()
     names = {step.name for step in plan.steps if step.script == SCRIPT}
@@ -155,13 +160,25 @@ def follow_up_tasks(services: Services, run: ChangeRun, plan: RestorePlan | None
         each.step: each.report for each in sorted(records, key=lambda each: each.attempt) if each.status == "done"
     }
     failed: dict[str, str] = {}
-    for name, report in reports.items():
-        failed |= failed_paths(plan.step(name), report.get("failed", {}))
+    for step in map(plan.step, names):
+        report = reports.get(step.name)
+        failed |= unsent_paths(step) if report is None else failed_paths(step, report.get("failed", {}))
     tasks = tuple(to_do_list(plan.undoes, failed))
     if plan.backup_id and (later := later_backups(services, run)):
         command = _list_command(plan.cluster_id, plan.backup_id, later[-1])
         tasks += (f"the restore also undid what changed after the plan was made. Check that for dangers: {command}",)
     return tasks
+
+
+def tasks_after_failure(services: Services, run: ChangeRun, plan: RestorePlan, journal: Journal) -> tuple[str, ...]:
+    """Return the to-do list if an API server may be serving the restored data, because the dangers are real by then."""
+    restarts = plan.steps_of("RestartCluster")
+    starts = [step for step in restarts if step.script.endswith("start_api")] or restarts
+    is_serving = any(journal.was_started(step, each.node) for step in starts for each in step.commands)
+    try:
+        return follow_up_tasks(services, run, plan) if is_serving else ()
+    except (HoldfastError, ValidationError):  # the failure itself must still be reported
+        return ("the journal could not be read, so check the plan's dangers: they may be in effect",)
 
 
 class Comparison:
@@ -214,7 +231,8 @@ class Comparison:
         objects = reading.live_changes(self._state(restored), cluster)
         basis = "Compared with the running cluster. Pending deletions count only in the kinds that have a rule."
         try:
-            return self._judge(reading, objects, Present(self._now, f"{self._spec.id} EMERGENCY_BACKUP"), basis)
+            present = Present(self._now, f"{self._spec.id} EMERGENCY_BACKUP")
+            return self._judge(reading, objects, restored, present, basis)
         except _NotComparableError:
             return Assessment("Not compared: the running cluster was emptied, or is a different one.")
 
@@ -224,17 +242,29 @@ class Comparison:
         unknown = f"The last {age(max((self._now - present.at).total_seconds(), 0) // 1)} are unknown."
         basis = f"Compared with {present}. {'Later changes are not included.' if present.is_emergency else unknown}"
         source = f"{self._spec.id} {present.arguments}{' --allow backup_not_verified' if present.is_emergency else ''}"
-        found = self._judge(reading, objects, Present(present.at, source), basis)
+        found = self._judge(reading, objects, restored, Present(present.at, source), basis)
         other = f"{REVISION_PREFIX}{present.revision}" if present.timeline else present.backup
         return replace(found, list_command=_list_command(self._spec.id, restored.arguments, other))
 
-    def _judge(self, reading: ObjectReading, objects: list[ObjectChange], present: Present, basis: str) -> Assessment:
-        changes = Changes(objects, present, self._now, reading.created)
+    def _plan_of(self, run_id: str) -> RestorePlan | None:
+        """Read the plan without the run's record, which the history outlives."""
+        try:
+            return RestorePlan.model_validate_json(self._services.reader.read(run_key(self._spec.id, run_id, PLAN)))
+        except (HoldfastError, ValidationError):
+            return None
+
+    def _judge(
+        self, reading: ObjectReading, objects: list[ObjectChange], restored: Moment, present: Present, basis: str
+    ) -> Assessment:
+        history = read_history(self._services.reader, self._spec.id)
+        earlier = restores_between(history, self._plan_of, restored.at, present.at)
+        changes = Changes(objects, present, self._now, reading.created, earlier.fork)
         if is_other_cluster(changes):
             raise _NotComparableError("is of an emptied or different cluster")
         effects, malformed = effects_of(changes)
         reading.unreadable += malformed
-        return Assessment(basis, effects, [f"Partly compared: {each}." for each in reading.gaps()], is_compared=True)
+        gaps = [f"Partly compared: {each}." for each in reading.gaps()]
+        return Assessment(basis, effects, (*gaps, *earlier.gaps), is_compared=True)
 
     def _alone(self, restored: Moment) -> Assessment:
         reading = ObjectReading(self._limits)

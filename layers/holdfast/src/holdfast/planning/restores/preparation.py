@@ -38,6 +38,15 @@ def describe_preparation(preparation: RestoreStep) -> str:
     )
 
 
+def describe_leftovers(preparation: RestoreStep, problem: str) -> str:
+    """`problem` says on which nodes the run's steps could not be cancelled."""
+    name = preparation.commands[0].values["keep"].rpartition(".holdfast-")[2]
+    return (
+        f"{problem}. The files prepared there may remain for two days or more, and contain every Secret: "
+        f"remove *.holdfast-{name}.prepared next to etcd's data directory, or inside it"
+    )
+
+
 def is_urgent(plan: RestorePlan, step: RestoreStep) -> bool:
     """Return whether there is no running cluster that the step could slow down."""
     if not rewinds_data(plan):

@@ -11,6 +11,7 @@ from holdfast.planning.runbooks.runbook_blocks import MANUAL_DIR, blocks_of, she
 from holdfast.planning.runbooks.runbook_prepare import prepare, prepare_bundles
 from holdfast.planning.runbooks.runbook_rollback import after_no_return, before_no_return, restoring_again
 from holdfast.planning.runbooks.runbook_store import store_lines
+from holdfast.planning.undoes.section import to_do_list
 
 _NO_RETURN_WARNING = (
     "> **Point of no return.** Everything so far can be undone: see *Rolling back*. The next step moves the old data "
@@ -95,6 +96,7 @@ def runbook(
         *_introduction(plan, text),
         *prepare(plan, names.snapshots, names.secrets, names.store),
         *_steps(plan, text),
+        *_dangers(plan),
         *(_lost_files(lost_files_plan, names.secrets) if lost_files_plan else ()),
         *before_no_return(plan),
         *text.after_no_return(plan),
@@ -176,6 +178,14 @@ def _steps(plan: RestorePlan, text: RunbookText) -> Iterator[str]:
         "working directory from the machine with `aws`: they contain every Secret. Delete the old data when you no "
         f"longer need it. It is in {text.old_data}."
     )
+
+
+def _dangers(plan: RestorePlan) -> Iterator[str]:
+    """Render the to-do list, because a manual restore has no outcome. It is indented, so that it stays text."""
+    if plan.undoes and (tasks := tuple(to_do_list(plan.undoes, {}))):
+        yield "## What the restore has undone"
+        yield "Deal with these once the API responds. A danger is prevented only if its step reported no failed write."
+        yield from (f"    {each}" for each in tasks)
 
 
 def _step(number: int, step: RestoreStep, plan: RestorePlan) -> Iterator[str]:

@@ -91,6 +91,8 @@ class ObjectChange:
 
     def patch_command(self, patch: Object) -> str:
         body = _compact(patch)
+        if "://" in body:  # OIDC users are named by URLs, and `sanitize` would mask all up to the next @ as a password
+            body = body.replace("@", r"\u0040")
         return self.kubectl("patch", "--type=merge", "-p", body) if len(body) <= _MAX_SHOWN_PATCH else ""
 
     def restore_command(self, present: "Present", *options: str) -> str:
@@ -114,12 +116,23 @@ class Present:
 
 @dataclass
 class Changes:
-    """All that changed. `created` counts the new objects of each resource, including those that were not decoded."""
+    """All that changed. `created` counts the new objects of each resource, including those that were not decoded.
+
+    `fork` is that of `EarlierRestores`.
+    """
 
     objects: Sequence[ObjectChange]
     present: Present
     now: datetime
     created: Counter[str] = field(default_factory=Counter)
+    fork: int | None = None
+
+    def is_rewound(self, change: ObjectChange) -> bool:
+        """Return whether an earlier restore may have made this change, rather than a person or a controller."""
+        if self.fork is None or not change.before:
+            return False
+        then, now = (int(dig(each, "metadata", "resourceVersion") or 0) for each in (change.before, change.after))
+        return now < then if change.after else then > self.fork
 
     def of(self, *resources: str) -> list[ObjectChange]:
         return [each for resource in resources for each in self._by_resource[resource]]

@@ -11,6 +11,8 @@ from holdfast.planning.undoes.rules import RULES
 
 SCRIPT = "api_writes"
 MAX_PREVENTED = 200
+# Takes the place of an HTTP status if the run failed before the step was done.
+UNSENT = "unsent"
 # Systems Manager limits the size of a command, which includes the script.
 _MAX_STEP_BYTES = 12_000
 # The controllers are down meanwhile, so a step gives up soon.
@@ -71,6 +73,12 @@ def failed_paths(step: RestoreStep, failed: Mapping[str, str]) -> dict[str, str]
         if str(number) in failed:
             paths.setdefault(path, failed[str(number)])
     return paths
+
+
+def unsent_paths(step: RestoreStep) -> dict[str, str]:
+    """Like `failed_paths`, for a step that is not done."""
+    lines = step.commands[0].values["writes"].split("\n")
+    return failed_paths(step, {str(number): UNSENT for number in range(1, len(lines) + 1)})
 
 
 def _lines(effect: Effect) -> str:

@@ -87,7 +87,7 @@ def is_other_cluster(changes: Changes) -> bool:
 
 
 def effects_of(changes: Changes) -> Verdict:
-    """Apply every rule."""
+    """Apply every rule, except to what an earlier restore has rewound."""
     access = Revocations(changes)
 
     def bound(rule: Callable[[ObjectChange, Changes], Iterable[Effect]]) -> _Check:
@@ -112,7 +112,7 @@ def effects_of(changes: Changes) -> Verdict:
         (changes.of("nodes"), bound(disruptions.node_changes)),
         (changes.of("namespaces", *WORKLOADS), bound(disruptions.workload_stops)),
     )
-    return _apply((change, check) for objects, check in checks for change in objects)
+    return _apply((change, check) for objects, check in checks for change in objects if not changes.is_rewound(change))
 
 
 def effects_in_backup(objects: Iterable[ObjectChange], now: datetime) -> Verdict:

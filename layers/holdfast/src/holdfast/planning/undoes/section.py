@@ -11,7 +11,7 @@ from holdfast.models.undoes import Consequence, Undoes
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import join_first
 from holdfast.planning.undoes.changes import Effect
-from holdfast.planning.undoes.prevention import obstacle, preventable, with_prevention
+from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, with_prevention
 from holdfast.planning.undoes.rules import RULES
 
 NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
@@ -70,9 +70,8 @@ def describe_undoes(undoes: Undoes) -> Iterator[tuple[str, str]]:
     lines = [each.text for each in undoes.consequences if each.level != "danger"]
     if undoes.complete and not undoes.consequences:
         lines.append(NOTHING_FOUND)
-    basis = " ".join((undoes.basis, *undoes.gaps))
     full = [f"Full list: {undoes.list_command}"] if undoes.list_command and undoes.dangers else []
-    yield "undoes", "\n".join((*lines, basis, *full))
+    yield "undoes", "\n".join((*lines, *_coverage(undoes), *full))
 
 
 def danger_count(undoes: Undoes | None) -> str:
@@ -84,7 +83,9 @@ def to_do_list(undoes: Undoes, failed: Mapping[str, str]) -> Iterator[str]:
     """Yield the outcome's warnings. `failed` maps the API paths of failed writes to their HTTP status."""
     done = []
     for each in undoes.dangers:
-        if status := failed.get(each.prevented_at):
+        if (status := failed.get(each.prevented_at)) == UNSENT:
+            yield f"{each.text} (not prevented until the run is resumed). {each.to_do}"
+        elif status:
             cause = "timed out" if status == "000" else f"failed with HTTP {status}"
             yield f"{each.text} (preventing it {cause}). {each.to_do}"
         elif not each.prevented_at:
@@ -97,6 +98,15 @@ def to_do_list(undoes: Undoes, failed: Mapping[str, str]) -> Iterator[str]:
         yield f"the plan had no room for {plural(undoes.omitted_dangers, 'danger')}. List all: {undoes.list_command}"
     if done:
         yield f"prevented: {join_first(done, _NAMES_PER_RULE)}"
+    if undoes.prevention_requested and not undoes.cannot_prevent:
+        not_compared = () if undoes.complete or undoes.dangers else (undoes.basis,)
+        yield from (f"{_OPTION} may have missed dangers. {each}" for each in undoes.gaps or not_compared)
+
+
+def _coverage(undoes: Undoes) -> list[str]:
+    """Return the basis and the gaps. A command ends its line, so that it can be pasted."""
+    with_command = [each for each in undoes.gaps if not each.endswith(".")]
+    return [" ".join((undoes.basis, *(each for each in undoes.gaps if each not in with_command))), *with_command]
 
 
 def _prevention_lines(undoes: Undoes) -> Iterator[str]:
@@ -111,7 +121,8 @@ def _prevention_lines(undoes: Undoes) -> Iterator[str]:
     if undoes.cannot_prevent:
         yield f"nothing: {_OPTION} cannot work here, because {undoes.cannot_prevent}"
     elif undoes.prevention_requested and not prevented:
-        yield f"nothing: no danger was found that {_OPTION} can prevent"
+        doubt = "" if undoes.complete else ", but not everything was compared"
+        yield f"nothing: no danger was found that {_OPTION} can prevent{doubt}"
     elif not undoes.prevention_requested and any(_is_preventable(each.code) for each in undoes.dangers):
         yield f"nothing. To keep Retain, repeat revocations and suspend Jobs, start a run with {_OPTION}"
 

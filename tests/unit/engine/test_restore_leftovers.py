@@ -1,0 +1,39 @@
+"""A run that ends unapproved promises to remove its prepared files, so it must say where it could not."""
+
+from builders.fake_node_backups import CLUSTER
+from builders.gated_cluster import ALL_NODES, gated_cluster
+from builders.restore_machine import ChangeMachine
+from holdfast.engine.restore.approval import decline
+from holdfast.engine.services import Services
+from holdfast.errors import TransientError
+from holdfast.models.command import Command, CommandResult
+from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.transports.base import Running
+from holdfast.transports.memory import MemoryTransport
+
+
+class Nodes(MemoryTransport):
+    gone = ""
+
+    def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
+        return Running() if ".prepare." in key else super().run(node, key, command, handle)
+
+    def cancel(self, node: str, key: str) -> None:
+        if node == self.gone:
+            raise TransientError("node_unreachable", f"{node} is unreachable")
+        super().cancel(node, key)
+
+
+def test_the_outcome_names_prepared_files_that_could_not_be_removed() -> None:
+    cluster = gated_cluster()
+    cluster.nodes.etcd_down = ALL_NODES
+    cluster.services.transport = nodes = Nodes(sorted(ALL_NODES), cluster.nodes.program)
+
+    def answer(services: Services, run: ChangeRun) -> None:
+        nodes.gone = "n2"
+        decline(services, CLUSTER, run.run_id, declined_by="a test")
+
+    machine = ChangeMachine(cluster.services, on_wait=lambda seconds: cluster.wait(seconds=seconds), approve=answer)
+    (warning,) = machine.execute("run-1", ChangeRequest(cluster=CLUSTER, backup=cluster.backup)).warnings
+    assert "on n2" in warning
+    assert "*.holdfast-run-1.prepared" in warning
