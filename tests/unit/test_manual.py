@@ -4,6 +4,7 @@ tests/e2e/test_tutorial.py runs the same pages on the demo's machines, and `make
 """
 
 import re
+from html import unescape
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,8 @@ from builders.simulated_shell import simulated_shell
 from holdfast.local.demo import shell
 from holdfast.local.stack import StackInfo
 
+MAX_WORDS = 42_000
+CATALOGUES = {DOCS / "reference" / "commands.md", DOCS / "reference" / "errors.md"}
 OUTPUT = """\
 run      demo-20270102T030405Z-m-0a1b2c
 started  2027-01-02 03:04:05Z (manual)
@@ -27,6 +30,24 @@ def test_the_commands_of_the_tutorial_and_the_emergency_page_print_their_samples
     with simulated_shell(tmp_path) as run:
         differences = [each for page in PAGES for each in follow(page, run)]
     assert not differences, "\n".join((*differences, "if the output is right, run: make samples"))
+
+
+def test_the_recording_of_the_demo_shows_the_steps_of_todays_plan(tmp_path: Path) -> None:
+    with simulated_shell(tmp_path) as run:
+        run("holdfast cluster apply -f cluster.yaml")
+        run("holdfast backup run demo --wait")
+        run("disaster etcd")
+        plan = run("holdfast restore plan demo latest")
+    planned = re.findall(r"^ +([1-9]\d*) ([a-z-]+)  ", plan, re.MULTILINE)
+    screen = unescape(re.sub(r"<[^>]*>", "", (DOCS / "demo.svg").read_text()))
+    recorded = re.findall(r"^   (\d+) +[A-Z]\w+ +([a-z-]+)  ", screen, re.MULTILINE)
+    assert planned
+    assert recorded == planned, "run: make recording"
+
+
+def test_the_manual_stays_within_its_word_limit() -> None:
+    words = sum(len(page.read_text().split()) for page in set(DOCS.rglob("*.md")) - CATALOGUES)
+    assert words <= MAX_WORDS, "cut what a command's own output already says"
 
 
 def test_the_pages_rehearse_every_disaster_and_show_output_for_every_command() -> None:
