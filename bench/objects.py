@@ -117,7 +117,9 @@ def _plan(backup: str, services: MemoryServices) -> None:
 
 def _compare(backup: str, emergency: str, services: MemoryServices) -> None:
     moments = Moment.of_backup(backup), Moment.of_backup(emergency, is_emergency=True)
-    found = assess(services, services.clusters.get(CLUSTER), *moments, services.clock())
+    now = services.clock()
+    vars(services)["clock"] = lambda: now  # the test clock advances at each reading, and would reach the time limit
+    found = assess(services, services.clusters.get(CLUSTER), *moments, now)
     if found.gaps or not found.is_compared:
         raise BenchError(" ".join((found.basis, *found.gaps)))
 

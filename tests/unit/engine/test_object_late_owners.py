@@ -1,6 +1,7 @@
 """An owner that arrives late takes no volume with it, and a later pass respects what a user has done in between."""
 
 from datetime import timedelta
+from typing import Any
 
 import pytest
 
@@ -145,7 +146,7 @@ def test_an_object_with_several_owners_gets_none_until_it_can_have_all(kind: str
     (second,) = owned("v1", kind, "data", SERVICE)["metadata"]["ownerReferences"]
     shared["metadata"]["ownerReferences"].append(second | {"controller": False})
     scene = scene_with(DATABASE, SERVICE, shared)
-    first_stage = {"namespace": "shop", "exclude_kind": "database"}
+    first_stage: dict[str, Any] = {"namespace": "shop", "exclude_kind": "database"}
     assert "Database/main" in str(scene.restore(**first_stage).warnings)
     assert (owners(scene, kind, "data"), scene.plan(**first_stage)[f"{kind}/data"].action) == ([], "keep")
     scene.restore(namespace="shop")

@@ -190,7 +190,8 @@ def test_names_stay_text_in_commands_and_paths() -> None:
 
 def test_backup_alone_shows_what_will_run_or_has_expired() -> None:
     certificate = issue_ca().issue_client(days=1).certificate
-    objects = (job(), cron_job("19T02:00"), obj("Namespace", "old", PENDING), secret(**{"tls.crt": certificate}))
+    expiring = secret("Opaque", None, **{"tls.crt": certificate})
+    objects = (job(), cron_job("19T02:00"), obj("Namespace", "old", PENDING), expiring)
     later = datetime.now(UTC) + timedelta(days=400)
     found = effects_in_backup((change(each, {}) for each in (*objects, job("Complete"))), later).effects
     assert [each.code for each in found] == ["deletion_pending", "job_unfinished", "cronjob_due", "certificate_expired"]

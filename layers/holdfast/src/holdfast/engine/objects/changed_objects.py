@@ -51,7 +51,8 @@ class State:
 
     def read(self, versions: Iterable[_Version]) -> Iterator[tuple[bytes, StoredObject]]:
         """Yield the values in the order of the file, so that no frame is fetched twice."""
-        for each in sorted(filter(None, versions), key=lambda each: each.offset if isinstance(each, Entry) else 0):
+        present: list[Entry | Event] = [each for each in versions if each is not None]
+        for each in sorted(present, key=lambda each: each.offset if isinstance(each, Entry) else 0):
             value = self.snapshot.value(each) if isinstance(each, Entry) else each.value
             yield each.key, self.snapshot.to_object(each.key, each.revision, value)
 

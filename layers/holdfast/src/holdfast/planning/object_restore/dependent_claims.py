@@ -79,7 +79,7 @@ class DependentClaims:
                     yield claim, f"in namespace {_namespace(claim)}, unless you remove the owner {lost} from {orphan}"
 
     def _exists(self, reference: Object, owned: Object) -> bool:
-        return reference.get("uid") in map(_uid, self._resolve(reference, owned))
+        return any(_uid(each) == reference.get("uid") for each in self._resolve(reference, owned))
 
     def _owned(self, live: Object) -> Iterator[tuple[Object, str]]:
         """Yield the bound claims that the garbage collector would delete with an object, except those of pods."""
