@@ -1,5 +1,6 @@
 """The preparation, through whole runs: when it starts, how it ends, and that the run never depends on it."""
 
+from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 import pytest
@@ -59,14 +60,15 @@ def nodes(cluster: GatedCluster) -> Nodes:
 def test_a_cluster_that_is_down_prepares_before_the_approval(
     cluster: GatedCluster, nodes: Nodes, unsent_polls: int
 ) -> None:
-    nodes.unsent_polls, waiting = unsent_polls, []
+    waiting: list[tuple[AbstractSet[str], list[str]]] = []
+    nodes.unsent_polls = unsent_polls
     outcome = cluster.execute(lambda: waiting.append((nodes.prepared, [*cluster.nodes.ran])), allow=[])
     assert waiting == [(ALL_NODES, [])]
     assert [*dict.fromkeys(cluster.nodes.ran)] == ["fetch", "rebuild", "stop_pods", "swap"]
     plan = cluster.plan_of(outcome)
     assert "before the approval" in dict(estimate_impact(plan))["meanwhile"]
     assert is_urgent(plan, plan.step("rebuild"))
-    assert all(each.values["was_crashing"] for each in plan.step("start-etcd").commands)
+    assert all(each.values["patience_s"] == "0" for each in plan.step("stop-etcd").commands)
 
 
 def test_a_running_cluster_is_left_alone_until_the_approval(cluster: GatedCluster, nodes: Nodes) -> None:
@@ -75,7 +77,7 @@ def test_a_running_cluster_is_left_alone_until_the_approval(cluster: GatedCluste
     assert not nodes.prepared
     assert "preparation" not in plan.model_dump(), "the digests of earlier releases' plans would change"
     assert [is_urgent(plan, plan.step(name)) for name in ("rebuild", "count-keys", "tidy")] == [False, True, False]
-    assert [each.node for each in plan.step("start-etcd").commands if "was_crashing" in each.values] == ["n3"]
+    assert [each.node for each in plan.step("stop-etcd").commands if "patience_s" in each.values] == ["n3"]
 
 
 @pytest.mark.parametrize("end", ["declined", "stopped"])

@@ -64,10 +64,24 @@ def test_a_pod_in_crash_loop_back_off_is_started_by_restarting_kubelet(node: Res
 
 def test_pods_that_were_crashing_start_without_waiting_for_the_back_off(node: RestoreNode) -> None:
     calls = node.crash_loop("etcd")
-    node.run_ok("stop_pods")
-    for _ in range(2):
-        node.run_ok("start_pods", was_crashing="1")
-    assert calls.read_text() == "restart kubelet\n"
+    node.run_ok("stop_pods", patience_s="0")
+    node.run_ok("start_pods")
+    assert calls.read_text() == "is-active --quiet kubelet\nrestart kubelet\n"
+
+
+def test_pods_are_stopped_for_a_kubelet_that_has_never_reached_an_api_server(node: RestoreNode) -> None:
+    """Its `deletePod` does nothing while a source of pods is not ready, so containers and sandboxes stay."""
+    killed, active = node.folder / "killed", node.folder / "active"
+    node.stubs = {
+        "crictl": f'case "$*" in *--help) echo --label ;; "pods "*) echo 76 ;; "stop --timeout 0 77") : >{killed} ;; '
+        f'"ps --name "*) [ -e {killed} ] || echo 77 ;; esac',
+        "systemctl": f"[ -e {active} ]",
+    }
+    assert node.run("stop_pods", patience_s="0").code == "restore_pod_still_runs", "kubelet is not running"
+    active.touch()
+    assert node.run("stop_pods").code == "restore_pod_still_runs", "kubelet still has time"
+    assert not killed.exists()
+    assert node.run_ok("stop_pods", patience_s="0") == {"stopped": list(PODS)}
 
 
 def test_kubelet_is_restarted_only_once_for_a_pod_that_stays_down(node: RestoreNode) -> None:

@@ -187,11 +187,12 @@ move_pods() { # out | back: move the manifests to $aside, or back
 }
 
 answers() { # RUNTIME: whether it is usable; crictl must support --label, or it may miss running containers
+	case ${answered:-} in *"$1 "*) return 0 ;; esac # if it has stopped responding since, its next query fails
 	case $1 in
 	crictl) crictl ps --help | grep -q -e --label && crictl ps -q ;;
 	ctr) ctr -n k8s.io tasks list ;;
 	docker) docker ps -q ;;
-	esac >/dev/null 2>&1
+	esac >/dev/null 2>&1 && answered="${answered:-}$1 "
 }
 
 sandboxes_in() { # RUNTIME NAME: print the static pod's sandboxes, in which kubelet could restart the container
@@ -225,9 +226,9 @@ find_running() { # CONTAINER [sandbox]: set $found to the running ids; fails if 
 	return $no_runtime
 }
 
-no_pod_runs() {
+no_pod_runs() { # [sandbox]
 	printf '%s\n' "$pods" | while read -r container path; do
-		find_running "$container" sandbox && [ -z "$found" ] || exit 1
+		find_running "$container" "${1:-}" && [ -z "$found" ] || exit 1
 	done
 }
 
@@ -243,14 +244,6 @@ every_pod_runs() {
 clear_back_off() { # restart kubelet once if a pod is still down patience_s after the first call
 	clear_at_s=${clear_at_s:-$(($(uptime_s) + ${patience_s:-25}))}
 	[ "$clear_at_s" != never ] && [ "$(uptime_s)" -ge "$clear_at_s" ] && ! every_pod_runs || return 0
-	restart_for_back_off
-}
-
-avoid_back_off() { # call it before the manifests move, so that kubelet is not interrupted while it creates a pod
-	[ -z "${was_crashing:-}" ] || every_pod_runs || restart_for_back_off
-}
-
-restart_for_back_off() {
 	clear_at_s=never
 	say "restarting kubelet, which may be holding the pod in CrashLoopBackOff"
 	systemctl restart kubelet </dev/null >&2 || true
@@ -350,8 +343,14 @@ bumps() { # whether the tool supports --bump-revision (since 3.4.27 and 3.5.10)
 
 # Queries to etcd and the API server.
 
+locate_etcd() { # find the member's container once for the queries that follow; that takes as long as a query
+	is_located=""
+	if in_container; then find_container "$etcd_name" || return 1; fi
+	is_located=1
+}
+
 ask_etcd() { # ARGUMENTS: run etcdctl on the member, and print its output and errors
-	if in_container; then find_container "$etcd_name" 2>/dev/null || return 1; fi
+	[ -n "${is_located:-}" ] || ! in_container || find_container "$etcd_name" 2>/dev/null || return 1
 	run_etcdctl --command-timeout 8s "$@" 2>&1 </dev/null
 }
 

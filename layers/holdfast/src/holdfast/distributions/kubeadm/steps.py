@@ -31,6 +31,11 @@ def nodes_with(nodes: Nodes, containers: Iterable[str], *, desired: bool = False
     ]
 
 
+def _at_once(node: TaskNode) -> dict[str, str]:
+    """Return the variables that stop crashing pods without waiting for kubelet, and clear their back-off."""
+    return {"drain_s": "0", "patience_s": "0"} if node.was_crashing else {}
+
+
 def stop_api(run_id: str, nodes: Nodes, *, drain: bool = True) -> RestoreStep | None:
     """Without `drain`, the containers are killed after DRAIN_S instead of waiting for their watches to end."""
     names = (API, *CONTROLLERS)
@@ -42,7 +47,8 @@ def stop_api(run_id: str, nodes: Nodes, *, drain: bool = True) -> RestoreStep | 
             title="Stop the API servers, controllers and schedulers, so that nothing writes",
             script="stop_pods",
             commands=tuple(
-                node_command(each, values.pods(run_id, each, names), limit) for each in nodes_with(nodes, names)
+                node_command(each, values.pods(run_id, each, names), limit | _at_once(each))
+                for each in nodes_with(nodes, names)
             ),
             timeout_s=PODS_S + TIMEOUT_MARGIN_S,
             done_when="their containers have stopped on every node",
@@ -58,7 +64,7 @@ def stop_etcd(run_id: str, nodes: Nodes) -> list[RestoreStep | None]:
         phase="Shutdown",
         title="Stop etcd and wait until it has exited",
         script="stop_pods",
-        commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,))) for each in pods),
+        commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,)), _at_once(each)) for each in pods),
         timeout_s=PODS_S + TIMEOUT_MARGIN_S,
         done_when="no etcd container is running",
         undo="put_pods_back",
@@ -107,10 +113,7 @@ def start_etcd(run_id: str, nodes: Nodes, *, name: str = "start-etcd") -> list[R
         phase="RestartCluster",
         title="Start etcd" if len(nodes) == 1 else "Start etcd on all nodes at once: it needs a quorum to become ready",
         script="start_pods",
-        commands=tuple(
-            node_command(each, values.pods(run_id, each, (CONTAINER,), starting=True), values.back_off(each, CONTAINER))
-            for each in pods
-        ),
+        commands=tuple(node_command(each, values.pods(run_id, each, (CONTAINER,), starting=True)) for each in pods),
         timeout_s=PODS_S + TIMEOUT_MARGIN_S,
         done_when="the etcd container is running",
     )
@@ -134,7 +137,7 @@ def start_api(run_id: str, nodes: Nodes) -> RestoreStep | None:
             title="Start the API servers",
             script="start_api",
             commands=tuple(
-                node_command(each, values.api_start(run_id, each, API), values.back_off(each, API))
+                node_command(each, values.api_start(run_id, each, API))
                 for each in nodes_with(nodes, (API,), desired=True)
             ),
             timeout_s=PODS_S + API_READY_S + TIMEOUT_MARGIN_S,

@@ -104,15 +104,6 @@ def pods(run_id: str, node: TaskNode, containers: Iterable[str], *, starting: bo
     return aside(run_id, node) | {"pods": "\n".join(lines), "limit_s": str(PODS_S)} | name
 
 
-def back_off(node: TaskNode, container: str) -> dict[str, str]:
-    """Return the variable that restarts kubelet before the node's first pod, if its pods were crashing.
-
-    A node that gets its bundle has a step of its own for that.
-    """
-    first = CONTAINER if any(file.container == CONTAINER for file in node.desired_pods) else API
-    return {"was_crashing": "1"} if node.was_crashing and not node.bundle and container == first else {}
-
-
 def unit(node: TaskNode) -> dict[str, str]:
     return {"unit": node.desired_unit, "limit_s": str(UNIT_S)}
 

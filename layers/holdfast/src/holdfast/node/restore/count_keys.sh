@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Count etcd's keys by resource, as the backup's manifest does.
 # Variables: how (container, openshift, host), etcd_name, endpoint, ca, cert, key_file, at (a revision, or 0).
-if in_container; then find_container "$etcd_name" || give_up node_etcd_not_running "$etcd_name is not running"; fi
+locate_etcd || give_up node_etcd_not_running "$etcd_name is not running"
 resolve_revision || stopped_by etcd_not_ready "revision $at cannot be read" "$status $output"
 counts=$({ run_etcdctl --command-timeout 120s get "" --prefix --keys-only --rev "$at" && echo "that is all"; } </dev/null | awk -F / '
 	$0 == "" { next }

@@ -14,6 +14,7 @@ hashes_match() { # whether all members have this member's hash at its current re
 	[ "$alike" -ge "$asked" ] && [ -z "$differs" ]
 }
 etcd_is_ready() {
+	locate_etcd 2>/dev/null || { output="" && return 1; }
 	output=$(ask_etcd endpoint health) || return 1
 	status=$(ask_etcd endpoint status -w json) || { output=$status && return 1; }
 	members=$(ask_etcd member list) || { output=$members && return 1; }

@@ -1,9 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Start the API server, and wait until it is ready.
-# Variables: aside, pods (lines "CONTAINER MANIFEST"), api_url, api_ca, api_cert, api_key, limit_s. If was_crashing is
-# set, kubelet is restarted first.
+# Variables: aside, pods (lines "CONTAINER MANIFEST"), api_url, api_ca, api_cert, api_key, limit_s.
 every_s=0.25
-avoid_back_off
 move_pods back
 rmdir "$aside" 2>/dev/null
 api_is_ready() {

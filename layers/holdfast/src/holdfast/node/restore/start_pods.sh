@@ -1,8 +1,7 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Move manifests back into the static pod folder, and wait until their containers run.
-# Variables: aside, pods (lines "CONTAINER MANIFEST"), limit_s. If was_crashing is set, kubelet is restarted first.
+# Variables: aside, pods (lines "CONTAINER MANIFEST"), limit_s.
 every_s=0.25
-avoid_back_off
 move_pods back
 rmdir "$aside" 2>/dev/null
 pods_have_started() {

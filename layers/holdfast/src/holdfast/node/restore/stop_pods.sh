@@ -1,8 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Move manifests out of the static pod folder, and wait until their pods have stopped.
 # Variables: aside, pods (lines "CONTAINER MANIFEST"), limit_s, node_name (default: the hostname). If drain_s is set,
-# containers that still run after that many seconds are killed.
-kill_containers() { # errors are ignored: kubelet kills the containers too, when their grace period ends
+# containers that still run after that many seconds are killed. patience_s is how long kubelet has to stop the pods; the
+# default covers its scan of the manifests (20 s) and a pod's grace period (30 s).
+kill_containers() { # errors are ignored, because the caller checks the result
 	for client in crictl ctr docker; do
 		if ! command -v $client >/dev/null || ! answers $client; then continue; fi
 		for id in $(printf '%s\n' "$pods" | while read -r container path; do running_in $client "$container"; done); do
@@ -14,14 +15,24 @@ kill_containers() { # errors are ignored: kubelet kills the containers too, when
 		done
 	done >/dev/null 2>&1
 }
-pods_are_gone() { # kills on every call: until kubelet notices the move, it restarts the containers
-	[ -z "${drain_s:-}" ] || kill_containers
-	no_pod_runs
+# A kubelet that has not reached an API server since it started, as after a power failure, stops no pod ("sources aren't
+# ready"). After a restart it no longer knows the pods, so their sandboxes can stay, and their CrashLoopBackOff is over.
+# A kubelet that is not running is left alone, so that the step fails: nothing could start the pods again.
+make_kubelet_forget() {
+	[ -z "$is_forgotten" ] && [ "$(uptime_s)" -ge "$forget_at_s" ] && systemctl is-active --quiet kubelet || return 0
+	say "restarting kubelet, which stops no pod until it has reached an API server"
+	if systemctl restart kubelet </dev/null >&2; then is_forgotten=1; else forget_at_s=$(($(uptime_s) + 10)); fi
 }
-every_s=0.25
+pods_are_gone() { # kills on every call: until kubelet notices the move, it restarts the containers
+	make_kubelet_forget
+	[ -z "${drain_s:-}$is_forgotten" ] || kill_containers
+	if [ -n "$is_forgotten" ]; then no_pod_runs; else no_pod_runs sandbox; fi
+}
+every_s=0.25 is_forgotten=""
 find_running etcd || give_up restore_runtime_silent "none of crictl, ctr and docker responds on this node"
 output=$(mkdir -p "$aside" 2>&1 && chmod 700 "$aside" 2>&1) || stopped_by restore_tool_failed "creating $aside" "$output"
 move_pods out
+forget_at_s=$(($(uptime_s) + ${patience_s:-55}))
 [ -z "${drain_s:-}" ] || sleep "$drain_s"
 wait_for pods_are_gone ||
 	give_up restore_pod_still_runs "some of $(pod_names) are still running $limit_s s after their manifests were moved to $aside"
