@@ -2,8 +2,15 @@
 
 HOLDFAST_E2E_RESTORE=yes python -m bench.restore -o json
 
-Each round stops and restores the cluster twice. HOLDFAST_E2E_KUBECONFIG and HOLDFAST_E2E_SSH_CONFIG select the cluster
-(tests/README.md).
+HOLDFAST_E2E_KUBECONFIG and HOLDFAST_E2E_SSH_CONFIG select the cluster (tests/README.md). `--case` selects the cases:
+
+    running    the cluster is healthy; its figures are at the top level
+    prepared   all members have lost their data, and their pods have been crashing for two minutes; the approval comes
+               once the nodes have prepared the files. Its figures are in `down.prepared`
+    immediate  the same, but the approval comes as soon as it is requested; `down.immediate`
+
+Each round restores the cluster once per case with Holdfast. The script runs once for the first case, and once for the
+other two.
 
 `…_down_s` runs from the first stopped API server until every member and API server is ready. The other times start at
 the approval: `…_s` ends at the same moment, `…_first_api_s` when one API server is ready, and `…_end_s` after the
@@ -21,10 +28,12 @@ import sys
 import tempfile
 import time
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import Any, get_args
 
 from rich.console import Console
 from rich.table import Table
@@ -38,12 +47,14 @@ from holdfast.errors import HoldfastError
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from bench.restore_lab import Backup, Lab, grow_database, start_lab
-from bench.restore_ways import Timing, restore_with_holdfast, restore_with_script
+from bench.restore_ways import Case, Timing, restore_with_holdfast, restore_with_script
 from builders.real_cluster import RealCluster
 from builders.real_restore import OPT_IN_VARIABLE
 
 # A control plane stays busy for a while after it recovers.
 _SETTLE_S = 30
+CRASHING_S = 120
+CASES: tuple[Case, ...] = get_args(Case)
 
 
 @dataclass(frozen=True)
@@ -61,30 +72,41 @@ class Round:
         return self.holdfast.down_s / self.script.down_s
 
 
-def measure_round(lab: Lab, number: int, console: Console) -> Round:
-    """Restore one backup with Holdfast and with the script, alternating the order between rounds."""
-    backed_up = f"holdfast-kept-{uuid.uuid4().hex[:6]}"
+def measure_round(
+    lab: Lab, number: int, console: Console, cases: Sequence[Case] = ("running",), crashing_s: int = CRASHING_S
+) -> dict[Case, Round]:
+    """Restore one backup with Holdfast and with the script, alternating the order between rounds.
+
+    `cases` are either the running cluster or cases of one that is down.
+    """
+    backed_up, is_down = f"holdfast-kept-{uuid.uuid4().hex[:6]}", "running" not in cases
     lab.probe.wait_until_up()
     lab.restoring.create_configmap(backed_up)
     backup = lab.back_up()
     methods: dict[str, Callable[[], Timing]] = {
-        "Holdfast": lambda: restore_with_holdfast(lab, backup),
-        "script": lambda: restore_with_script(lab, backup, f"by-hand-{uuid.uuid4().hex[:6]}"),
+        f"Holdfast ({case})": partial(restore_with_holdfast, lab, backup, case) for case in cases
     }
+    methods["script"] = partial(restore_with_script, lab, backup, f"by-hand-{uuid.uuid4().hex[:6]}", is_down=is_down)
     timings: dict[str, Timing] = {}
     for method in sorted(methods, reverse=number % 2 == 1):
-        timings[method] = _restore_and_check(lab, backed_up, methods[method])
-        console.print(f"round {number + 1}, {method}: down for {timings[method].down_s:.1f} s")
+        timing = timings[method] = _restore_and_check(lab, backed_up, methods[method], crashing_s if is_down else None)
+        steps = ", ".join(f"{name} {seconds:.1f}" for name, seconds in timing.steps_s.items())
+        console.print(f"round {number + 1}, {method}: ready after {timing.ready_s:.1f} s ({steps})")
     lab.restoring.delete_configmap(backed_up)
-    return Round(backup, timings["Holdfast"], timings["script"])
+    return {case: Round(backup, timings[f"Holdfast ({case})"], timings["script"]) for case in cases}
 
 
-def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timing]) -> Timing:
-    """Check that the restore brings back objects deleted since the backup, and removes those created since."""
+def _restore_and_check(lab: Lab, backed_up: str, method: Callable[[], Timing], crashing_s: int | None) -> Timing:
+    """Check that the restore brings back objects deleted since the backup, and removes those created since.
+
+    Unless `crashing_s` is None, the cluster is wiped that long before the restore.
+    """
     restoring, created = lab.restoring, f"holdfast-made-{uuid.uuid4().hex[:6]}"
     restoring.delete_configmap(backed_up)
     restoring.create_configmap(created)
-    time.sleep(_SETTLE_S)
+    if crashing_s is not None:
+        lab.wipe()
+    time.sleep(_SETTLE_S if crashing_s is None else crashing_s)
     os.sync()  # flush the previous restore's writes before timing the next
     timing = method()
     lab.probe.wait_until_up()
@@ -136,7 +158,30 @@ def _medians(values: list[dict[str, float]]) -> dict[str, float]:
     return {name: _median(each[name] for each in values) for name in values[-1]}
 
 
-def run(rounds: int, console: Console, megabytes: int = 0) -> dict[str, object]:
+def _down_figures(rounds: list[Round]) -> dict[str, object]:
+    """Omit the downtime, which began long before the approval."""
+
+    def without_downtime(values: dict[str, Any]) -> dict[str, object]:
+        return {name: value for name, value in values.items() if "down" not in name}
+
+    values: dict[str, Any] = figures(rounds)
+    return without_downtime(values) | {"each_round": list(map(without_downtime, values["each_round"]))}
+
+
+def _measure(lab: Lab, rounds: int, console: Console, cases: Sequence[Case], crashing_s: int) -> dict[str, object]:
+    results: dict[str, object] = {}
+    if "running" in cases:
+        results |= figures([measure_round(lab, number, console)["running"] for number in range(rounds)])
+    if down_cases := [case for case in cases if case != "running"]:
+        measured = [measure_round(lab, number, console, down_cases, crashing_s) for number in range(rounds)]
+        by_case: dict[str, object] = {case: _down_figures([each[case] for each in measured]) for case in down_cases}
+        results["down"] = {"crashing_s": crashing_s, **by_case}
+    return results
+
+
+def run(
+    rounds: int, console: Console, megabytes: int = 0, cases: Sequence[Case] = CASES, crashing_s: int = CRASHING_S
+) -> dict[str, object]:
     if os.environ.get(OPT_IN_VARIABLE) != "yes":
         raise BenchError(
             f"this benchmark stops and restores the cluster: set {OPT_IN_VARIABLE}=yes if that is acceptable"
@@ -150,7 +195,7 @@ def run(rounds: int, console: Console, megabytes: int = 0) -> dict[str, object]:
             tempfile.TemporaryDirectory(prefix="holdfast-bench-") as name,
             start_lab(cluster, Path(name), console) as lab,
         ):
-            results = figures([measure_round(lab, number, console) for number in range(rounds)])
+            results = _measure(lab, rounds, console, cases, crashing_s)
     except subprocess.CalledProcessError as error:
         raise BenchError(f"{error} {error.stderr}") from error
     except (AssertionError, HoldfastError, OSError, RuntimeError) as error:
@@ -164,11 +209,15 @@ def main() -> int:
     )
     parser.add_argument("--rounds", type=int, default=2, help="rounds; the figures are medians (default 2)")
     parser.add_argument("--mb", type=int, default=0, help="first grow the cluster's database to this size, permanently")
+    parser.add_argument("--case", nargs="+", choices=CASES, default=CASES, help="cases to run (default: all)")
+    parser.add_argument(
+        "--crashing", type=int, default=CRASHING_S, metavar="SECONDS", help="time after a wipe (default %(default)s)"
+    )
     parser.add_argument("-o", "--output", choices=("table", "json"), default="table")
     arguments = parser.parse_args()
     console = Console(stderr=True)
     try:
-        results = run(arguments.rounds, console, arguments.mb)
+        results = run(arguments.rounds, console, arguments.mb, arguments.case, arguments.crashing)
     except BenchError as error:
         console.print(f"error: {error}", style="red", markup=False)
         return 1

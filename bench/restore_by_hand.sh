@@ -10,6 +10,8 @@
 #     NAME                        a name for this restore
 #     URL, COMPRESSION, SHA256    the snapshot
 #     REVISION, HASH, KEYS        the database's revision, its HashKV at that revision, and its number of live keys
+#     DOWN                        if set, the cluster is already down: its pods are killed together, kubelet is restarted
+#                                 to end their CrashLoopBackOff, and the API servers start together
 #
 # Prompts before changing anything, and prints each finished step. Old data is kept in /var/lib/etcd.NAME, and the
 # manifests of stopped pods in /etc/kubernetes/NAME.
@@ -66,6 +68,24 @@ stop() { # PODS
 	within 300 gone "$@" || fail "not all of these pods stopped: $*"
 }
 
+killed() { # PODS
+	left=""
+	for pod in "$@"; do
+		for id in $(running "labels.\"io.kubernetes.container.name\"==$pod"); do
+			ctr -n k8s.io tasks kill --signal SIGKILL "$id" 2>/dev/null || :
+		done
+	done
+	for pod in "$@"; do left=$left$(running "labels.\"io.kubernetes.container.name\"==$pod"); done
+	[ -z "$left" ]
+}
+
+stop_at_once() { # PODS
+	mkdir -m 700 "$aside"
+	for pod in "$@"; do mv "$manifests/$pod.yaml" "$aside/"; done
+	systemctl restart kubelet
+	within 300 killed "$@" || fail "not all of these pods stopped: $*"
+}
+
 start() { # PODS
 	for pod in "$@"; do mv "$aside/$pod.yaml" "$manifests/"; done
 	within 300 runs "$@" || fail "not all of these pods started: $*"
@@ -91,17 +111,19 @@ rebuild() { # prints the ids of the new members
 		--name "$(flag name "$aside/etcd.yaml")" --initial-cluster "$CLUSTER" --initial-cluster-token "$NAME" \
 		--initial-advertise-peer-urls "$(flag initial-advertise-peer-urls "$aside/etcd.yaml")" 2>&1) || fail "$said"
 	ctr -n k8s.io images unmount --rm "$keep/image" >/dev/null
-	chown -R "$(stat -c %u:%g $data/member)" "$keep/new/member"
-	chmod "$(stat -c %a $data/member)" "$keep/new/member"
+	if [ -d $data/member ]; then
+		chown -R "$(stat -c %u:%g $data/member)" "$keep/new/member"
+		chmod "$(stat -c %a $data/member)" "$keep/new/member"
+	fi
 	sync
 	printf '%s\n' "$said" |
 		sed -n -e 's/.*"added-peer-id": *"\([0-9a-f]*\)".*/\1/p' -e 's/.*added member \([0-9a-f]*\) .*/\1/p' | sort -u
 }
 
 swap() {
-	flock -n $data/member/snap/db true || fail "etcd is still running"
+	[ ! -f $data/member/snap/db ] || flock -n $data/member/snap/db true || fail "etcd is still running"
 	mkdir -p "$keep/old"
-	mv $data/member "$keep/old/"
+	[ ! -d $data/member ] || mv $data/member "$keep/old/"
 	mv "$keep/new/member" $data/
 	sync
 }
@@ -231,8 +253,12 @@ echo "restore $cluster to revision $REVISION? (yes)"
 read -r answer
 [ "$answer" = yes ] || fail "nothing was changed"
 
-on_all_nodes stop-api stop kube-apiserver kube-controller-manager kube-scheduler
-on_all_nodes stop-etcd stop etcd
+if [ -n "${DOWN:-}" ]; then
+	on_all_nodes stop stop_at_once kube-apiserver kube-controller-manager kube-scheduler etcd
+else
+	on_all_nodes stop-api stop kube-apiserver kube-controller-manager kube-scheduler
+	on_all_nodes stop-etcd stop etcd
+fi
 on_all_nodes fetch fetch
 on_all_nodes rebuild rebuild
 common_output "$first_node" >/dev/null
@@ -242,8 +268,12 @@ on_all_nodes etcd-ready etcd_ready
 case $(common_output "$first_node") in *" $HASH") ;; *) fail "HashKV is not $HASH" ;; esac
 [ "$(on "$first_node" count_keys)" -eq "$KEYS" ] || fail "the key count is not $KEYS"
 echo "done count-keys"
-for each in $nodes; do on "$each" start_api; done
-echo "done start-api"
+if [ -n "${DOWN:-}" ]; then
+	on_all_nodes start-api start_api
+else
+	for each in $nodes; do on "$each" start_api; done
+	echo "done start-api"
+fi
 on_all_nodes start-controllers start kube-controller-manager kube-scheduler
 on_all_nodes restart-kubelet restart_kubelet
 on_all_nodes tidy tidy

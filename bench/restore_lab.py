@@ -34,6 +34,14 @@ from holdfast.wiring import AwsServices
 
 CLUSTER, KEY = "bench", "holdfast/bench/ssh"
 _URL_EXPIRY_S = 3600
+_WIPE_SCRIPT = """systemctl stop kubelet
+for name in etcd kube-apiserver; do
+    for id in $(ctr -n k8s.io containers list -q "labels.\\"io.kubernetes.container.name\\"==$name"); do
+        ctr -n k8s.io tasks kill --signal SIGKILL "$id" 2>/dev/null || :
+    done
+done
+rm -rf /var/lib/etcd/member
+"""
 
 
 @dataclass(frozen=True)
@@ -62,6 +70,17 @@ class Lab:
         if execution["status"] not in ("RUNNING", "SUCCEEDED"):
             raise BenchError(f"the run ended {execution['status']}: {execution.get('error')} {execution.get('cause')}")
         return execution
+
+    def wipe(self) -> None:
+        """Delete every member's data, and kill etcd and the API servers.
+
+        kubeadm's first member comes back empty. The others cannot rejoin, so they and their API servers keep crashing.
+        """
+        cluster = self.restoring.cluster
+        # No kubelet starts until all data is gone, or its member would copy the data of another.
+        for script in (_WIPE_SCRIPT, "systemctl start kubelet\n"):
+            for node in cluster.nodes:
+                cluster.ssh(node, script)
 
     def back_up(self) -> Backup:
         """Take a backup. Raises BenchError if the backup has no HashKV to check the restored members against."""

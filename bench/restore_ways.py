@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
+from typing import Literal
 
 from bench.problem import BenchError
 from bench.restore_lab import Backup, Lab
@@ -14,6 +15,8 @@ from bench.restore_probe import follow
 from builders.real_restore import Execution
 from holdfast.models.restore import RestorePlan, StepRecord
 
+# The cluster is running, or it is down and the approval comes after the preparation or as soon as it is requested.
+Case = Literal["running", "prepared", "immediate"]
 _SCRIPT = Path(__file__).with_name("restore_by_hand.sh")
 _DEADLINE_S = 900
 
@@ -38,10 +41,13 @@ class Timing:
     down_s: float = 0.0
 
 
-def restore_with_holdfast(lab: Lab, backup: Backup) -> Timing:
+def restore_with_holdfast(lab: Lab, backup: Backup, case: Case = "running") -> Timing:
     restoring = lab.restoring
-    execution = restoring.start(backup=backup.backup_id, mode="etcd", allow=["cluster_healthy"])
+    allowed = ["cluster_healthy"] if case == "running" else []
+    execution = restoring.start(backup=backup.backup_id, mode="etcd", allow=allowed)
     _wait_for_approval_request(lab, execution)
+    if case == "prepared":
+        _wait_for_prepared_files(lab, execution)
     load, since = os.getloadavg()[0], time.monotonic()
     restoring.approve(execution.name)
     recovery = lab.probe.wait_for_recovery(since, lambda: lab.describe(execution.arn))
@@ -49,6 +55,10 @@ def restore_with_holdfast(lab: Lab, backup: Backup) -> Timing:
     status = restoring.status(execution.name)
     if status.plan is None or status.approval is None:
         raise BenchError(f"the run {execution.name} has no plan or no approval")
+    if case != "running" and sum(bool(each.report.get("prepared")) for each in status.records) < len(
+        restoring.cluster.nodes
+    ):
+        raise BenchError(f"the run {execution.name} did not use the prepared files on every node")
     # All clocks are this machine's: the embedded stack runs here.
     approved = status.approval.approved_at
     steps = step_durations(status.records, approved)
@@ -75,6 +85,15 @@ def _wait_for_approval_request(lab: Lab, execution: Execution) -> None:
     raise BenchError(f"{execution.name} did not request approval within {_DEADLINE_S} s")
 
 
+def _wait_for_prepared_files(lab: Lab, execution: Execution) -> None:
+    cluster = lab.restoring.cluster
+    sealed = f"/var/lib/etcd.holdfast-{execution.name}.prepared/snapshot.db-sealed"
+    for node in cluster.nodes:
+        cluster.ssh(
+            node, f"timeout {_DEADLINE_S} sh -c 'until [ -s {sealed} ]; do sleep 1; done'\n", timeout_s=2 * _DEADLINE_S
+        )
+
+
 def step_durations(records: Sequence[StepRecord], approved: datetime) -> dict[str, float]:
     """Return each step's duration. A step ends when its last node finishes and, if required, the results agree."""
     ends: dict[str, float] = {}
@@ -97,9 +116,10 @@ def phase_durations(plan: RestorePlan, steps: dict[str, float]) -> dict[str, flo
     return totals
 
 
-def restore_with_script(lab: Lab, backup: Backup, name: str) -> Timing:
+def restore_with_script(lab: Lab, backup: Backup, name: str, *, is_down: bool = False) -> Timing:
     """Time the script. It connects before the approval, so this time is excluded, like Holdfast's planning."""
     environment = backup.environment | {"SSH_CONFIG": str(lab.restoring.cluster.ssh_config), "NAME": name}
+    environment["DOWN"] = "yes" if is_down else ""
     command = ["sh", str(_SCRIPT), *lab.restoring.cluster.nodes]
     with subprocess.Popen(
         command, env=os.environ | environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
