@@ -82,6 +82,7 @@ killed() { # PODS
 stop_at_once() { # PODS
 	mkdir -m 700 "$aside"
 	for pod in "$@"; do mv "$manifests/$pod.yaml" "$aside/"; done
+	killed "$@" || : # a starting kubelet waits for containers that vanish under it
 	systemctl restart kubelet
 	within 300 killed "$@" || fail "not all of these pods stopped: $*"
 }

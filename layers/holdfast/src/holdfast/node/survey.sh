@@ -92,8 +92,10 @@ config_file() { # /proc/PID: print the path of that etcd's configuration file
 }
 
 kubeadm_config() { # get the ConfigMap from the API server, if it is up; --raw writes no discovery cache to $HOME
-	config=$root/etc/kubernetes/admin.conf
-	[ -r "$config" ] && command -v kubectl >/dev/null && within 8 kubectl --kubeconfig "$config" --request-timeout=5s \
+	config=$root/etc/kubernetes/admin.conf patience=5s
+	# An API server whose etcd is down accepts connections but never responds, which would delay every restore.
+	[ ! -e "$root$manifests/etcd.yaml" ] || [ -n "$(processes etcd)" ] || patience=1s
+	[ -r "$config" ] && command -v kubectl >/dev/null && within 8 kubectl --kubeconfig "$config" --request-timeout=$patience \
 		get --raw /api/v1/namespaces/kube-system/configmaps/kubeadm-config 2>/dev/null
 }
 

@@ -21,6 +21,7 @@ kill_containers() { # errors are ignored, because the caller checks the result
 make_kubelet_forget() {
 	[ -z "$is_forgotten" ] && [ "$(uptime_s)" -ge "$forget_at_s" ] && systemctl is-active --quiet kubelet || return 0
 	say "restarting kubelet, which stops no pod until it has reached an API server"
+	kill_containers # a starting kubelet waits three seconds for each container that vanishes under it
 	if systemctl restart kubelet </dev/null >&2; then is_forgotten=1; else forget_at_s=$(($(uptime_s) + 10)); fi
 }
 pods_are_gone() { # kills on every call: until kubelet notices the move, it restarts the containers
