@@ -21,6 +21,7 @@ from builders.specs import cluster_spec
 from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.catalogue.suspicion import accept_backup, mark_restored
 from holdfast.engine.continuous.capture import capture_once
+from holdfast.engine.continuous.log import open_log
 from holdfast.engine.continuous.merge_runs import merge_point
 from holdfast.engine.continuous.merged import is_rekeyed, next_bundles
 from holdfast.engine.continuous.points import resolve_point, timeline_to_latest
@@ -261,6 +262,21 @@ def test_points_that_need_a_lost_signature_are_not_offered() -> None:
     assert resolve_point(cluster.services, CLUSTER, target, allow=["log_unsigned"]).revision == unsigned.last
     cluster.services.signing = Signing()  # as in the freshness check, which has no keys
     assert cluster.gaps() == ["unsigned"]
+
+
+def test_a_rollup_that_was_written_again_is_read_instead_of_its_unsigned_predecessor() -> None:
+    cluster = captured_cluster()
+    bucket = cluster.services.bucket
+    cluster.write()
+    cluster.poll()
+    roll_up(cluster.services, CLUSTER)
+    bucket.remove([signature_key(cluster.files("rollup")[-1].key)])
+    cluster.poll()
+    roll_up(cluster.services, CLUSTER)
+    bucket.remove([each.key for each in cluster.files("segment")])  # a recovery does not copy them
+    unsigned, signed = cluster.files("rollup")[-2:]
+    assert (unsigned.last, cluster.gaps()) == (signed.last, [])
+    assert list(open_log(cluster.services, CLUSTER, signed.timeline).events(signed.after, signed.last))
 
 
 def test_a_lost_table_takes_only_the_unsigned_tail_out_of_the_range() -> None:

@@ -19,7 +19,7 @@ from holdfast.engine.continuous.signatures import sign_rollup
 from holdfast.engine.continuous.timeline import Trust, read_stored_log
 from holdfast.engine.continuous.uploads import remove_uploads
 from holdfast.engine.services import Services
-from holdfast.errors import DamagedError, RefusedError, none_on
+from holdfast.errors import DamagedError, HoldfastError, RefusedError, none_on
 from holdfast.etcd.format.log_file import encode_log_file, header_end, log_damaged
 from holdfast.models.continuous import LogFile, LogHeader, LogRange, TimelineHead
 from holdfast.models.rollup import RolledUp
@@ -72,7 +72,7 @@ class _Run:
                 try:
                     files += self._roll_up(segments, self._log(files, head))
                 except DamagedError as error:
-                    self._note_damage(error, segments)
+                    self._note_damage(error, [*segments, *_named_rollups(files, error)])
         self._record_timelines()
         remove_uploads(self._services, filter(is_upload_key, self._listing.stored_at))
         if self._damage:
@@ -156,8 +156,8 @@ class _Run:
         except RefusedError as error:
             if error.code != "log_unsigned":
                 raise
-            for segment in segments:
-                log.check(segment)  # to report damage as such
+            for file in (*segments, *_named_rollups(log.files, error)):
+                log.check(file)  # to report damage as such
             self._unsigned += len(segments)
             return []
         key = log_key(self._cluster_id, header.timeline, "rollup", after, last, header.until)
@@ -196,6 +196,11 @@ class _Run:
         signatures = [signature_key(rollup.key)] if self._services.signing.key else []
         for key in (*signatures, rollup.key):  # in the order in which retention removes them
             none_on("lock_would_be_shorter", partial(locks.lock, key, state.mode, state.until))
+
+
+def _named_rollups(files: Sequence[LogFile], error: HoldfastError) -> list[LogFile]:
+    """Return the roll-ups that an error names. Rolling up segments also reads their neighbours in the chain."""
+    return [file for file in files if file.kind == "rollup" and file.key in error.message]
 
 
 def _joined(headers: Sequence[LogHeader], after: int, chain_before: str) -> LogHeader:

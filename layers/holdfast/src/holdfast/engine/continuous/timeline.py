@@ -184,6 +184,8 @@ def _bases(
             if error.code not in UNUSABLE_MANIFEST:
                 raise
             continue
+        if manifest.imported:  # only the catalogue shows that in a listing, and it may be lost
+            continue
         snapshot, revision = manifest.snapshot, manifest.database.revision
         if oldest and revision < first and entry.taken_at < oldest:
             break

@@ -25,21 +25,21 @@ class LogListing:
         return any(file.kind == "rollup" and file not in self.unsigned for file in self.files)
 
     def readable(self, *, needs_signature: bool) -> list[LogFile]:
-        """Return the files to read from. An unsigned roll-up gives way to its segments, as long as they are left."""
-        segments = [file for file in self.files if file.kind == "segment"]
+        """Return the files to read from. An unsigned roll-up gives way to its segments, or to their new roll-up."""
+        others = [file for file in self.files if file.kind != "mismatch" and file not in self.unsigned]
         needless = {
             rollup.key
             for rollup in (self.unsigned if needs_signature else ())
-            if _can_replace([each for each in segments if each.timeline == rollup.timeline], rollup)
+            if _can_replace([each for each in others if each.timeline == rollup.timeline], rollup)
         }
         return without_replaced([file for file in self.files if file.key not in needless])
 
 
-def _can_replace(segments: Sequence[LogFile], rollup: LogFile) -> bool:
+def _can_replace(others: Sequence[LogFile], rollup: LogFile) -> bool:
     """The roll-up of an hour without writes has no revisions, so only its time shows whether its segments are left."""
     if rollup.after == rollup.last:
-        return any(each.until == rollup.until for each in segments)
-    return is_covered(segments, rollup.after, rollup.last)
+        return any(each.until == rollup.until for each in others)
+    return is_covered(others, rollup.after, rollup.last)
 
 
 def parse_listing(objects: Iterable[tuple[str, int, datetime]]) -> LogListing:
