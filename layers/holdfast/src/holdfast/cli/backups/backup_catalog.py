@@ -158,6 +158,7 @@ def index_backups(
     """
     from tempfile import gettempdir
 
+    from holdfast.engine.catalogue.catalog import list_backups
     from holdfast.engine.catalogue.catalog_index import rebuild_catalog
     from holdfast.engine.catalogue.damage import report_indexed_damage
     from holdfast.engine.catalogue.suspicion import record_acceptances
@@ -171,7 +172,7 @@ def index_backups(
     # Restores go first, or the backups that they undid would be listed as a loss of data.
     restores = rebuild_restore_markers(session.services, cluster)
     changes = rebuild_catalog(session.services, cluster)
-    report_indexed_damage(session.services, changes.written)
+    report_indexed_damage(session.services, list_backups(session.services.reader, cluster, merged=True))
     repairs = [
         *(f"the restore {run}: written to the catalogue" for run in restores),
         *(f"{backup}: acceptance stored with the backup" for backup in record_acceptances(session.services, cluster)),

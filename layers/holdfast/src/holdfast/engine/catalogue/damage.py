@@ -49,7 +49,10 @@ def report_damage(services: Services, cluster_id: str, backup: str, error: Damag
 
 
 def report_indexed_damage(services: Services, written: Iterable[BackupEntry]) -> None:
-    """Report the damage that a rebuild of the catalogue has found. Alarms and retention act only on a report."""
+    """Report the damage that a rebuild of the catalogue has found. Alarms and retention act only on a report.
+
+    Pass all entries: an earlier rebuild may have been interrupted after it wrote them.
+    """
     error = DamagedError(OBJECT_GONE, "its snapshot or manifest is missing or unreadable")
     for entry in written:
         if entry.state == "damaged" and not has_damage_report(services.reader, entry.cluster_id, entry.backup_id):

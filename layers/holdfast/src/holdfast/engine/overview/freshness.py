@@ -8,7 +8,7 @@ objects. The objects themselves are fetched only to explain a finding. The recor
 continuous log adds the requests that engine/continuous/status.py describes.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
@@ -151,13 +151,13 @@ def _check_cluster(
     check_log: LogCheck,
     services: Services | None,
 ) -> Freshness:
-    entries, findings = _entries(reader, spec.id)
+    entries, omitted, findings = _entries(reader, spec.id)
     complete, defects = _complete_backups(reader, own_or_imported(verified_entries(entries)))
     defects |= held_defects(reader, entries, now)
     if recorder:
         findings += _check_older(recorder, spec.id, entries, defects)
     present = [entry for entry in entries if entry.backup_id not in defects]
-    findings += _damage_findings(reader, spec, entries, defects, complete)
+    findings += _damage_findings(reader, spec, entries, defects, complete, omitted=omitted)
     findings += _replica_findings(copies_of, present, now)
     findings += _bundle_findings(present, complete)
     log, log_findings = check_log(spec, present)
@@ -224,20 +224,26 @@ def _suspicions(
     return tuple(dict.fromkeys(finding for view in distinct for finding in find_suspicions(reader, view)))
 
 
-def _entries(reader: ObjectReader, cluster_id: str) -> tuple[list[BackupEntry], list[Finding]]:
-    """List the catalogue's backups and the verified ones that it omits, without which a loss of data would not show."""
+def _entries(reader: ObjectReader, cluster_id: str) -> tuple[list[BackupEntry], set[str], list[Finding]]:
+    """List the catalogue's backups, and the verified or damaged ones that it omits. Also return the ids of those.
+
+    Without them, a loss of data or of a snapshot would not show.
+    """
     listed = list_backups(reader, cluster_id)
     # A verification that was killed may have stored its report, but not its entry.
     sealed = [entry for entry in listed if entry.state == "sealed"][:MAX_BACKUPS_CHECKED]
     outdated = {entry.backup_id for entry in verified_entries([inspect_backup(reader, each) for each in sealed])}
     listed = [entry for entry in listed if entry.backup_id not in outdated]
-    omitted = verified_entries(omitted_entries(reader, cluster_id, {entry.backup_id for entry in listed}))
+    stored = omitted_entries(reader, cluster_id, {entry.backup_id for entry in listed})
+    verified, damaged = verified_entries(stored), [entry for entry in stored if entry.state == "damaged"]
+    omitted = {entry.backup_id for entry in (*verified, *damaged)}
     if not omitted:
-        return listed, []
-    entries, _ = describe_omitted(reader, [*listed, *omitted], {entry.backup_id for entry in omitted})
-    text = f"the catalogue omits {plural(len(omitted), 'verified backup')}"
+        return listed, omitted, []
+    entries, _ = describe_omitted(reader, [*listed, *verified, *damaged], omitted)
+    counts = {"verified backup": len(verified), "damaged backup": len(damaged)}
+    text = f"the catalogue omits {' and '.join(plural(count, name) for name, count in counts.items() if count)}"
     finding = warn("catalog_incomplete", text, f"Rebuild it: holdfast backup index {cluster_id}")
-    return sorted(entries, key=lambda entry: entry.backup_id, reverse=True), [finding]
+    return sorted(entries, key=lambda entry: entry.backup_id, reverse=True), omitted, [finding]
 
 
 def _bundle_findings(present: Sequence[BackupEntry], complete: Sequence[ObservedBackup]) -> list[Finding]:
@@ -280,11 +286,14 @@ def _damage_findings(
     entries: Sequence[BackupEntry],
     defects: Mapping[str, str],
     complete: Sequence[ObservedBackup],
+    *,
+    omitted: Collection[str],
 ) -> list[Finding]:
     """Report the backups that have lost objects, whether found now (`defects`) or earlier, and other damaged ones.
 
     Retention may keep a damaged backup for months, for its statistics. So that its alarm hides no other, the loss
-    counts as mere damage once a backup has been taken `unverified_days` later, unless the damaged one is held.
+    counts as mere damage once a backup has been taken `unverified_days` later, unless the damaged one is held. A backup
+    that the catalogue has `omitted` gets its damage report only when the catalogue is rebuilt.
     """
     cluster_id, newest = spec.id, max((each.at for each in complete), default=None)
     held = {each.backup_id for each in entries if each.held}
@@ -299,8 +308,8 @@ def _damage_findings(
         report = damage_if_readable(reader, cluster_id, entry.backup_id)
         if report and is_open_loss(report):
             gone[entry.backup_id] = report.message
-        elif report is None and newest is not None and entry.taken_at > newest:  # found while the catalogue was lost
-            gone[entry.backup_id] = "its snapshot does not match its manifest"
+        elif report is None and (entry.backup_id in omitted or newest is None or entry.taken_at > newest):
+            gone[entry.backup_id] = "its snapshot or manifest is missing or unreadable"
     gone |= defects
     findings = _missing_findings(cluster_id, dict(sorted(gone.items(), reverse=True)))
     if others := [each for each in damaged if each.backup_id not in gone]:
