@@ -46,6 +46,21 @@ def record_configuration(services: Services, subject: str, spec: BaseModel | Non
     record(services, change, _digest(settings))
 
 
+def record_if_unrecorded(services: Services, subject: str, spec: BaseModel) -> None:
+    """Record a stored spec unless the newest record has it. The command that stored it may have been interrupted."""
+    if not hasattr(services, "audit_trail"):
+        return
+    settings = _settings(spec)
+    try:
+        labels = [entry.label for entry in entries(services.audit_trail, Configuration, subject)]
+    except HoldfastError as error:
+        _LOG.warning("warning: could not check the audit trail: %s. See: holdfast explain evidence", error.message)
+        return
+    if labels[-1:] != [_digest(settings)]:
+        observed = Configuration(subject=subject, at=services.clock(), settings=settings, observed=True)
+        record(services, observed, _digest(settings))
+
+
 def record_manual_run(services: Services, cluster_id: str, run_id: str, by: str) -> None:
     record(services, ManualRun(subject=cluster_id, at=services.clock(), by=by, run_id=run_id))
 

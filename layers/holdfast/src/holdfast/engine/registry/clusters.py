@@ -6,9 +6,9 @@ from typing import Literal
 
 from pydantic import Field
 
-from holdfast.engine.catalogue.catalog import load_manifest, newest_verified
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest, newest_verified
 from holdfast.engine.continuous.pauses import note_resume
-from holdfast.engine.evidence.recording import record_configuration
+from holdfast.engine.evidence.recording import record_configuration, record_if_unrecorded
 from holdfast.engine.registry.lookup import look_up_clusters, recorded_spec
 from holdfast.engine.registry.unfinished import refuse_unfinished, registration_lease
 from holdfast.engine.services import Services
@@ -82,6 +82,8 @@ def apply_cluster(
             raise
     if before != spec:
         record_configuration(services, spec.id, spec, created=before is None)
+    else:
+        record_if_unrecorded(services, spec.id, spec)
     return result
 
 
@@ -173,7 +175,13 @@ def _compare_with_trail(
 def _refuse_sqlite(services: Services, cluster_id: str) -> None:
     """Refuse continuous backup if the newest backup shows that the cluster has no etcd."""
     backup = newest_verified(services.reader, cluster_id)
-    if backup is not None and load_manifest(services.reader, cluster_id, backup)[0].snapshot.sqlite is not None:
+    try:
+        is_sqlite = backup is not None and load_manifest(services.reader, cluster_id, backup)[0].snapshot.sqlite
+    except HoldfastError as error:
+        if error.code not in UNUSABLE_MANIFEST:
+            raise
+        return  # a damaged backup must not block the file that resumes the backups
+    if is_sqlite:
         raise RefusedError(
             "continuous_needs_etcd",
             f"continuous backup watches etcd, but the newest backup of {cluster_id} is of an SQLite database",
