@@ -41,7 +41,10 @@ def _put_in_order(world: World, cluster: Cluster) -> None:
     world.scheduler.settle()
     cluster.unlistable.clear()
     repair(world, cluster)
-    apply_file(world, cluster, replace(cluster.model.file, schedule="own", in_group=False, continuous="on"))
+    file = replace(cluster.model.file, schedule="own", in_group=False, continuous="on")
+    if apply_file(world, cluster, file).error.get("code") == "cluster_lost":  # the store missed its removal
+        world.terminal.run("recover")
+        apply_file(world, cluster, file)
 
 
 def _answer_alarms(world: World, cluster: Cluster) -> None:

@@ -82,6 +82,11 @@ class LogModel:
         self.own_backups += [now] * is_own
         self.unsaved_key_since = None if saves_keys else self.unsaved_key_since
 
+    def undid_writes(self) -> None:
+        """No point needs a key whose writes were undone before a capture could read them."""
+        if self.unsaved_key_since and all(each.at <= self.unsaved_key_since for each in self.polls[-1:]):
+            self.unsaved_key_since = None
+
     def harmed(self, until: datetime, *reasons: str) -> None:
         """Note a loss that can affect the points up to a time."""
         self.harms += 1

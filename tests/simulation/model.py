@@ -164,6 +164,7 @@ class ClusterModel:
         self.due: list[datetime] = []  # the scheduled times of its backups
         self.schedules: set[str] = set()  # every kind of schedule that it has had
         self.lost_catalogue = False
+        self.store_failed_at_apply = False  # so the audit trail may lack the registration until the hourly check
         self.log = LogModel()
         self.changes = 0  # counts the changes of its backups
         self.objects: Mapping[str, Any] = {}
@@ -224,6 +225,13 @@ class ClusterModel:
             before for etcd, revisions, before in self._batches for each in revisions if etcd.keys_at(each) == keys
         )
         return self._states.get(fingerprint) or next((replace(each, keys=fingerprint) for each in partial), None)
+
+    @property
+    def is_in_trail(self) -> bool:
+        """Whether its newest record in the audit trail is anything but a removal."""
+        keys = sorted(key for key in self.objects if key.startswith(f"_evidence/configuration/{self.id}/"))
+        records = [json.loads(self.objects[key].body) for key in keys[-1:]]
+        return any(each["settings"] is not None or each["observed"] for each in records)
 
     def restore(self, run: str) -> Restore:
         return self.restores.setdefault(run, Restore(self, run))

@@ -68,12 +68,18 @@ def _apply_hinted(world: World, _: Words) -> Reply:
 def apply_file(world: World, cluster: Cluster, file: File) -> Reply:
     path, model = world.folder / f"{cluster.id}.yaml", cluster.model
     path.write_text(json.dumps(_spec(cluster, file) | (_log_spec(cluster, file) if world.setup.log else {})))
+    failures = _store_failures(world)
     reply = world.terminal.type("cluster", "apply", "-f", str(path))
     if not reply.code:
+        model.store_failed_at_apply = _store_failures(world) > failures
         model.applying(file, world.now)
         model.file, model.keep, model.registration = file, file.keep, "registered"
         model.schedules.add(file.schedule)
     return reply
+
+
+def _store_failures(world: World) -> int:
+    return sum(world.counts[f"store call {effect}"] for effect in ("fails", "keeps-failing", "is-denied"))
 
 
 def _spec(cluster: Cluster, file: File) -> dict[str, Any]:

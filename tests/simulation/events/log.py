@@ -150,6 +150,7 @@ def restore_with_same_id(world: World, cluster: Cluster, source: str, age: int) 
         etcd = Etcd(old.members, old.token, captures[-1].etcd.keys_at(revision), revision, started_at=revision)
     cluster.replace_data(etcd)
     cluster.model.restored(etcd, world.now)
+    cluster.model.log.undid_writes()
 
 
 def _can_rotate(_: World, cluster: Cluster) -> bool:

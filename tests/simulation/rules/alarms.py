@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from simulation.model import SNAPSHOT, ClusterModel
+from simulation.model import MANIFEST, SNAPSHOT, ClusterModel
 from simulation.tables import Violations, rule
 from simulation.world.world import World
 
@@ -20,6 +20,8 @@ def what_is_missing_sets_off_an_alarm(world: World) -> Violations:
 
 def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
     if model.registration == "lost":
+        if model.store_failed_at_apply and not model.is_in_trail:  # `cluster apply` has warned of that
+            return
         yield "lost-cluster", "the table has lost it"
     verified = [each for each in model.own() if each.verified_at and each.taken_at <= world.now]
     due = [each for each in model.due[-2:] if each < world.now - _GRACE]
@@ -34,7 +36,10 @@ def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
             doubts.discard("no-bundle")
         if verified[0].is_marked_damaged:  # it can no longer be restored, with or without its bundles
             doubts -= {"no-bundle", "lost-bundle"}
-        is_gone = verified[0].damaged_at and not model.read(verified[0], "damaged.json") and not model.lost_catalogue
+        # Without its entry and its manifest, a backup looks like one whose removal was interrupted.
+        if model.lost_catalogue and not model.read(verified[0], MANIFEST):
+            return
+        is_gone = verified[0].damaged_at and not model.read(verified[0], "damaged.json")
         for doubt in sorted(doubts | ({"damaged"} if is_gone and not model.looks_intact(verified[0]) else set())):
             yield doubt, f"its newest backup {verified[0].id} has the doubt {doubt}"
 
