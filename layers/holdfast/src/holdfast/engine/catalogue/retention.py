@@ -108,12 +108,12 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     newly_damaged = facts.newly_damaged | {
         new.backup_id for old, new in zip(listed, entries, strict=True) if new != old
     }
-    if not any(each.level == "refuse" for each in findings):
-        entries = with_import_times(services.reader, entries, omitted)
+    is_paused = any(each.level == "refuse" for each in findings)  # which protects only verified backups
+    entries = with_import_times(services.reader, entries, facts.uncatalogued_sealed.union(() if is_paused else omitted))
     findings += rewind_findings(find_rewinds(entries, future_dated))
     last_restored = _last_restored(services.reader, drills, entries)
     log = plan_log_retention(services.reader, cluster, entries, future_dated, now) if facts.has_log else None
-    expired_log = log.expired if log and not any(each.level == "refuse" for each in findings) else ()
+    expired_log = log.expired if log and not is_paused else ()
     decide_verdicts = partial(
         decide,
         spec=spec,

@@ -37,7 +37,7 @@ class RetentionFacts:
     `folders` are the ids of the backups that have at least one object, even if Holdfast did not write it. The secrets
     of these backups do not count as orphaned. `superseded` are catalogue keys that can be removed.
     `newly_damaged` are the ids of the damaged backups that the catalogue still lists as verified. `uncatalogued`
-    are the ids of the verified backups that the catalogue omits.
+    are the ids of the verified backups that the catalogue omits, and `uncatalogued_sealed` of the unverified ones.
     """
 
     entries: tuple[BackupEntry, ...]
@@ -49,6 +49,7 @@ class RetentionFacts:
     merged: frozenset[str] = frozenset()  # the ids of the merged backups, which are not among `entries`
     has_uploads: bool = False
     has_reveals: bool = False
+    uncatalogued_sealed: frozenset[str] = frozenset()
 
 
 def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, current: str = "") -> RetentionFacts:
@@ -84,6 +85,7 @@ def collect_facts(reader: ObjectReader, cluster_id: str, spec: RetentionSpec, cu
         stored - folders,
         has_uploads,
         has_reveals=reveals_prefix(cluster_id) in names,
+        uncatalogued_sealed=unlisted & {entry.backup_id for entry in entries if entry.state == "sealed"},
     )
 
 
