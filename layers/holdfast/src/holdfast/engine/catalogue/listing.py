@@ -17,11 +17,13 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.base import is_merged
 from holdfast.planning.drills.results import failed_drills
 from holdfast.planning.lifecycle.standing import standings
+from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.planning.text.figures import plural
 from holdfast.storage.base import ObjectReader
 
 _THREADS = 16
+_PAGE_SIZE = 1000  # keys per LIST call
 
 
 @dataclass(frozen=True)
@@ -125,9 +127,21 @@ def with_failed_drills(reader: ObjectReader, entries: Sequence[BackupEntry]) -> 
 
 
 def failed_drills_since(reader: ObjectReader, cluster: str, since: datetime) -> dict[str, str]:
-    """Map each backup whose last conclusive drill failed to that drill's id, ignoring the drills before `since`."""
-    drills = list(takewhile(lambda drill: drill.requested_at >= since - CLOCK_SKEW, list_drills(reader, cluster)))
-    suspect = {drill.backup_id for drill in drills if drill.result == "failed"}
+    """Map each backup whose last conclusive drill failed to that drill's id, ignoring what predates `since`.
+
+    A backup that a wrong clock dated ahead may have been drilled before its date, so the first page always counts.
+    """
+    start, listed = since - CLOCK_SKEW, enumerate(list_drills(reader, cluster), start=1)
+    drills = [
+        drill for _, drill in takewhile(lambda each: each[0] < _PAGE_SIZE or each[1].requested_at >= start, listed)
+    ]
+    suspect = {
+        drill.backup_id
+        for drill in drills
+        if drill.result == "failed"
+        and drill.backup_id
+        and max(drill.requested_at, parse_backup_id(drill.backup_id)[0]) >= start
+    }
     return failed_drills(confirmed(reader, drill) for drill in drills if drill.backup_id in suspect)
 
 
