@@ -20,7 +20,7 @@ from holdfast.engine.catalogue.standing_facts import checked_standings, find_fut
 from holdfast.errors import HoldfastError
 from holdfast.models.backup import BackupEntry
 from holdfast.models.plan import Finding, warn
-from holdfast.planning.lifecycle.standing import Latest, Standing, choose_latest, standings
+from holdfast.planning.lifecycle.standing import Latest, Standing, choose_latest, is_restorable, standings
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.backup_doubts import STANDING_UNKNOWN, doubt_warnings, passed_over_findings
 from holdfast.storage.base import ObjectReader
@@ -54,13 +54,25 @@ def standing_findings(reader: ObjectReader, cluster_id: str, backup: str, now: d
 
 
 def read_standings(
-    reader: ObjectReader, cluster_id: str, now: datetime, *, drills: bool = True
+    reader: ObjectReader,
+    cluster_id: str,
+    now: datetime,
+    *,
+    drills: bool = True,
+    scanned: Sequence[BackupEntry] | None = None,
 ) -> tuple[Standing, ...]:
     """Return the standings of a cluster's backups, newest first, without merged backups.
 
     Makes two LIST calls per 1,000 backups and one for the objects of `latest`, plus those of `with_failed_drills`.
+    With `scanned`, the result of `scan_objects`, every backup that has lost objects counts as damaged.
     """
     listed = list_backups(reader, cluster_id)
+    if scanned is not None:
+        sizes = {each.backup_id: each.size for each in scanned if is_restorable(each.state)}
+        listed = [
+            each if sizes.get(each.backup_id) == each.size else each.model_copy(update={"state": "damaged"})
+            for each in listed
+        ]
     omitted = omitted_entries(reader, cluster_id, {entry.backup_id for entry in listed})
     entries = with_failed_drills(reader, [*listed, *omitted]) if drills else [*listed, *omitted]
     return checked_standings(reader, entries, now, omitted={entry.backup_id for entry in omitted})

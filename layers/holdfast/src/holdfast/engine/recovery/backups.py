@@ -54,7 +54,7 @@ def plan_backups(
     bundles = _bundle_keys(Folder(source.secrets, reader.name), cluster_id) if source.secrets else set()
     own = scan_objects(services.reader, cluster_id, merged=True)
     present = _present(services, reader, cluster_id, own) - {backup_of_bundle_key(key) for key in bundles - own_bundles}
-    ranked = read_standings(reader, cluster_id, services.clock())
+    ranked = read_standings(reader, cluster_id, services.clock(), scanned=stored)
     wanted = usable
     if newest is not None:
         with_bundles = {backup for key in bundles if (backup := backup_of_bundle_key(key))}
