@@ -52,12 +52,17 @@ def drills_protect_backups(world: World, model: ClusterModel, backup: Backup) ->
 
 
 def _tested(world: World, model: ClusterModel) -> list[Backup]:
-    """Return the backups that were drilled in the last 29 days, newest first. No backup is newer than its drill."""
+    """Return the backups that were drilled in the last 29 days, newest first. No backup is newer than its drill.
+
+    The failure of an imported file says nothing against the cluster's own backups, once one of them has been drilled.
+    """
     drilled = [
         (min(each.taken_at, each.drill[0]), each.drill[0], each) for each in model.backups.values() if each.drill
     ]
     ordered = sorted(drilled, key=lambda each: each[:2], reverse=True)
-    return [backup for _, at, backup in ordered if (world.now - at).days < 29]
+    recent = [backup for _, at, backup in ordered if (world.now - at).days < 29]
+    has_own = any(not backup.is_imported for _, _, backup in drilled)
+    return [each for each in recent if not (has_own and each.is_imported and each.failed_drill)]
 
 
 @rule(1, "run ended")
@@ -67,6 +72,8 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
     if model is None or outcome.job != "backup" or outcome.error or outcome.read_again or had_faults:
         return
     if "-p-" in str(outcome.backup_id):  # a merge applies no retention
+        return
+    if any(each.is_imported and each.id == outcome.backup_id for each in model.backups.values()):  # nor does an import
         return
     if any(each.status != "succeeded" for each in model.restores.values()):  # it may still need its backup
         return
