@@ -202,6 +202,7 @@ class BackupEntry(Model):
     name: str = Field(default="", exclude_if=lambda value: not value)
     imported_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)
     restored: bool = Field(default=False, exclude=True)  # it was imported, and the cluster's data descends from it
+    uploaded_at: Utc | None = Field(default=None, exclude=True)  # only if a wrong clock dated it after later ones
 
     @property
     def is_witness(self) -> bool:

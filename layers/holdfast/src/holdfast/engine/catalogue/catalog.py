@@ -23,6 +23,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     parse_catalog_keys,
 )
 from holdfast.planning.lifecycle.standing import is_verified
+from holdfast.planning.lifecycle.wrong_dates import with_upload_times
 from holdfast.planning.naming import (
     ACCEPTED,
     DAMAGED,
@@ -40,6 +41,7 @@ from holdfast.planning.naming import (
     snapshot_name,
     split_backup_key,
 )
+from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectInfo, ObjectReader
 
 # A backup has one of these files; its manifest says which one.
@@ -58,16 +60,21 @@ def list_backups(reader: ObjectReader, cluster_id: str, *, merged: bool = False)
 
 def read_catalog(reader: ObjectReader, cluster_id: str) -> Catalog:
     """Return the catalogue, including hold and acceptance markers, superseded keys and unrecognized keys."""
-    return _read_keys(reader, cluster_id, catalog_prefix(cluster_id))
+    prefix = catalog_prefix(cluster_id)
+    objects = list(reader.list(prefix))
+    catalog = _parse_keys(reader, cluster_id, objects)
+    newest_first = sorted(objects, key=lambda info: info.modified, reverse=True)
+    catalogued_at = {info.key.removeprefix(prefix).partition(".")[0]: info.modified for info in newest_first}
+    return replace(catalog, entries=with_upload_times(catalog.entries, catalogued_at, CLOCK_SKEW))
 
 
-def _read_keys(reader: ObjectReader, cluster_id: str, prefix: str) -> Catalog:
-    """Read catalogue keys, ignoring a "damaged" key whose damage report has been withdrawn.
+def _parse_keys(reader: ObjectReader, cluster_id: str, objects: Iterable[ObjectInfo]) -> Catalog:
+    """Parse catalogue keys, ignoring a "damaged" key whose damage report has been withdrawn.
 
     The Verify state has no permission to delete keys, so one backup can have a "damaged" key as well as a key with
     another state. In that case the backup's objects determine its state, and retention later removes the wrong key.
     """
-    keys = [info.key for info in reader.list(prefix)]
+    keys = [info.key for info in objects]
     catalog = parse_catalog_keys(cluster_id, keys)
     damaged = {entry.backup_id for entry in catalog.all_entries if entry.state == "damaged"}
     others = parse_catalog_keys(cluster_id, (key for key in catalog.superseded if not is_damaged_key(key)))
@@ -105,7 +112,7 @@ def find_backup(reader: ObjectReader, cluster_id: str, backup: str) -> BackupEnt
     objects = list(reader.list(backup_prefix(cluster_id, backup)))
     if not objects:
         return None
-    catalog = _read_keys(reader, cluster_id, backup_keys_prefix(cluster_id, backup))
+    catalog = _parse_keys(reader, cluster_id, reader.list(backup_keys_prefix(cluster_id, backup)))
     return next(iter(_entries(cluster_id, objects, catalog)), None)
 
 
@@ -187,6 +194,7 @@ def _entry(
         name=indexed.name if indexed else "",
         imported_at=indexed.imported_at if indexed else None,
         restored=indexed.restored if indexed else False,
+        uploaded_at=indexed.uploaded_at if indexed else None,
     )
 
 

@@ -8,7 +8,7 @@ from holdfast.engine.catalogue.catalog_index import described_entry
 from holdfast.engine.catalogue.retention_facts import current_entries
 from holdfast.models.backup import BackupEntry
 from holdfast.planning.lifecycle.rewinds import find_rewinds
-from holdfast.planning.lifecycle.standing import Latest, Standing, choose_latest, standings, verified_entries
+from holdfast.planning.lifecycle.standing import Standing, choose_latest, standings, verified_entries
 from holdfast.planning.naming import backup_prefix, backups_prefix, split_backup_key
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader
@@ -31,7 +31,7 @@ def checked_standings(
     checked = set(omitted)
     while True:
         ranked = standings(entries, future_dated=future_dated, unknown=unknown)
-        due = [entry for entry in _relied_on(choose_latest(ranked)) if entry.backup_id not in checked]
+        due = [entry for entry in _relied_on(ranked) if entry.backup_id not in checked]
         if due and len(checked) > len(omitted) + 2 * MAX_SPOT_CHECKS:  # much is wrong, so check all that remain
             due = [entry for entry in entries if entry.backup_id not in checked]
         checked.update(entry.backup_id for entry in due)
@@ -43,10 +43,19 @@ def checked_standings(
         unknown |= unread
 
 
-def _relied_on(latest: Latest) -> list[BackupEntry]:
-    """Return the entries on which the choice depends. A killed verification may not have updated the catalogue."""
+def _relied_on(ranked: Sequence[Standing]) -> list[BackupEntry]:
+    """Return the entries on which the choice depends.
+
+    A killed verification may not have updated the catalogue. Even if its backup is older than the chosen one, it may be
+    the better choice, or the only one that shows a loss of data.
+    """
+    latest = choose_latest(ranked)
     unusable = [each.entry for each in latest.passed_over if not each.is_usable][:MAX_SPOT_CHECKS]
-    return [*unusable, latest.chosen.entry] if latest.chosen else unusable
+    if latest.chosen is None:
+        return unusable
+    chosen = latest.chosen.entry
+    older = [each.entry for each in ranked if each.entry.state == "sealed" and each.backup_id < chosen.backup_id]
+    return [*unusable, chosen, *older[:MAX_SPOT_CHECKS]]
 
 
 def describe_omitted(
@@ -64,9 +73,9 @@ def find_future_dated(reader: ObjectReader, entries: Sequence[BackupEntry], now:
     """Return the ids of the backups that are dated later than `now`, and than their own upload.
 
     Either clock may be the wrong one, so both must agree. Once the date has passed, a revision below that of the
-    preceding backup takes the place of `now`.
+    preceding backup takes the place of `now`, and so does a later backup with an earlier date.
     """
-    found = _dated_after_now(reader, entries, now)
+    found = _dated_after_now(reader, entries, now) | {entry.backup_id for entry in entries if entry.uploaded_at}
     checked: set[str] = set()
     while due := [each.after for each in find_rewinds(entries, found) if each.after.backup_id not in checked]:
         checked.update(entry.backup_id for entry in due)

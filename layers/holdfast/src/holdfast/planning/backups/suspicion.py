@@ -151,15 +151,16 @@ def _comparisons(entries: Sequence[BackupEntry]) -> Iterator[_Comparison]:
     An accepted backup starts a new baseline. The backups that a restore undid are a side branch: later backups are not
     compared with them, unless no older backup remains. A backup that was damaged after its verification takes part,
     because its statistics still show what the cluster held. An imported backup is compared with earlier ones, but is
-    a baseline only for the backups after its restore.
+    a baseline only for the backups after its restore. That restore explains a new identity, but no loss of data.
     """
     trunk: Sequence[BackupEntry] = ()
     baseline: Sequence[BackupEntry] = ()
-    for entry in sorted(filter(_has_statistics, entries), key=lambda entry: entry.backup_id):
+    for entry in sorted(filter(_has_statistics, entries), key=_true_position):
         if entry.imported_at:
-            earlier = () if entry.accepted or entry.restored else trunk or baseline
-            yield _Comparison(entry, earlier, _anomalies(entry, earlier) if earlier else ())
-            trunk = [entry] if entry.restored else trunk
+            earlier = () if entry.accepted else trunk or baseline
+            comparison = _Comparison(entry, earlier, _anomalies(entry, earlier) if earlier else ())
+            yield comparison
+            trunk = [entry] if entry.restored and comparison.is_normal else trunk
             continue
         if entry.accepted:
             baseline = ()
@@ -171,6 +172,11 @@ def _comparisons(entries: Sequence[BackupEntry]) -> Iterator[_Comparison]:
             baseline = [*baseline, entry][-BASELINE_SIZE:]
         if not entry.undone:
             trunk = baseline
+
+
+def _true_position(entry: BackupEntry) -> str:
+    """Return a sort key: the id, or the time of the upload if a wrong clock put the id out of order."""
+    return f"{entry.uploaded_at:%Y%m%dT%H%M%SZ}-{entry.backup_id}" if entry.uploaded_at else entry.backup_id
 
 
 def _newest_comparison(entries: Sequence[BackupEntry]) -> _Comparison | None:
@@ -210,7 +216,7 @@ def _anomalies(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> tuple[Fin
     findings = (_check_key_count(entry, baseline), _check_size(entry, baseline), _check_essentials(entry, baseline))
     found = tuple(finding for finding in findings if finding)
     # The figures say more than the identity, unless they look normal.
-    reinstalled = _check_identity(entry, baseline)
+    reinstalled = None if entry.restored else _check_identity(entry, baseline)
     return (reinstalled,) if reinstalled and _joins_baseline(entry, baseline, found) else found
 
 
