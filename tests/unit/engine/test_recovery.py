@@ -288,6 +288,15 @@ def test_a_removed_cluster_stays_removed_and_one_with_its_own_store_is_only_regi
     assert (run_recovery(new, source_of(old)), backups_of(new)) == ([], backups)
 
 
+def test_the_backups_of_a_cluster_that_came_back_without_a_record_are_copied() -> None:
+    (old, _), new = old_installation(0), MemoryServices()
+    old.bucket = old.audit_trail = MemoryBucket(clock=old.clock)
+    record_configuration(old, CLUSTER, None)
+    old.clock.advance(timedelta(days=1))
+    later = with_advancing_clock(BackupMachine(old)).execute(CLUSTER, old.clock()).backup_id
+    assert (run_recovery(new, source_of(old)), backups_of(new)) == (["cluster_unreadable"], [later])
+
+
 def test_an_unreadable_access_file_does_not_bring_back_an_older_one() -> None:
     (old, _), new = old_installation(), MemoryServices()
     record_configuration(old, ACCESS, SPEC)

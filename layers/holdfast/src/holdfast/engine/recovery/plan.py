@@ -21,7 +21,7 @@ from holdfast.models.audit import ACCESS
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.models.recovery import ClusterRecovery, NeededSecret, Recorded, RecoveryPlan
-from holdfast.planning.naming import run_key
+from holdfast.planning.naming import MANIFEST, backup_key, parse_backup_id, run_key
 from holdfast.planning.text.name_lists import summarize
 
 
@@ -119,11 +119,16 @@ class _Planner:
 
     def _cluster(self, cluster_id: str, *, is_named: bool) -> ClusterRecovery | None:
         registered = cluster_id in self._registered
+        problem = f"the audit trail has no cluster file of {cluster_id} that this version can read"
         try:
             old, recorded = self._recorded(cluster_id, ClusterSpec)
             if old is None and cluster_id in self._subjects and not registered:
-                self._removed.append(cluster_id)
-                return None
+                if not self._has_backup_since_removal(cluster_id):
+                    self._removed.append(cluster_id)
+                    return None
+                problem = (
+                    f"{cluster_id} was backed up after its removal, but the audit trail lacks its new cluster file"
+                )
         except ValidationError:
             old, recorded = None, None
         if old is not None and old.id != cluster_id:
@@ -134,9 +139,8 @@ class _Planner:
             if not is_named:
                 return None
         if spec is None:
-            text = f"the audit trail has no cluster file of {cluster_id} that this version can read"
             hint = "Register it yourself: holdfast cluster apply -f FILE"
-            self._findings.append(refuse("cluster_unreadable", text, hint))
+            self._findings.append(refuse("cluster_unreadable", problem, hint))
         else:
             pin_storage(self._services, spec)
             self._secrets += _needed_secrets(self._services, spec)
@@ -153,6 +157,19 @@ class _Planner:
         cluster, findings = plan_backups(self._services, self._source, cluster, self._newest)
         self._findings += findings
         return self._with_log(cluster, spec, Folder(self._source.snapshots, cluster.folder or ""))
+
+    def _has_backup_since_removal(self, cluster_id: str) -> bool:
+        """Return whether the cluster was registered again. That succeeds even if its record cannot be written."""
+        if self._source is None:
+            return False
+        reader = Folder(self._source.snapshots, self._source.folder)
+        removed_at = max((each.modified for each in self._trail.list(self._subjects[cluster_id][0])), default=None)
+        if removed_at is None:
+            return False
+        # The date alone may come from a wrong clock.
+        later = (each for each in stored_backup_ids(reader, cluster_id) if parse_backup_id(each)[0] > removed_at)
+        manifests = (each for backup in later for each in reader.list(backup_key(cluster_id, backup, MANIFEST)))
+        return any(each.modified > removed_at for each in manifests)
 
     def _with_log(self, cluster: ClusterRecovery, spec: ClusterSpec | None, source: Folder) -> ClusterRecovery:
         if spec is None or spec.continuous is None:
