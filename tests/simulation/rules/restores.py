@@ -30,14 +30,21 @@ def the_present_situation_is_approved(world: World, cluster: Cluster, run: str, 
 
 
 def _has_only_moved_on(restore: Restore) -> bool:
-    """Return whether the data was replaced by the very state that was planned for, and nothing in etcd shows it."""
-    revision = ((restore.told.get("assumes") or {}).get("datastore") or {}).get("revision")
+    """Return whether the data was replaced in a way that etcd's status does not show.
+
+    That takes the very state that was planned for, or a manual restore that lowers neither the revision nor the Raft
+    index of a cluster that had data: a limit that docs/guarantees.md states.
+    """
+    assumed = (restore.told.get("assumes") or {}).get("datastore") or {}
+    revision = assumed.get("revision")
     if not (revision and restore.planned_for and restore.found):
         return False
     planned, (found, reached) = restore.planned_for, restore.found
     has_shorter_raft_log = reached - found.started_at < revision - planned.started_at
-    is_same = found.cluster_id == planned.cluster_id and found.keys_at(revision) == planned.keys_at(revision)
-    return is_same and found.started_at <= revision <= reached and not has_shorter_raft_log
+    if found.cluster_id != planned.cluster_id or reached < revision or has_shorter_raft_log:
+        return False
+    is_same = found.started_at <= revision and found.keys_at(revision) == planned.keys_at(revision)
+    return is_same or (found.is_restored and not assumed.get("is_wiped"))
 
 
 def _is_still_lost(restore: Restore) -> bool:

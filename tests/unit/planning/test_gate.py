@@ -57,6 +57,12 @@ def test_a_new_raft_log_shows_a_restore_that_kept_the_id_and_the_revision(planne
     assert decide(PLAN, GateFacts(now=LATER, stage="prepared", inspection=seen)).action == action
 
 
+@pytest.mark.parametrize(("raft_index", "is_refused"), [(21, True), (94, False), (0, False)])
+def test_a_short_raft_log_shows_that_a_wiped_cluster_has_been_restored(raft_index: int, *, is_refused: bool) -> None:
+    seen = Inspection(old(revision=10, raft_index=13, is_wiped=True), old(revision=91, raft_index=raft_index))
+    assert (decide(PLAN, GateFacts(now=LATER, stage="prepared", inspection=seen)).action == "refuse") == is_refused
+
+
 @pytest.mark.parametrize(
     ("serial", "run", "action"), [(5, "known", "proceed"), (6, RUN, "proceed"), (6, "x", "refuse")]
 )

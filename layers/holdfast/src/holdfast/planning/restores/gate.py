@@ -235,6 +235,9 @@ def _change(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Datastor
         return reason
     if _may_have_data_again(assumed, now) and now.revision - assumed.revision > _MAX_WIPED_WRITES:
         return f"may have its data again: its revision rose from {assumed.revision} to {now.revision} since the plan"
+    # Every revision takes a raft entry, so only a restored datastore has fewer entries than revisions.
+    if assumed.is_wiped and 0 < now.raft_index < now.revision:
+        return "was empty when the plan was made, and has been restored since"
     if assumed.members and now.members and assumed.members != now.members:
         return "has other members than when the plan was made"
     if rewinds_data(plan) and now.has_quorum and not assumed.has_quorum and "cluster_healthy" not in plan.allowed:
