@@ -1,7 +1,8 @@
 """Rules 7 and 8: every offered point is what the cluster held, and every other promised point has a true gap."""
 
 from collections.abc import Iterator
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise
 from typing import Any
 
 from holdfast.engine.catalogue.catalog import load_manifest
@@ -10,6 +11,7 @@ from holdfast.engine.continuous.points import resolve_point
 from holdfast.errors import HoldfastError
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.run import Outcome
+from simulation.log_model import WINDOW, complete_until
 from simulation.model import ClusterModel
 from simulation.tables import EXPECTED, Violations, rule
 from simulation.world.cluster import Cluster
@@ -20,6 +22,7 @@ type Json = dict[str, Any]
 
 EXPECTED |= {f"gap for {each}" for each in ("gap", "restore", "pause", "missing", "unsigned", "damaged", "no_base")}
 _LOSSES = ("missing", "damaged", "unsigned", "no_base")
+_LOG_FILES = (".segment", ".rollup")
 _LAG_NOTICED_WITHIN = timedelta(minutes=20)
 # After this many backups in a day, a log waits before it starts another.
 _PROMPT_BACKUPS = 3
@@ -149,18 +152,44 @@ def captures_carry_on(world: World, cluster: Cluster, error: str | None) -> Viol
 def promised_points_are_offered_or_explained(world: World, model: ClusterModel, timeline: Json) -> Violations:
     periods = [_period(world, each) for each in (*timeline["ranges"], *timeline["gaps"])]
     for moment in model.log.promised(world.now):
-        if not any(start <= moment <= end for start, end in periods):
+        if not any(start <= moment <= end for start, end in periods) and _has_left_a_trace(model, moment):
             yield "silent-loss", f"{model.id} was captured at {moment:%m-%d %H:%M:%S}, which is in no range and no gap"
     for gap in timeline["gaps"]:
         world.count(f"gap for {gap['reason']}")
-        true = model.gap_reasons(*_period(world, gap))
-        # A wipe shows only between two backups. Without UIDs, a refilled cluster looks restored.
-        start = _period(world, gap)[0]
-        has_earlier = any(each.sealed_at <= start and model.looks_intact(each) for each in model.own())
-        if "wipe" in true and not (gap["end"] and has_earlier and world.setup.uids):
+        start, end = _period(world, gap)
+        true = model.gap_reasons(start, end)
+        # Holdfast's `restore` reads "restored or reset". Without UIDs, a refilled cluster looks restored.
+        if "wipe" in true and not (gap["end"] and world.setup.uids and _backups_show_a_wipe(model, start, end)):
             true.add("restore")
+        if _has_outlived_its_base(model, start, end):
+            true.add("no_base")
         if gap["reason"] not in true:
             yield f"false-reason-{gap['reason']}", f"{model.id} has the gap {gap}; true reasons: {sorted(true)}"
+
+
+def _has_left_a_trace(model: ClusterModel, moment: datetime) -> bool:
+    """After a loss of the table, only a file can show how far the log had got."""
+    lost_at = model.log.table_lost_at
+    keys = (key for key in model.objects if key.startswith(f"{model.id}/log/") and key.endswith(_LOG_FILES))
+    return moment > lost_at or any(moment <= complete_until(key) <= lost_at for key in keys)
+
+
+def _backups_show_a_wipe(model: ClusterModel, start: datetime, end: datetime) -> bool:
+    """It takes a backup with the data, and no acceptance before the one that ends the gap: that calls it intended."""
+    earlier = next((each for each in model.own() if each.sealed_at <= start and model.looks_intact(each)), None)
+    within = [each for each in model.own() if start < each.sealed_at and each.taken_at <= end]
+    return bool(earlier and earlier.state and not earlier.state.loss) and not any(b.is_accepted for b in within[1:])
+
+
+def _has_outlived_its_base(model: ClusterModel, start: datetime, end: datetime) -> bool:
+    """If backups continue while captures stop for longer than `keep`, the log expires, although it may yet catch up."""
+    times = [*(each.at for each in model.log.captures), datetime.max.replace(tzinfo=UTC)]
+    return any(
+        stopped + WINDOW < backup.sealed_at < resumed
+        for stopped, resumed in pairwise(times)
+        if stopped <= end and start <= resumed
+        for backup in model.backups.values()
+    )
 
 
 @rule(6, "check")

@@ -166,11 +166,14 @@ def _extend(
 
 
 def _awaiting_rollup(services: Services, previous: CaptureState | None, header: LogHeader) -> set[str]:
-    """Return the old timelines for whose segments only the head vouches, because the roll-ups have been failing."""
+    """Return the old timelines that still have segments, because the roll-ups have been failing or a capture died.
+
+    Only the head vouches for those before it, and shows that those beyond it were never part of the log.
+    """
     return {
         head.timeline
         for head in old_heads(previous, header.until)
-        if segment_groups(without_replaced(list_log(services.reader, header.cluster_id, head.timeline)), head)
+        if segment_groups(without_replaced(list_log(services.reader, header.cluster_id, head.timeline)), None)
     }
 
 

@@ -46,6 +46,7 @@ class StoredLog:
     needs_signature: bool = False
     after_data_loss: Collection[str] = ()  # the timelines that began with a loss of data
     unsigned_bases: Collection[str] = ()  # the backups whose manifest has no signature
+    damaged_backups: Collection[datetime] = ()  # when they were taken
 
 
 @dataclass(frozen=True)
@@ -124,7 +125,8 @@ def _history(
         is_confirmed = bool(head or ranges) or after < last
     else:
         is_confirmed = True
-    return _History(_brought_up_to_date(record, log, last, until), last, until, files, authentic, ranges, is_confirmed)
+    record = _brought_up_to_date(record, log, data, last, until)
+    return _History(record, last, until, files, authentic, ranges, is_confirmed)
 
 
 def _is_uncommitted(file: LogFile, head: TimelineHead | None, record: TimelineRecord | None) -> bool:
@@ -162,11 +164,18 @@ def _authentic(files: list[LogFile], unsigned: Collection[LogFile], head: Timeli
     return list(filter(is_authentic, files))
 
 
-def _brought_up_to_date(record: TimelineRecord, log: StoredLog, last: int, until: datetime) -> TimelineRecord:
+def _brought_up_to_date(
+    record: TimelineRecord, log: StoredLog, files: Sequence[LogFile], last: int, until: datetime
+) -> TimelineRecord:
     name, trim = record.timeline, log.trim
     after = max(record.after, trim.revisions.get(name, 0) if trim else 0)
     whole = range_in(Span(name, after, last, until, "start"), log.bases)
     starts = [record.since, *(base.finished_at or base.taken_at for base in (whole.bases if whole else ()))]
+    if record.since is None:
+        # Before a roll-up has recorded the first base, it may be damaged, or expire because its files are lost.
+        starts += [each for each in log.damaged_backups if _start(name) <= each <= until]
+        if whole and not is_covered(files, after, whole.first_revision):
+            starts.append(_start(name))
     trims = [record.trimmed_until, min(trim.until, until) if trim and trim.until > _start(name) else None]
     return record.model_copy(
         update={
@@ -194,7 +203,9 @@ def _linked(log: StoredLog, histories: Sequence[_History]) -> Iterator[_History]
         if log.state and log.state.timeline == record.timeline:
             end = None
         elif child:
-            reason = end.reason if end and end.reason != "restore" else _end_reason(log, child)
+            # A timeline that continued after its recorded end was followed only by a slower capture's segment.
+            is_settled = end is not None and end.reason != "restore" and end.until >= history.until
+            reason = end.reason if end and is_settled else _end_reason(log, child)
             end = TimelineEnd(revision=history.last, until=history.until, reason=reason)
         yield replace(history, record=record.model_copy(update={"parent": record.parent or parent, "end": end}))
 
@@ -273,13 +284,18 @@ def _losses(log: StoredLog, history: _History) -> Iterator[LogGap]:
     record, ranges = history.record, history.ranges
 
     def gap(start: datetime, end: datetime, after: int, last: int, otherwise: GapReason) -> LogGap:
-        return LogGap(start=start, end=end, reason=_loss_reason(log, history, after, last) or otherwise)
+        reason = _loss_reason(log, history, after, last)
+        if reason is None and otherwise == "missing":
+            # No revision is lacking, so only the times show which files would have filled the period.
+            damaged = (file for file in log.listing.damaged if file.timeline == record.timeline)
+            reason = "damaged" if any(file.until > start or file.until >= end for file in damaged) else None
+        return LogGap(start=start, end=end, reason=reason or otherwise)
 
     if record.since and not _is_given_up(history):
         promised = max(record.since, record.trimmed_until or record.since)
         if not ranges:
             # Without writes, only the times show that the file which reached the base is gone.
-            is_cut_short = all(file.until < record.since for file in history.captured)
+            is_cut_short = all(file.until < min(record.since, history.until) for file in history.captured)
             reason: GapReason = "missing" if is_cut_short else "no_base"
             yield gap(min(promised, history.until), history.until, record.after, history.last, reason)
         elif promised < ranges[0].start:
@@ -304,13 +320,17 @@ def _loss_reason(log: StoredLog, history: _History, after: int, last: int) -> Ga
     if has_any(file for file in history.captured if file.kind == "mismatch"):
         return "mismatch"
     if not history.captured or not is_covered(history.captured, after, last):
-        return "damaged" if has_any(log.listing.damaged) else "missing"
+        # Of several holes, the last one is what keeps the gap open.
+        hole = next((span.after for span in log_spans(history.captured) if span.after < last <= span.last), last)
+        return (
+            "damaged" if has_any(file for file in log.listing.damaged if file.after <= hole <= file.last) else "missing"
+        )
     is_idle_and_unsigned = after == last and has_any(set(history.captured) - set(history.authentic))
     if is_idle_and_unsigned or not is_covered(history.authentic, after, last):
         return "unsigned"
     resumed = {each.bases[0].backup_id for each in history.ranges if each.first_revision == last}
     is_disproved = any(each.result == "damaged" and each.backup_id in resumed for each in log.proofs)
-    return "damaged" if is_disproved or has_any(log.listing.damaged) else None
+    return "damaged" if is_disproved else None
 
 
 def _with_notice(gap: LogGap, proofs: Iterable[LogProof]) -> LogGap:

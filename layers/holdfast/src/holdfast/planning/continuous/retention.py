@@ -53,7 +53,8 @@ def retain_log(
         if each.start <= cutoff:
             reach_cutoff.add(each.timeline)
     # While a gap lies across the cutoff, the files before it show its reason.
-    needed_from = {timeline: revision if timeline in reach_cutoff else 0 for timeline, revision in needed_from.items()}
+    lasting = {*needed_from, *(file.timeline for file in files if file.until >= cutoff)}
+    needed_from = {timeline: needed_from[timeline] if timeline in reach_cutoff else 0 for timeline in lasting}
     # The file with a base's own revision stays: it shows that the base belongs to this log.
     old = [file for file in files if file.until < cutoff and file.last < needed_from.get(file.timeline, file.last + 1)]
     expired = (file for file in old if file.kind != "mismatch" or not _marks_any(file, files))
