@@ -173,6 +173,7 @@ class ClusterModel:
         self._current: dict[Etcd, State] = {}
         self._listed: tuple[State, frozenset[str]] | None = None
         self._losses = 0
+        self._restored: list[tuple[datetime, State]] = []  # when Holdfast restored which state
         self._batches: list[tuple[Etcd, range, State]] = []  # the revisions of each write, and the state before it
 
     # --- The cluster ---
@@ -209,6 +210,7 @@ class ClusterModel:
             self.log.broke("restore", now)
             self.replaced_by.append(run)
             self._current[etcd] = state = self.find_state(etcd.keys) or State(frozenset(etcd.keys.items()))
+            self._restored += [(now, state)] if run else []
             if state.loss and not state.writes:  # a backup of a cluster that had just been wiped
                 self.restarts_empty.add(self.situation)
 
@@ -344,7 +346,12 @@ class ClusterModel:
         accepted = [each for each in accepted if each is backup or not each.is_imported]
         writes = backup.state.writes if backup.state else ()
         # A restore to an earlier state undoes an acceptance too.
-        ancestors = (each.state for each in accepted if each.state and set(each.state.writes) <= set(writes))
+        # It stays undone if the accepted state comes back manually: to Holdfast, that is another loss.
+        undone_at = max(
+            (at for at, state in self._restored if at <= backup.sealed_at and state.loss != loss), default=LONG_AGO
+        )
+        lasting = (each for each in accepted if each is backup or each.sealed_at >= undone_at)
+        ancestors = (each.state for each in lasting if each.state and set(each.state.writes) <= set(writes))
         is_after_loss = loss and not any(each.loss == loss for each in ancestors)
         # The cluster from before an accepted rebuild came back, which may be a restore or a stale disk.
         # The first backup needs no acceptance.

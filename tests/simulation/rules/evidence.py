@@ -21,6 +21,7 @@ def the_evidence_is_true(world: World) -> Violations:
         return
     with world.faults.suspended():
         world.scheduler.settle()
+        world.clock.advance(timedelta(microseconds=1))  # a period excludes its end
         period = Period(start=START, end=world.now)
         facts = build_report(world.services, period).facts
     states: Counter[str] = Counter()

@@ -21,10 +21,12 @@ from builders.object_backups import back_up as back_up_objects
 from builders.object_backups import config_map, snapshot_of
 from builders.object_restores import scene_with, stored_object
 from builders.services import START, MemoryServices, services_with
-from holdfast.engine.catalogue.catalog import list_backups, stored_backup_ids
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest, stored_backup_ids
+from holdfast.engine.catalogue.catalog_index import mark_sealed
 from holdfast.engine.catalogue.standing import find_latest, read_standings, standing_findings
 from holdfast.engine.catalogue.standing_facts import MAX_DESCRIBED
 from holdfast.engine.catalogue.suspicion import accept_backup
+from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.drills.records import sign_record, write_record
 from holdfast.engine.drills.scheduler import schedule_drills
 from holdfast.engine.evidence.recording import reconcile
@@ -184,6 +186,24 @@ def test_a_future_dated_backup_is_neither_latest_nor_the_one_to_accept() -> None
     newest = store.put(CLUSTER, START - HOUR)
     assert latest(store.services) == newest
     assert newest in holdfast("retention", "accept", CLUSTER, "latest", services=store.services).stdout
+
+
+def test_the_failed_drill_of_a_future_dated_backup_is_found() -> None:
+    store = backup_store(nodes_spec())
+    backup = store.put(CLUSTER, START + timedelta(days=365), stored_at=START - 2 * HOUR)
+    drill = drill_record(CLUSTER, backup, START - HOUR, "failed")
+    write_record(store.services.writer, drill)
+    assert failed_drill_of(store.services.reader, CLUSTER, backup, START) == drill.drill_id
+
+
+def test_a_backup_whose_verification_was_not_catalogued_still_shows_a_loss_of_data() -> None:
+    prod = site()
+    good = prod.back_up()
+    bucket = prod.services.bucket
+    bucket.remove([key for key in bucket.objects if key.startswith(f"{catalog_prefix(CLUSTER)}{good}.v.")])
+    mark_sealed(prod.services.writer, load_manifest(bucket, CLUSTER, good)[0])
+    prod.back_up(2)
+    assert latest(prod.services) == good
 
 
 def test_a_loss_of_data_shows_without_the_catalogue() -> None:

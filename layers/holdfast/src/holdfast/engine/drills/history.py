@@ -61,7 +61,11 @@ def failed_drill_of(reader: ObjectReader, cluster_id: str, backup_id: str, now: 
 
     Also returns "" if the drills cannot be listed, because that must not block a restore.
     """
-    drills = recent_drills(reader, cluster_id, now, now - parse_backup_id(backup_id)[0] + CLOCK_SKEW)
+    age = now - parse_backup_id(backup_id)[0]
+    is_future_dated = age < -CLOCK_SKEW  # then its date sets no limit for its drills
+    drills = (
+        list_drills(reader, cluster_id) if is_future_dated else recent_drills(reader, cluster_id, now, age + CLOCK_SKEW)
+    )
     try:
         last = next((each for each in drills if each.backup_id == backup_id and each.result != "inconclusive"), None)
     except HoldfastError:
