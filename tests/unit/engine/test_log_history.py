@@ -334,7 +334,11 @@ def test_the_segment_of_a_capture_that_died_is_no_loss_once_its_timeline_has_end
     before = cluster.timeline().gaps
     cluster.services.clock.advance(72 * HOUR)
     cluster.hours(1)
-    assert len(heads_of(cluster.services.captures.get(CLUSTER))) == 1
+    captures = cluster.services.captures
+    state = captures.get(CLUSTER)
+    assert state
+    assert (len(heads_of(state)), cluster.timeline().gaps) == (2, before)
+    assert captures.advance(state.model_copy(update={"serial": state.serial + 1, "ended": ()}))
     assert cluster.timeline().gaps == before
 
 

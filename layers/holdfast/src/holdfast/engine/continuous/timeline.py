@@ -80,6 +80,7 @@ def read_stored_log(
         listing=listing,
         bases=bases,
         unsigned_bases=unsigned,
+        damaged_backups=[each.entry.taken_at for each in ranked if each.has("damaged") and not each.entry.imported_at],
         proofs=[proof for base in bases if (proof := load_proof(reader, cluster_id, base.backup_id))],
         records=records,
         record_error=record_error,
