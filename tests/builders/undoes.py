@@ -16,6 +16,7 @@ from holdfast.engine.restore.history import read_history, record_restore
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.restore.started import start
 from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.planning.restores.gate import restored_revision
 
 type Object = dict[str, Any]
 
@@ -113,8 +114,11 @@ class UndoScene:
         """Leave the nodes and the restore history as the plan's run would, without its writes to the API."""
         self.services.clock.advance(timedelta(minutes=1))
         record_restore(self.services, plan, read_history(self.services.reader, CLUSTER))
-        self._values = dict(self._saved[plan.backup_id])
-        self.nodes.revision += 10**9
+        self.rewind(plan.backup_id, max(self.nodes.revision, restored_revision(plan)))
+
+    def rewind(self, backup: str | None, revision: int) -> None:
+        """Give the nodes a backup's objects, and continue from `revision`."""
+        self._values, self.nodes.revision = dict(self._saved[backup]), revision
         self.put(obj("ConfigMap", "default/last-write"))
         self.services.clock.advance(timedelta(minutes=1))
 

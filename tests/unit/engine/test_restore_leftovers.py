@@ -4,6 +4,7 @@ from builders.fake_node_backups import CLUSTER
 from builders.gated_cluster import ALL_NODES, gated_cluster
 from builders.restore_machine import ChangeMachine
 from holdfast.engine.restore.approval import decline
+from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.services import Services
 from holdfast.errors import TransientError
 from holdfast.models.command import Command, CommandResult
@@ -14,9 +15,13 @@ from holdfast.transports.memory import MemoryTransport
 
 class Nodes(MemoryTransport):
     gone = ""
+    prepared: tuple[str, ...] = ()
 
     def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
-        return Running() if ".prepare." in key else super().run(node, key, command, handle)
+        if ".prepare." not in key:
+            return super().run(node, key, command, handle)
+        self.prepared += (node,)
+        return Running()
 
     def cancel(self, node: str, key: str) -> None:
         if node == self.gone:
@@ -37,3 +42,27 @@ def test_the_outcome_names_prepared_files_that_could_not_be_removed() -> None:
     (warning,) = machine.execute("run-1", ChangeRequest(cluster=CLUSTER, backup=cluster.backup)).warnings
     assert "on n2" in warning
     assert "*.holdfast-run-1.prepared" in warning
+
+
+def test_a_resumed_run_prepares_nothing_and_its_plan_says_so() -> None:
+    """The cluster may be running again by then, and its free space was not checked again."""
+    cluster = gated_cluster()
+    cluster.nodes.etcd_down = ALL_NODES
+    cluster.services.transport = nodes = Nodes(sorted(ALL_NODES), cluster.nodes.program)
+
+    def answer(services: Services, run: ChangeRun) -> None:
+        decline(services, CLUSTER, run.run_id, declined_by="a test")
+
+    machine = ChangeMachine(cluster.services, on_wait=lambda seconds: cluster.wait(seconds=seconds), approve=answer)
+    declined = machine.execute("run-1", ChangeRequest(cluster=CLUSTER, backup=cluster.backup))
+    machine.execute("run-1-2", ChangeRequest(cluster=CLUSTER, resume="run-1"))
+    assert sorted(nodes.prepared) == sorted(ALL_NODES)
+    assert "a resumed run prepares none" in dict(estimate_impact(cluster.plan_of(declined)))["meanwhile"]
+
+
+def test_a_full_disk_may_be_due_to_a_waiting_run() -> None:
+    cluster = gated_cluster()
+    cluster.nodes.facts |= {"data_free": 1000}
+    error = cluster.execute().error
+    assert error
+    assert (error.code, "waiting for approval, abort it" in error.hint) == ("restore_disk_short", True)

@@ -86,6 +86,10 @@ def test_plan_of_an_earlier_release_keeps_its_digest() -> None:
     assert RestorePlan.model_validate_json(stored).digest == hashlib.sha256(stored.encode()).hexdigest()
 
 
+def test_plan_of_an_earlier_release_says_that_it_was_not_compared() -> None:
+    assert dict(estimate_impact(restore_plan()))["undoes"].startswith("Not compared")
+
+
 def test_every_interface_shows_the_dangers(scene: UndoScene) -> None:
     plan, services = scene.plan(), scene.services
     services.restore_executions.wait_for("token")
@@ -129,6 +133,55 @@ def test_cluster_that_is_down_without_a_newer_backup_shows_the_backup_alone() ->
         "unfinished Jobs will run, perhaps again: shop/migrate",
         "Not compared: nothing newer exists.",
     ]
+
+
+def test_cluster_that_is_down_is_compared_by_an_earlier_runs_emergency_backup(scene: UndoScene) -> None:
+    declined = scene.plan()
+    scene.services.clock.advance(timedelta(minutes=3))
+    scene.hold(undo_scene().nodes.snapshot_file, 1)
+    scene.plan()  # its emergency backup is of the emptied cluster
+    scene.nodes.etcd_down = ALL_NODES
+    plan = scene.plan()
+    assert codes(plan) == ["retain_lost", "access_regained", "secret_reverts"]
+    assert str(declined.emergency) in undoes_of(plan).list_command
+    assert undoes_of(plan).basis.endswith("are unknown.")
+
+
+def _writes(plan: RestorePlan) -> str:
+    return "\n".join(step.commands[0].values["writes"] for step in plan.steps if step.script == "api_writes")
+
+
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "Widget", "Secret"])
+def test_a_repeated_deletion_spares_what_the_object_owns(kind: str) -> None:
+    """The garbage collector would delete a claim, and with it its disk."""
+    value = ENCRYPTED if kind == "Secret" else b""
+    uid = "0b5c1c6e-6c0e-4a53-9d0b-5f3a1d2e7c11"
+    scene, owner = undo_scene(), binding("outside", "view", "contractor", meta={"uid": uid})
+    scene.put(owner)
+    scene.put(obj(kind, "shop/ledger", {"ownerReferences": [{"uid": uid}]}), value=value)
+    scene.back_up()
+    scene.delete(owner)
+    scene.put(obj(kind, "shop/ledger"), value=value and value + b"x")
+    plan = scene.plan(prevent_dangers=True, allow=["cluster_healthy", "encryption_key_missing"])
+    assert '"propagationPolicy":"Orphan"' in _writes(plan)
+    assert undoes_of(plan).dangers[0].to_do.endswith("--cascade=orphan")
+
+
+@pytest.mark.parametrize("bump", [0, 10**12])
+def test_what_a_manual_restore_rewound_is_no_revocation(bump: int) -> None:
+    scene = undo_scene()
+    scene.put(binding("staff", "view", "anna"))
+    first, revision = scene.back_up(), scene.nodes.revision
+    scene.put(ADMIN, binding("staff", "view", "anna", "bob"))
+    wanted = scene.back_up()
+    scene.rewind(first, revision + bump + 10)
+    plan = scene.plan(backup=wanted, prevent_dangers=True)
+    assert (_writes(plan), "restored manually" in undoes_of(plan).gaps[0]) == ("", True)
+
+
+def test_a_binding_that_may_have_been_renamed_unseen_is_left_to_a_person(scene: UndoScene) -> None:
+    scene.put(binding("renamed", "cluster-admin", "contractor"), value=b"k8s\0\xff")
+    assert "DELETE" not in _writes(scene.plan(prevent_dangers=True))
 
 
 def test_restore_by_rancher_says_that_it_cannot_compare_or_prevent(tmp_path: Path) -> None:

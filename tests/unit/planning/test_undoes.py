@@ -170,6 +170,40 @@ def test_what_went_with_an_application_or_belongs_to_kubernetes_is_not_deleted_a
     assert not any(each.writes for each in found)
 
 
+def agent(image: str, account: str = "agent") -> Object:
+    return obj("Deployment", "shop/agent", spec={"template": pod_template(image, serviceAccountName=account)})
+
+
+UPGRADE = agent("agent:1"), agent("agent:2")
+RELEASE = {"annotations": {"meta.helm.sh/release-name": "monitoring"}}
+STILL_WANTED: dict[str, tuple[Pair, ...]] = {
+    "an upgrade narrowed a role": (UPGRADE, (role(("get", "pods"), name="agent"), role(name="agent"))),
+    "an upgrade replaced a role": (
+        UPGRADE,
+        (role(("get", "pods"), name="v1"), {}),
+        (binding("reader", "v1", "shop/agent"), binding("reader", "v2", "shop/agent")),
+    ),
+    "a workload moved to another account": ((agent("agent:1", "ci"), agent("agent:1")), (ACCOUNT, {})),
+    "a release was uninstalled": (
+        (obj("Deployment", "shop/web", RELEASE, spec={"template": pod_template()}), {}),
+        (obj("ServiceAccount", "shop/hook", RELEASE), {}),
+    ),
+    "all bindings were deleted": ((binding("system:basic-user", "view", "anna"), {}), (ADMIN, {})),
+    "a binding went with a namespace": ((obj("Namespace", "shop"), {}), (binding("b", "view", "shop/web", "anna"), {})),
+    "a user was promoted": ((binding("ops", "edit", "anna"), binding("ops", "cluster-admin", "anna")),),
+}
+
+
+@pytest.mark.parametrize("case", STILL_WANTED)
+def test_access_that_the_restored_cluster_may_need_is_not_removed(case: str) -> None:
+    assert not any(each.writes for each in effects(*STILL_WANTED[case]))
+
+
+def test_an_upgrade_hides_no_unrelated_revocation() -> None:
+    found = effects(UPGRADE, (ADMIN, {}), (ACCOUNT, {}))
+    assert [bool(each.writes) for each in found if each.code == "access_regained"] == [True, True]
+
+
 def test_a_job_that_was_cleaned_up_hides_no_revocation() -> None:
     finished = job("Complete") | {"spec": {"template": pod_template(serviceAccountName="ci")}}
     assert [bool(each.writes) for each in effects((finished, {}), (ACCOUNT, {}))] == [True]

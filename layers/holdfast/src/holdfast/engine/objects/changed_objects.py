@@ -1,5 +1,6 @@
 """Read the objects that the rules in planning/undoes need, within limits of time and memory."""
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -18,6 +19,7 @@ from holdfast.objects.stored import StoredObject
 from holdfast.planning.object_restore.manifest import Object
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.name_lists import summarize
+from holdfast.planning.undoes.access import revocable_uids
 from holdfast.planning.undoes.changes import ObjectChange
 from holdfast.planning.undoes.disruptions import TLS_TYPE
 from holdfast.planning.undoes.rules import NEVER_READ, READ_IN_BACKUP, READING_ORDER, reading_rank
@@ -30,6 +32,7 @@ def _kinds(resources: Iterable[str]) -> tuple[KindName, ...]:
 
 
 READ = Filter(exclude_kinds=_kinds(NEVER_READ))
+_UID = re.compile(rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 @dataclass(frozen=True)
@@ -82,6 +85,16 @@ class ObjectReading:
         self._encrypted = Counter[str]()
         self._unchecked: set[str] = set()
         self._unlisted: set[str] = set()
+        self._damaged: set[str] = set()
+
+    @property
+    def unread(self) -> frozenset[str]:
+        """The resources of the objects that are encrypted, damaged or could not be listed."""
+        return frozenset((*self._encrypted, *self._damaged, *self._unlisted))
+
+    @property
+    def is_cut_short(self) -> bool:
+        return bool(self._unchecked)
 
     def gaps(self) -> Iterator[str]:
         if self._encrypted:
@@ -103,11 +116,13 @@ class ObjectReading:
             rank = reading_rank(pair.parsed, existed=pair.old is not None, exists=pair.new is not None)
             if rank is not None:
                 ranked.append((rank, pair))
-            elif pair.old and pair.new:
+            elif pair.old:
                 others.append(pair)
         chosen = self._within_limits(pair for _, pair in sorted(ranked, key=lambda each: (each[0], each[1].parsed)))
         changes = self._decode_pairs(old, new, chosen)
-        return changes + self._decode_pairs(old, new, self._within_limits(self._terminating(old, others)))
+        owners = {uid.encode() for uid in revocable_uids(changes)}
+        others = [pair for pair in others if pair.new or owners]
+        return changes + self._decode_pairs(old, new, self._within_limits(self._at_risk(old, others, owners)))
 
     def live_changes(self, old: State, cluster: LiveCluster) -> list[ObjectChange]:
         """Like `changes`, for the running cluster. Pending deletions count only in the kinds that have a rule."""
@@ -159,8 +174,8 @@ class ObjectReading:
                 self._unchecked.add(pair.parsed.resource)
         return chosen
 
-    def _terminating(self, old: State, pairs: list[_Pair]) -> Iterator[_Pair]:
-        """Yield the pairs whose deletion was pending. This decodes only metadata."""
+    def _at_risk(self, old: State, pairs: list[_Pair], owners: set[bytes]) -> Iterator[_Pair]:
+        """Yield the pairs whose deletion was pending, or that name one of `owners`. This decodes only metadata."""
         remaining = {pair.key: pair for pair in pairs}
         values = old.read(pair.old for pair in pairs)
         while remaining and not self._limits.is_late():
@@ -173,7 +188,9 @@ class ObjectReading:
                 continue
             if stored.encryption:
                 self._encrypted[stored.resource] += 1
-            elif listed and listed.deleted_at:
+            elif listed and (
+                (pair.new and listed.deleted_at) or (owners and not owners.isdisjoint(_UID.findall(stored.value)))
+            ):
                 yield pair
         self._unchecked.update(pair.parsed.resource for pair in remaining.values())
 
@@ -199,6 +216,7 @@ class ObjectReading:
             obj = stored.decoded()[0]
         except DamagedError:
             self.unreadable += 1
+            self._damaged.add(stored.resource)
             return None
         obj["metadata"].pop("managedFields", None)
         return obj

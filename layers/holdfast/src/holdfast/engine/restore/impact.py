@@ -18,7 +18,7 @@ from holdfast.planning.restores.preparation import describe_preparation
 from holdfast.planning.restores.rancher_plan import rancher_impact
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
-from holdfast.planning.undoes.section import describe_undoes
+from holdfast.planning.undoes.section import PREDATES_COMPARISON, describe_undoes
 
 UNKNOWN_LOSS = "everything written since the backup (amount unknown)"
 
@@ -33,7 +33,7 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
     yield from standing_facts(plan.findings)
     if plan.rancher:
         yield from rancher_impact(plan.rancher, plan.made_at)
-        yield from describe_undoes(plan.undoes) if plan.undoes else ()
+        yield from _undoes(plan)
         return
     if plan.point:
         yield from point_facts(plan.point, zone)
@@ -56,8 +56,15 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
         yield "downtime", _downtime(plan)
     if plan.preparation:
         yield "meanwhile", describe_preparation(plan.preparation)
-    yield from describe_undoes(plan.undoes) if plan.undoes else ()
+    yield from _undoes(plan)
     yield from describe_comparison(plan.comparison) if plan.comparison else ()
+
+
+def _undoes(plan: RestorePlan) -> Iterator[tuple[str, str]]:
+    if plan.undoes:
+        yield from describe_undoes(plan.undoes)
+    elif plan.job == "restore":
+        yield "undoes", PREDATES_COMPARISON
 
 
 def point_facts(point: RecoveryPoint, zone: tzinfo | None) -> Iterator[tuple[str, str]]:

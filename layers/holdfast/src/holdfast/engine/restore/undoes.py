@@ -1,7 +1,8 @@
 """Find out what a restore undoes: choose the best record of the present, and compare the backup with it.
 
-The present is the emergency backup, unless the cluster has lost its data. Otherwise it is the log's newest good point
-or the newest good backup. Nothing here fails a run: what cannot be read is named in the plan instead.
+The present is the emergency backup, unless the cluster has lost its data. Otherwise it is the newest of the log's good
+points, the good backups and earlier runs' emergency backups. Nothing here fails a run: what cannot be read is named in
+the plan instead.
 """
 
 import logging
@@ -22,7 +23,7 @@ from holdfast.engine.objects.changed_objects import READ, Limits, ObjectReading,
 from holdfast.engine.objects.snapshot import Snapshot
 from holdfast.engine.objects.stored_backup import open_backup
 from holdfast.engine.restore.emergency import later_backups
-from holdfast.engine.restore.history import read_history
+from holdfast.engine.restore.history import backup_revision, read_history
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.run_state import PLAN
 from holdfast.engine.services import Services
@@ -34,10 +35,11 @@ from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.restore import ChangeRequest, ChangeRun, RestorePlan
 from holdfast.planning.continuous.merges import merge_overrides
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
+from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id, run_key
 from holdfast.planning.text.figures import age, minute
 from holdfast.planning.undoes.changes import Changes, ObjectChange, Present
-from holdfast.planning.undoes.earlier_restores import restores_between
+from holdfast.planning.undoes.earlier_restores import restores_between, with_unrecorded_restores
 from holdfast.planning.undoes.prevention import SCRIPT, failed_paths, unsent_paths
 from holdfast.planning.undoes.rules import effects_in_backup, effects_of, is_other_cluster
 from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes
@@ -47,6 +49,8 @@ from holdfast.planning.undoes.section import Assessment, to_do_list, with_undoes
 _TIME_LIMIT, _LOG_TIME_LIMIT = timedelta(seconds=60), timedelta(seconds=35)
 # Decoded objects take about ten times their stored size.
 _MAX_OBJECTS, _MAX_BYTES = 20_000, 64_000_000
+# How many of the newest unverified backups are checked for being an emergency backup.
+_MAX_UNVERIFIED = 5
 # Names a point as the second argument of `holdfast object diff --consequences`.
 REVISION_PREFIX = "revision="
 _LOG = logging.getLogger(__name__)
@@ -62,6 +66,7 @@ class Moment:
     after: int = 0
     revision: int = 0
     is_emergency: bool = False
+    is_of_earlier_run: bool = False
 
     @classmethod
     def of_backup(cls, backup: str, *, is_emergency: bool = False) -> "Moment":
@@ -201,7 +206,7 @@ class Comparison:
             Limits(_MAX_OBJECTS, _MAX_BYTES, partial(timer.is_past, _TIME_LIMIT * 0.9)) if timer else Limits()
         )
         self._states: dict[Moment, State] = {}
-        self._passed_over = False
+        self._passed_over: tuple[Standing, ...] = ()
 
     def with_newest(self, restored: Moment, emergency: Moment | None = None) -> Assessment:
         """Compare with the best present that can be read, or else inspect the backup alone. Raises nothing."""
@@ -240,9 +245,10 @@ class Comparison:
         reading = ObjectReading(self._limits)
         objects = reading.changes(self._state(restored), self._state(present))
         unknown = f"The last {age(max((self._now - present.at).total_seconds(), 0) // 1)} are unknown."
-        basis = f"Compared with {present}. {'Later changes are not included.' if present.is_emergency else unknown}"
+        is_current = present.is_emergency and not present.is_of_earlier_run
+        basis = f"Compared with {present}. {'Later changes are not included.' if is_current else unknown}"
         source = f"{self._spec.id} {present.arguments}{' --allow backup_not_verified' if present.is_emergency else ''}"
-        found = self._judge(reading, objects, restored, Present(present.at, source), basis)
+        found = self._judge(reading, objects, restored, Present(present.at, source), basis, self._revision_of(present))
         other = f"{REVISION_PREFIX}{present.revision}" if present.timeline else present.backup
         return replace(found, list_command=_list_command(self._spec.id, restored.arguments, other))
 
@@ -254,17 +260,33 @@ class Comparison:
             return None
 
     def _judge(
-        self, reading: ObjectReading, objects: list[ObjectChange], restored: Moment, present: Present, basis: str
+        self,
+        reading: ObjectReading,
+        objects: list[ObjectChange],
+        restored: Moment,
+        present: Present,
+        basis: str,
+        present_revision: int = 0,
     ) -> Assessment:
         history = read_history(self._services.reader, self._spec.id)
         earlier = restores_between(history, self._plan_of, restored.at, present.at)
-        changes = Changes(objects, present, self._now, reading.created, earlier.fork)
+        revision = self._revision_of(restored)
+        is_behind = 0 < present_revision < revision and not earlier.gaps
+        earlier = with_unrecorded_restores(earlier, history, objects, (revision, present_revision))
+        changes = Changes(
+            objects, present, self._now, reading.created, earlier.fork, reading.unread, reading.is_cut_short
+        )
         if is_other_cluster(changes):
             raise _NotComparableError("is of an emptied or different cluster")
+        if is_behind:  # a member that was cut off, an old file that was imported, or a manual restore
+            raise _NotComparableError("has older data than the backup")
         effects, malformed = effects_of(changes)
         reading.unreadable += malformed
         gaps = [f"Partly compared: {each}." for each in reading.gaps()]
         return Assessment(basis, effects, (*gaps, *earlier.gaps), is_compared=True)
+
+    def _revision_of(self, moment: Moment) -> int:
+        return moment.revision or backup_revision(self._services.reader, self._spec.id, moment.backup)
 
     def _alone(self, restored: Moment) -> Assessment:
         reading = ObjectReading(self._limits)
@@ -279,9 +301,12 @@ class Comparison:
         since = _attempt("the backup", partial(self._time_of, restored), problems) or restored.at
         found = (
             _attempt("the list of backups", self._newest_backup, problems),
+            _attempt("an earlier run's emergency backup", self._newest_emergency_backup, problems),
             _attempt("the continuous log", self._newest_point, problems) if self._spec.continuous else None,
         )
-        newer = (each for each in found if each and each.at > since)
+        newer = (
+            each for each in found if each and each.at > since and not (emergency and each.backup == emergency.backup)
+        )
         yield from sorted(newer, key=lambda each: each.at, reverse=True)
 
     def _time_of(self, moment: Moment) -> datetime:
@@ -291,8 +316,21 @@ class Comparison:
 
     def _newest_backup(self) -> Moment | None:
         found = find_latest(self._services.reader, self._spec.id, self._services.clock())
-        latest, self._passed_over = found.chosen, bool(found.passed_over)
+        latest, self._passed_over = found.chosen, found.passed_over
         return Moment.of_backup(latest.backup_id) if latest and latest.can_be_latest else None
+
+    def _newest_emergency_backup(self) -> Moment | None:
+        """Search the backups that `_newest_backup` has passed over. Only its run's plan shows what a backup holds."""
+        unverified = [
+            each.backup_id
+            for each in self._passed_over
+            if each.has("not_verified") and each.entry.kind == "manual" and not each.has("future_dated")
+        ]
+        for backup in unverified[:_MAX_UNVERIFIED]:
+            plan = self._plan_of(load_signed(self._services, self._spec.id, backup).manifest.run_id)
+            if plan and plan.emergency == backup and (moment := _emergency_backup(plan)):
+                return replace(moment, is_of_earlier_run=True)
+        return None
 
     def _newest_point(self) -> Moment | None:
         ranges = timeline_to_latest(self._services, self._spec.id).ranges

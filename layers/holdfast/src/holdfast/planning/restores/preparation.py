@@ -34,7 +34,7 @@ def describe_preparation(preparation: RestoreStep) -> str:
     nodes = ", ".join(each.node for each in preparation.commands)
     return (
         f"before the approval, the snapshot is downloaded and rebuilt in Holdfast's own folder on {nodes}; "
-        "the files are removed if the run is declined, expires or is aborted"
+        "the files are removed if the run is declined, expires or is aborted, and a resumed run prepares none"
     )
 
 

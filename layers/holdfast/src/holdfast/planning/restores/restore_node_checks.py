@@ -219,7 +219,8 @@ def check_disk_space(observed: ObservedCluster, backup: ChosenBackup, request: C
                 f"{node} has {human_bytes(free)} free on etcd's file system" for node, free in low_on_space.items()
             )
             + f"; {human_bytes(needed)} are needed",
-            "Free up space: the old data is kept next to the new. You can delete *.holdfast-* from earlier restores.",
+            "Free up space: the old data is kept next to the new. You can delete *.holdfast-* from earlier restores. "
+            "If another restore is waiting for approval, abort it to remove the files that it has prepared.",
         )
 
 

@@ -1,26 +1,29 @@
 """Access that was revoked since the backup, and that a restore grants again.
 
 A deletion is not always a revocation. An application's accounts and bindings are deleted with it, and getting them back
-is often the purpose of the restore. Those, and Kubernetes' own, are never deleted again.
+is often the purpose of the restore. Those, and Kubernetes' own, are never deleted again. Where the cause is in doubt,
+a person decides. No deletion cascades.
 """
 
 import base64
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import cache
 from itertools import product
 from typing import NamedTuple
 
 from holdfast.planning.object_restore.manifest import Object, dig
-from holdfast.planning.object_restore.workloads import entries
+from holdfast.planning.object_restore.workloads import entries, pod_spec
 from holdfast.planning.text.name_lists import join_first
-from holdfast.planning.undoes.changes import ApiWrite, Changes, Effect, ObjectChange, distinct
+from holdfast.planning.undoes.changes import WORKLOADS, ApiWrite, Changes, Effect, ObjectChange, account_of, distinct
 
 BINDINGS, ROLES = ("clusterrolebindings", "rolebindings"), ("clusterroles", "roles")
 REVOKED, RETURNS = "access_regained", "access_returns"
 _SYSTEM_PREFIXES = ("system:", "kubeadm:")
 _ACCOUNT_TOKEN, _BOOTSTRAP_TOKEN = "kubernetes.io/service-account-token", "bootstrap.kubernetes.io/token"
 _ADMIN = "cluster-admin"
+_ORPHAN = "--cascade=orphan"
+_APPLICATION_LABELS = ("app", "app.kubernetes.io/instance", "app.kubernetes.io/name", "k8s-app")
 
 
 class _Grant(NamedTuple):
@@ -36,6 +39,12 @@ class _Grant(NamedTuple):
     @property
     def subject(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+
+    @property
+    def covering(self) -> tuple["_Grant", ...]:
+        """The grants that give at least as much."""
+        admin = self._replace(role_kind="ClusterRole", role=_ADMIN)
+        return self, admin, admin._replace(scope="")
 
 
 class _Permission(NamedTuple):
@@ -55,6 +64,9 @@ class Revocations:
         self._changes = changes
         self._granted = cache(self._present_grants)
         self._uninstalled = cache(self._roles_of_deleted_applications)
+        self._rolled_back = cache(self._rolled_back_applications)
+        self._roles_in_doubt = cache(self._roles_of_doubtful_bindings)
+        self._lacks_system_bindings = cache(self._has_deleted_system_bindings)
 
     def binding(self, change: ObjectChange) -> Iterator[Effect]:
         lost = self._lost_grants(change)
@@ -66,10 +78,11 @@ class Revocations:
         pairs = zip(entries(change.before, "subjects"), _grants(change, change.before), strict=True)
         kept = [subject for subject, grant in pairs if grant not in lost]
         is_whole = not kept or change.is_deleted
-        write, command = _deletion(change) if is_whole else self._patch(change, {"subjects": kept})
+        is_gone = change.is_deleted or (change.is_recreated and not kept)
+        write, command = self._deletion(change) if is_gone else self._patch(change, {"subjects": kept})
         is_system = _is_system(change) and (is_whole or any(each.name.startswith(_SYSTEM_PREFIXES) for each in lost))
         if not is_system and not self._went_with_application(change):
-            yield Effect(REVOKED, text, f"Revoke it again: {command}", (write,))
+            yield self._revocation(change, text, command, write)
         elif role == _ADMIN and not is_system:
             yield Effect(REVOKED, f"{text}, with its application", f"If that is not wanted: {command}")
         else:
@@ -87,26 +100,29 @@ class Revocations:
         lost = [each for each in _permissions(entries(change.before, "rules")) if not _is_covered(each, remaining)]
         if not lost or (change.is_deleted and (change.key.namespace, change.key.name) in self._uninstalled()):
             return
-        write, command = _deletion(change) if change.is_deleted else self._patch(change, {"rules": rules})
+        write, command = self._deletion(change) if change.is_deleted else self._patch(change, {"rules": rules})
         text = f"{change.label} allows again: {join_first(distinct(map(str, lost)), 3)}"
-        yield Effect(REVOKED, text, f"Revoke it again: {command}", (write,))
+        yield self._revocation(change, text, command, write)
 
     def account(self, change: ObjectChange) -> Iterator[Effect]:
         _, namespace, name = change.key
         if not (change.is_deleted or change.is_recreated) or namespace in self._changes.deleted_namespaces:
             return
-        write, command = _deletion(change)
+        write, command = self._deletion(change)
         text = f"the tokens of {change.label} work again"
         if _is_owned(change) or self._is_application_account(namespace, name):
             yield Effect(RETURNS, change.label, f"If that is not wanted: {command}")
         elif change.is_deleted:
-            yield Effect(REVOKED, text, f"Revoke them again: {command}", (write,))
+            yield self._revocation(change, text, command, write)
         else:  # a token names its account's UID
             metadata = {each: dig(change.after, "metadata", each) for each in ("name", "labels", "annotations")}
             fields = {each: change.after.get(each) for each in ("automountServiceAccountToken", "imagePullSecrets")}
             creation = ApiWrite.of("POST", change.collection_path, {"metadata": metadata} | fields)
-            command = f"{change.kubectl('get', '-o', 'json')} | kubectl replace --force -f -"
-            yield Effect(REVOKED, text, f"Revoke them again: {command}", (write, creation))
+            replace = f"{change.kubectl('get', '-o', 'json')} | kubectl replace --force"
+            if self._may_own_others(change):  # it would keep its name until the garbage collector has started
+                yield self._revocation(change, text, f"{replace} {_ORPHAN} -f -")
+            else:
+                yield self._revocation(change, text, f"{replace} -f -", write, creation)
 
     def token(self, change: ObjectChange) -> Iterator[Effect]:
         namespace, before = change.key.namespace, change.before
@@ -122,14 +138,64 @@ class Revocations:
             text = f"the bootstrap token in {change.label} lets nodes join again"
         else:
             return
-        write, command = _deletion(change)
-        yield Effect(REVOKED, text, f"Revoke it again: {command}", (write,))
+        write, command = self._deletion(change)
+        yield self._revocation(change, text, command, write)
+
+    def _revocation(self, change: ObjectChange, text: str, command: str, *writes: ApiWrite) -> Effect:
+        """Return the danger. It has no writes if a person should decide."""
+        to_do = f"Revoke {'them' if change.key.resource == 'serviceaccounts' else 'it'} again: {command}"
+        if self._is_in_doubt(change):
+            return Effect(REVOKED, text, f"Check that nothing needs it after the restore. {to_do}")
+        return Effect(REVOKED, text, to_do, writes)
+
+    def _is_in_doubt(self, change: ObjectChange) -> bool:
+        """Return whether an upgrade, an uninstallation, an accident or an earlier restore may explain the change."""
+        changes, lost = self._changes, self._lost_grants(change) if change.key.resource in BINDINGS else []
+        accounts = [each for each in lost if each.kind == "ServiceAccount"]
+        is_for_people = bool(lost) and not accounts
+        needed = ("namespaces", *BINDINGS, *(() if is_for_people else WORKLOADS))
+        if changes.is_cut_short or not changes.unread.isdisjoint(needed) or changes.is_newer_than_fork(change):
+            return True
+        if change.key.resource in BINDINGS and change.is_deleted and self._lacks_system_bindings():
+            return True
+        if change.key.resource in ROLES and change.key.name in self._roles_in_doubt():
+            return True
+        is_shared = any(self._is_application_account(each.namespace, each.name) for each in accounts)
+        return is_shared or not (is_for_people or self._rolled_back().isdisjoint(_applications(change, accounts)))
+
+    def _roles_of_doubtful_bindings(self) -> frozenset[str]:
+        doubtful = filter(self._is_in_doubt, self._changes.of(*BINDINGS))
+        return frozenset(grant.role for each in doubtful for grant in self._lost_grants(each))
+
+    def _rolled_back_applications(self) -> frozenset[str]:
+        workloads = (each for each in self._changes.of(*WORKLOADS) if each.before)
+        changed = (each for each in workloads if each.is_deleted or _images(each.before) != _images(each.after))
+        return frozenset(name for each in changed for name in (*_applications(each), account_of(each.before)))
+
+    def _has_deleted_system_bindings(self) -> bool:
+        return any(each.is_deleted and each.key.name.startswith("system:") for each in self._changes.of(BINDINGS[0]))
+
+    def _may_own_others(self, change: ObjectChange) -> bool:
+        """What an object owned has changed with its deletion, so it is among the changes or was not read."""
+        owned = (each for each in self._changes.dependents(change) if each.before.get("type") != _ACCOUNT_TOKEN)
+        return any(owned) or bool(self._changes.unread) or self._changes.is_cut_short
+
+    def _deletion(self, change: ObjectChange) -> tuple[ApiWrite, str]:
+        """Delete only the backup's object, so that a repeated step spares one that was created meanwhile.
+
+        Orphaning takes effect only once the garbage collector runs, so it is not used without a reason.
+        """
+        options: Object = {"preconditions": {"uid": dig(change.before, "metadata", "uid")}}
+        if not self._may_own_others(change):
+            return ApiWrite.of("DELETE", change.path, options), change.kubectl("delete")
+        options["propagationPolicy"] = "Orphan"
+        return ApiWrite.of("DELETE", change.path, options), change.kubectl("delete", _ORPHAN)
 
     def _lost_grants(self, change: ObjectChange) -> list[_Grant]:
-        """Return the grants that no binding gives any more. A binding that was only renamed loses none."""
+        """Return the grants that no binding gives any more. A renaming or a promotion to administrator loses none."""
         if not change.before or not (change.after or change.is_deleted):
             return []
-        return [each for each in _grants(change, change.before) if each not in self._granted()]
+        return [each for each in _grants(change, change.before) if self._granted().isdisjoint(each.covering)]
 
     def _present_grants(self) -> frozenset[_Grant]:
         bindings = (each for each in self._changes.of(*BINDINGS) if not each.is_deleted)
@@ -155,10 +221,27 @@ class Revocations:
         return ApiWrite.of("PATCH", change.path, patch), command
 
 
-def _deletion(change: ObjectChange) -> tuple[ApiWrite, str]:
-    """Delete only the backup's object, so that a repeated step spares one that was created meanwhile."""
-    options = {"preconditions": {"uid": dig(change.before, "metadata", "uid")}}
-    return ApiWrite.of("DELETE", change.path, options), change.kubectl("delete")
+def revocable_uids(changes: Iterable[ObjectChange]) -> set[str]:
+    """Return the UIDs of the objects that a revocation may delete. What they own must be among the `Changes`."""
+    return {
+        uid
+        for each in changes
+        if each.key.resource in ("serviceaccounts", *BINDINGS, *ROLES)
+        or each.before.get("type") in (_ACCOUNT_TOKEN, _BOOTSTRAP_TOKEN)
+        if (each.is_deleted or each.is_recreated) and isinstance(uid := dig(each.before, "metadata", "uid"), str)
+    }
+
+
+def _applications(change: ObjectChange, accounts: Iterable[_Grant] = ()) -> set[str]:
+    """Return the names that may tie an object to an application, as charts and manifests usually do."""
+    release = dig(change.before, "metadata", "annotations", "meta.helm.sh/release-name")
+    labels = (dig(change.before, "metadata", "labels", each) for each in _APPLICATION_LABELS)
+    names = (change.key.name, release, *labels, *(each.name for each in accounts))
+    return {each for each in names if isinstance(each, str)}
+
+
+def _images(workload: Object) -> list[object]:
+    return [each.get("image") for each in entries(pod_spec(workload), "containers")]
 
 
 def _grants(change: ObjectChange, binding: Object) -> Iterator[_Grant]:

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from holdfast.objects.etcd_key import ParsedKey
 from holdfast.planning.object_restore.manifest import Object, dig
-from holdfast.planning.object_restore.workloads import pod_spec
+from holdfast.planning.object_restore.workloads import entries, pod_spec
 
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 WORKLOADS = ("cronjobs", "daemonsets", "deploymentconfigs", "deployments", "statefulsets")
@@ -71,6 +71,11 @@ class ObjectChange:
         return was_there and not is_there
 
     @property
+    def went_back(self) -> bool:
+        """Whether the present has an older version than the backup."""
+        return bool(self.before and self.after) and _revision(self.after) < _revision(self.before)
+
+    @property
     def _both(self) -> tuple[Object, Object]:
         return self.before, self.after
 
@@ -118,7 +123,8 @@ class Present:
 class Changes:
     """All that changed. `created` counts the new objects of each resource, including those that were not decoded.
 
-    `fork` is that of `EarlierRestores`.
+    `fork` is that of `EarlierRestores`. `unread` has the resources of changed objects that could not be read, and
+    `is_cut_short` means that a limit ended the reading.
     """
 
     objects: Sequence[ObjectChange]
@@ -126,13 +132,18 @@ class Changes:
     now: datetime
     created: Counter[str] = field(default_factory=Counter)
     fork: int | None = None
+    unread: frozenset[str] = frozenset()
+    is_cut_short: bool = False
 
     def is_rewound(self, change: ObjectChange) -> bool:
         """Return whether an earlier restore may have made this change, rather than a person or a controller."""
         if self.fork is None or not change.before:
             return False
-        then, now = (int(dig(each, "metadata", "resourceVersion") or 0) for each in (change.before, change.after))
-        return now < then if change.after else then > self.fork
+        return change.went_back if change.after else self.is_newer_than_fork(change)
+
+    def is_newer_than_fork(self, change: ObjectChange) -> bool:
+        """Return whether an earlier restore has discarded the backup's version, whatever happened after that."""
+        return self.fork is not None and _revision(change.before) > self.fork
 
     def of(self, *resources: str) -> list[ObjectChange]:
         return [each for resource in resources for each in self._by_resource[resource]]
@@ -140,16 +151,34 @@ class Changes:
     def find(self, resource: str, namespace: str, name: str) -> ObjectChange | None:
         return self._by_key.get(ParsedKey(resource, namespace, name))
 
+    def dependents(self, owner: ObjectChange) -> list[ObjectChange]:
+        """Return the backup's objects that the garbage collector deletes along with `owner`."""
+        return self._by_owner[dig(owner.before, "metadata", "uid")]
+
     @cached_property
     def deleted_namespaces(self) -> frozenset[str]:
         return frozenset(each.key.name for each in self.of("namespaces") if each.is_deleted or each.is_recreated)
 
     @cached_property
     def accounts_of_deleted_workloads(self) -> frozenset[tuple[str, str]]:
-        """Jobs do not count: they are deleted all the time, which would hide a revocation."""
-        deleted = (each for each in self.of(*WORKLOADS) if each.is_deleted or each.is_recreated)
-        accounts = ((each.key.namespace, pod_spec(each.before).get("serviceAccountName")) for each in deleted)
-        return frozenset((namespace, name) for namespace, name in accounts if isinstance(name, str))
+        """Includes the accounts that workloads have moved away from, because the restore moves them back.
+
+        Jobs do not count: they are deleted all the time, which would hide a revocation.
+        """
+        return frozenset(
+            (each.key.namespace, account_of(each.before))
+            for each in self.of(*WORKLOADS)
+            if each.before
+            and (each.is_deleted or each.is_recreated or account_of(each.before) != account_of(each.after))
+        )
+
+    @cached_property
+    def _by_owner(self) -> defaultdict[str, list[ObjectChange]]:
+        grouped = defaultdict[str, list[ObjectChange]](list)
+        for each in self.objects:
+            for owner in entries(each.before, "metadata", "ownerReferences"):
+                grouped[str(owner.get("uid"))].append(each)
+        return grouped
 
     @cached_property
     def _by_resource(self) -> defaultdict[str, list[ObjectChange]]:
@@ -175,6 +204,14 @@ def time_at(obj: Object, *path: str) -> datetime | None:
 
 def distinct(names: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(names))
+
+
+def _revision(obj: Object) -> int:
+    return int(dig(obj, "metadata", "resourceVersion") or 0)
+
+
+def account_of(workload: Object) -> str:
+    return str(pod_spec(workload).get("serviceAccountName") or "default")
 
 
 def _compact(body: Any) -> str:

@@ -7,6 +7,8 @@ from typing import NamedTuple
 from holdfast.models.restore import RestorePlan
 from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.restores.history import PastRestore
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.undoes.changes import ObjectChange
 
 
 class EarlierRestores(NamedTuple):
@@ -36,3 +38,22 @@ def restores_between(
         if until < backup:
             return EarlierRestores(tuple(gaps), fork=plan.revision)
     return EarlierRestores(tuple(gaps))
+
+
+def with_unrecorded_restores(
+    known: EarlierRestores,
+    history: Sequence[PastRestore],
+    objects: Sequence[ObjectChange],
+    revisions: tuple[int, int],
+) -> EarlierRestores:
+    """Add a restore that the history lacks, because it was made manually or by an earlier release.
+
+    `revisions` are the backup's and the present's, or 0. Such a restore has bumped the revision, or left old versions.
+    """
+    backup, present = revisions
+    issued = (each.revision for each in history if each.revision <= present)
+    was_bumped = backup > 0 and present - max((backup, *issued)) >= MIN_REVISION_BUMP
+    if not was_bumped and not (known.fork is None and any(each.went_back for each in objects)):
+        return known
+    gap = "Partly compared: the cluster seems to have been restored manually, so deletions are left out."
+    return EarlierRestores((*known.gaps, gap), fork=0)

@@ -15,6 +15,7 @@ from holdfast.planning.undoes.prevention import UNSENT, obstacle, preventable, w
 from holdfast.planning.undoes.rules import RULES
 
 NOTHING_FOUND = "nothing that Holdfast knows to be harmful"
+PREDATES_COMPARISON = "Not compared: an earlier release made this plan."
 _OPTION = "--prevent-dangers"
 _NAMES_PER_RULE = 5
 _MAX_TEXT = 1000
