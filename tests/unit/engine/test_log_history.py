@@ -234,8 +234,8 @@ def test_a_gap_outlives_a_timeline_that_was_lost_with_its_base_before_any_rollup
     cluster.poll()
     cluster.proved_backup()
     cluster.poll()
-    (gap,) = cluster.timeline().gaps
-    assert (gap.reason, gap.end) == ("gap", cluster.timeline().ranges[0].start)
+    lost, gap = cluster.timeline().gaps
+    assert (lost.reason, gap.reason, gap.end) == ("missing", "gap", cluster.timeline().ranges[0].start)
 
 
 def test_the_rollup_of_an_idle_hour_that_loses_its_signature_is_unsigned_and_not_missing() -> None:
