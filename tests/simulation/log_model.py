@@ -5,6 +5,7 @@ Like the model, it shares no code with Holdfast. It knows a log file only by its
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from itertools import pairwise
 
 from simulation.world.etcd import Etcd
 
@@ -105,10 +106,12 @@ class LogModel:
     def promised(self, now: datetime) -> list[datetime]:
         """Return a moment before each capture in the window, since the log first had a backup to start from.
 
-        Nothing is left to show a capture that has lost both its segment and the table.
+        Nothing is left to show a capture that has lost both its segment and the table. After a silence of more than
+        the window, the log begins anew with its next capture.
         """
+        anew = {later for earlier, later in pairwise(each.at for each in self.captures) if later - earlier > WINDOW}
         traced = (each for each in self.captures if each.at > self.table_lost_at or each.at not in self.lost_segments)
-        moments = (each.at - timedelta(milliseconds=2) for each in traced)
+        moments = (each.at - timedelta(milliseconds=2) for each in traced if each.at not in anew)
         return [each for each in moments if self.promised_since and each >= max(self.promised_since, now - WINDOW)]
 
 

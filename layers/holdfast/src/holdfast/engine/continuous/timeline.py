@@ -3,6 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import pairwise
 
 from pydantic import ValidationError
 
@@ -21,6 +22,7 @@ from holdfast.errors import DamagedError, PermanentError, none_on
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof
 from holdfast.models.timeline import TimelineReport
+from holdfast.models.timeline_record import TimelineRecord
 from holdfast.planning.continuous.heads import heads_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.listing import LogListing
@@ -88,23 +90,33 @@ def read_stored_log(
         state=trust.state,
         records_are_signed=bool(stored and stored.signature),
         needs_signature=(trust.signing.is_required or has_signatures) and "log_unsigned" not in trust.allow,
-        after_data_loss=_after_data_loss(reader, timelines, ranked),
+        after_data_loss=_after_data_loss(reader, timelines, records, ranked),
     )
 
 
-def _after_data_loss(reader: ObjectReader, timelines: Collection[str], ranked: Sequence[Standing]) -> set[str]:
+def _after_data_loss(
+    reader: ObjectReader, timelines: Collection[str], records: Sequence[TimelineRecord], ranked: Sequence[Standing]
+) -> set[str]:
     """Return the timelines that began with a loss of data. A backup that the catalogue omits counts too."""
-    suspects = [each for each in timelines if parse_timeline_id(each)[1] == "restore"]
+    suspects = sorted(each for each in timelines if parse_timeline_id(each)[1] == "restore")
     omitted = {each.backup_id for each in ranked if each.is_usable and not each.entry.raw_size}
     if suspects and omitted:
         ranked = standings(describe_omitted(reader, [each.entry for each in ranked], omitted)[0])
-    return {each for each in suspects if _began_with_data_loss(reader, each, ranked)}
+    # Once the first base is gone, or the data was replaced again, the next backup may show another loss.
+    replaced = {each: parse_timeline_id(following)[0] for each, following in pairwise(suspects)}
+    first_bases = {each.timeline: each.since for each in records}
+    limits = {each: min(filter(None, (replaced.get(each), first_bases.get(each))), default=None) for each in suspects}
+    return {each for each in suspects if _began_with_data_loss(reader, each, ranked, limits[each])}
 
 
-def _began_with_data_loss(reader: ObjectReader, timeline: str, ranked: Sequence[Standing]) -> bool:
+def _began_with_data_loss(
+    reader: ObjectReader, timeline: str, ranked: Sequence[Standing], until: datetime | None
+) -> bool:
     """To a capture, a wiped etcd looks like a restored one. Diagnosing the next backup tells them apart."""
     then = standings_at_first_backup(ranked, parse_timeline_id(timeline)[0])
-    return bool(then) and then[0].has("data_loss") and find_data_loss(reader, then) is not None
+    if not then or (until and then[0].entry.taken_at > until):
+        return False
+    return then[0].has("data_loss") and find_data_loss(reader, then) is not None
 
 
 def read_timeline(reader: ObjectReader, cluster_id: str, trust: Trust | None = None) -> Timeline:
