@@ -13,9 +13,18 @@ from itertools import product
 from typing import NamedTuple
 
 from holdfast.planning.object_restore.manifest import Object, dig
-from holdfast.planning.object_restore.workloads import entries, pod_spec
+from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.text.name_lists import join_first
-from holdfast.planning.undoes.changes import WORKLOADS, ApiWrite, Changes, Effect, ObjectChange, account_of, distinct
+from holdfast.planning.undoes.changes import (
+    WORKLOADS,
+    ApiWrite,
+    Changes,
+    Effect,
+    ObjectChange,
+    account_of,
+    distinct,
+    images_of,
+)
 
 BINDINGS, ROLES = ("clusterrolebindings", "rolebindings"), ("clusterroles", "roles")
 REVOKED, RETURNS = "access_regained", "access_returns"
@@ -150,13 +159,14 @@ class Revocations:
 
     def _is_in_doubt(self, change: ObjectChange) -> bool:
         """Return whether an upgrade, an uninstallation, an accident or an earlier restore may explain the change."""
-        changes, lost = self._changes, self._lost_grants(change) if change.key.resource in BINDINGS else []
+        changes, is_binding = self._changes, change.key.resource in BINDINGS
+        lost = self._lost_grants(change) if is_binding else []
         accounts = [each for each in lost if each.kind == "ServiceAccount"]
         is_for_people = bool(lost) and not accounts
         needed = ("namespaces", *BINDINGS, *(() if is_for_people else WORKLOADS))
         if changes.is_cut_short or not changes.unread.isdisjoint(needed) or changes.is_newer_than_fork(change):
             return True
-        if change.key.resource in BINDINGS and change.is_deleted and self._lacks_system_bindings():
+        if is_binding and change.is_deleted and self._lacks_system_bindings():
             return True
         if change.key.resource in ROLES and change.key.name in self._roles_in_doubt():
             return True
@@ -169,7 +179,7 @@ class Revocations:
 
     def _rolled_back_applications(self) -> frozenset[str]:
         workloads = (each for each in self._changes.of(*WORKLOADS) if each.before)
-        changed = (each for each in workloads if each.is_deleted or _images(each.before) != _images(each.after))
+        changed = (each for each in workloads if each.is_deleted or images_of(each.before) != images_of(each.after))
         return frozenset(name for each in changed for name in (*_applications(each), account_of(each.before)))
 
     def _has_deleted_system_bindings(self) -> bool:
@@ -238,10 +248,6 @@ def _applications(change: ObjectChange, accounts: Iterable[_Grant] = ()) -> set[
     labels = (dig(change.before, "metadata", "labels", each) for each in _APPLICATION_LABELS)
     names = (change.key.name, release, *labels, *(each.name for each in accounts))
     return {each for each in names if isinstance(each, str)}
-
-
-def _images(workload: Object) -> list[object]:
-    return [each.get("image") for each in entries(pod_spec(workload), "containers")]
 
 
 def _grants(change: ObjectChange, binding: Object) -> Iterator[_Grant]:

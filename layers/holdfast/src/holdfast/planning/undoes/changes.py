@@ -214,5 +214,10 @@ def account_of(workload: Object) -> str:
     return str(pod_spec(workload).get("serviceAccountName") or "default")
 
 
+def images_of(workload: Object) -> dict[str, str]:
+    containers = (each for kind in ("initContainers", "containers") for each in entries(pod_spec(workload), kind))
+    return {str(each.get("name")): str(each.get("image")) for each in containers}
+
+
 def _compact(body: Any) -> str:
     return json.dumps(body, separators=(",", ":"))

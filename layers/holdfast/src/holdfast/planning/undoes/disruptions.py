@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from holdfast.planning.object_restore.manifest import Object, dig
-from holdfast.planning.object_restore.workloads import entries, pod_spec
+from holdfast.planning.object_restore.workloads import entries
 from holdfast.planning.text.figures import plural
-from holdfast.planning.undoes.changes import Changes, Effect, ObjectChange, distinct, is_terminating, time_at
+from holdfast.planning.undoes.changes import Changes, Effect, ObjectChange, distinct, images_of, is_terminating, time_at
 from holdfast.planning.undoes.dangers import claim_of, disk_of, is_unfinished, next_run
 
 TLS_TYPE = "kubernetes.io/tls"
@@ -30,7 +30,7 @@ def secret_reverts(change: ObjectChange, changes: Changes) -> Iterator[Effect]:
 
 
 def image_reverts(change: ObjectChange, _: Changes) -> Iterator[Effect]:
-    before, after = _images(change.before), _images(change.after)
+    before, after = images_of(change.before), images_of(change.after)
     pairs = [_image_change(after[name], image) for name, image in before.items() if after.get(name, image) != image]
     if pairs:
         code = "stateful_image_reverts" if change.key.resource == "statefulsets" else "image_reverts"
@@ -105,11 +105,6 @@ def _expiry(secret: Object) -> datetime | None:
 
     certificates = read_certificates(f"# tls.crt\n{base64.b64decode(pem).decode(errors='replace')}")
     return min((each.not_after for each in certificates), default=None)
-
-
-def _images(workload: Object) -> dict[str, str]:
-    containers = (each for kind in ("initContainers", "containers") for each in entries(pod_spec(workload), kind))
-    return {str(each.get("name")): str(each.get("image")) for each in containers}
 
 
 def _image_change(now: str, then: str) -> str:
