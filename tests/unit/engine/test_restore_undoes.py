@@ -184,6 +184,16 @@ def test_a_binding_that_may_have_been_renamed_unseen_is_left_to_a_person(scene: 
     assert "DELETE" not in _writes(scene.plan(prevent_dangers=True))
 
 
+def test_a_repeated_deletion_spares_an_object_that_cannot_be_decoded() -> None:
+    scene, widget = undo_scene(), obj("Widget", "shop/ledger")
+    scene.put(ADMIN)
+    scene.put(widget, value=b"k8s\0\xff")
+    scene.back_up()
+    scene.delete(ADMIN)
+    scene.put(widget)
+    assert '"propagationPolicy":"Orphan"' in _writes(scene.plan(prevent_dangers=True))
+
+
 def test_restore_by_rancher_says_that_it_cannot_compare_or_prevent(tmp_path: Path) -> None:
     request = ChangeRequest(cluster=CLUSTER, rancher=RancherRequest(), prevent_dangers=True)
     with rancher_cluster(tmp_path) as cluster:

@@ -184,7 +184,7 @@ class ObjectReading:
             try:
                 listed = stored.listing_entry()
             except DamagedError:
-                self.unreadable += 1
+                self._count_damaged(stored)
                 continue
             if stored.encryption:
                 self._encrypted[stored.resource] += 1
@@ -205,6 +205,10 @@ class ObjectReading:
                 changes.append(ObjectChange(pair.parsed, before, after))
         return changes
 
+    def _count_damaged(self, stored: StoredObject) -> None:
+        self.unreadable += 1
+        self._damaged.add(stored.resource)
+
     def _decode(self, stored: StoredObject | None) -> Object | None:
         """Return the object, {} if there is none, or None if it cannot be read."""
         if stored is None:
@@ -215,8 +219,7 @@ class ObjectReading:
         try:
             obj = stored.decoded()[0]
         except DamagedError:
-            self.unreadable += 1
-            self._damaged.add(stored.resource)
+            self._count_damaged(stored)
             return None
         obj["metadata"].pop("managedFields", None)
         return obj
