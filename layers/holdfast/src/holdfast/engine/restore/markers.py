@@ -1,7 +1,7 @@
 """Rebuilding the catalogue's restore markers from the restore history and the runs' reports."""
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from pydantic import ValidationError
 
@@ -27,6 +27,17 @@ def rancher_marker(plan: RancherPlan, records: Sequence[StepRecord]) -> tuple[st
     return snapshot_as_backup_id(plan), requested_at(records)
 
 
+def replaced_at(plan: RestorePlan, records: Sequence[StepRecord], finished_at: datetime) -> datetime:
+    """Return the time for the marker of a restore on the nodes.
+
+    A run may be resumed days after it replaced the data, and it did not undo the backups in between. Markers have
+    whole seconds, so the time is rounded up.
+    """
+    names = {step.name for step in plan.steps if step.no_return}
+    last = max((record.at for record in records if record.step in names), default=finished_at)
+    return min(last + timedelta(seconds=1), finished_at)
+
+
 def rebuild_restore_markers(services: Services, cluster_id: str) -> tuple[str, ...]:
     """Write the missing marker of each restore whose report shows that it restored a backup. Return those runs."""
     markers = [info.key for info in services.reader.list(catalog_prefix(cluster_id)) if is_restore_key(info.key)]
@@ -48,17 +59,23 @@ def rebuild_restore_markers(services: Services, cluster_id: str) -> tuple[str, .
 
 def _by_rancher(services: Services, outcome: Outcome) -> tuple[str | None, datetime | None]:
     """Return `rancher_marker`, or neither value if the run's plan is gone or unreadable."""
+    plan = _stored_plan(services, outcome)
+    return rancher_marker(plan.rancher, _records(services, outcome)) if plan and plan.rancher else (None, None)
+
+
+def _stored_plan(services: Services, outcome: Outcome) -> RestorePlan | None:
     body = read_or_none(services.reader, run_key(outcome.cluster_id, outcome.run_id, PLAN))
     try:
-        plan = RestorePlan.model_validate_json(body or b"").rancher
+        return RestorePlan.model_validate_json(body or b"")
     except ValidationError:
-        return None, None
-    return rancher_marker(plan, _records(services, outcome)) if plan else (None, None)
+        return None
 
 
 def _restored_at(services: Services, outcome: Outcome) -> datetime:
-    """Return the time of the last step. The run ends after it starts the next backup, which it did not undo."""
-    return max((record.at for record in _records(services, outcome)), default=outcome.finished_at)
+    """Return a time no later than the last step. The run ends after it starts a backup, which it did not undo."""
+    plan, records = _stored_plan(services, outcome), _records(services, outcome)
+    last_step_at = max((record.at for record in records), default=outcome.finished_at)
+    return replaced_at(plan, records, last_step_at) if plan else last_step_at
 
 
 def _records(services: Services, outcome: Outcome) -> tuple[StepRecord, ...]:

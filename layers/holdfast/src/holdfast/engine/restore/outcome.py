@@ -15,7 +15,7 @@ from holdfast.engine.restore.emergency import clear_urls, later_backup_notes
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.lost_record import run_without_record
-from holdfast.engine.restore.markers import rancher_marker
+from holdfast.engine.restore.markers import rancher_marker, replaced_at
 from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import current_step_name, refuse_rolled_back
 from holdfast.engine.restore.run_state import (
@@ -151,6 +151,8 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
     source, at = run.backup_id, None
     if plan and plan.rancher:
         source, at = rancher_marker(plan.rancher, Journal(services, run).records())
+    elif plan and run.job == "restore":
+        at = replaced_at(plan, Journal(services, run).records(), services.clock())
     catalog_warnings = mark_restored(services, run.cluster_id, source, at) if run.job == "restore" and source else ()
     follow_up, backup_warnings = start_backup_after(services, run, plan)
     outcome = Outcome(
