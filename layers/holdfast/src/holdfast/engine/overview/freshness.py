@@ -29,6 +29,7 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSummary, GoodBackup
 from holdfast.models.log_status import LogStatus
 from holdfast.models.plan import Finding, refuse, warn
+from holdfast.planning.backups.suspicion import entries_until
 from holdfast.planning.drills.results import drill_findings, restored_backup
 from holdfast.planning.lifecycle.data_loss import with_diagnosis_first
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
@@ -220,7 +221,8 @@ def _suspicions(
     views = [entries, [entry for entry in entries if entry.taken_at <= now + CLOCK_SKEW]]
     if last := max(complete, key=lambda each: each.at, default=None):
         views.append([entry for entry in entries if entry.backup_id <= last.backup_id])
-    distinct = {len(view): view for view in views}.values()
+        views.append(entries_until(entries, last.backup_id))
+    distinct = {frozenset(entry.backup_id for entry in view): view for view in views}.values()
     return tuple(dict.fromkeys(finding for view in distinct for finding in find_suspicions(reader, view)))
 
 

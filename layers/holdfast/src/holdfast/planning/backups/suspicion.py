@@ -99,6 +99,12 @@ def suspicions(entries: Sequence[BackupEntry]) -> tuple[Finding, ...]:
     return comparison.findings if comparison else ()
 
 
+def entries_until(entries: Sequence[BackupEntry], backup: str) -> list[BackupEntry]:
+    """Return a backup's entry and those that precede it in the order of the comparisons."""
+    last = next(_true_position(each) for each in entries if each.backup_id == backup)
+    return [each for each in entries if _true_position(each) <= last]
+
+
 def newest_unsuspicious(entries: Sequence[BackupEntry]) -> BackupEntry | None:
     """Return the newest backup in the baseline of the newest verified backup."""
     comparison = _newest_comparison(entries)
