@@ -7,7 +7,7 @@ from holdfast.engine.continuous.log import AuthenticLog, Log, read_listing
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.models.continuous import LogFile
-from holdfast.planning.continuous.keys import damage_key
+from holdfast.planning.continuous.keys import damage_key, log_prefix
 from holdfast.planning.continuous.ranges import covering_files
 
 
@@ -50,6 +50,12 @@ def marking_damage(services: Services, cluster_id: str) -> Iterator[None]:
         yield
     except PermanentError as error:
         if error.code in ("log_damaged", "log_unsigned"):
-            files = read_listing(services.reader, cluster_id).files
-            mark_damaged_files(services, cluster_id, (file for file in files if file.key in error.message))
+            mark_named_damage(services, cluster_id, error.message)
         raise
+
+
+def mark_named_damage(services: Services, cluster_id: str, message: str) -> None:
+    """Check the files of the log that a message names."""
+    if log_prefix(cluster_id) in message:
+        files = read_listing(services.reader, cluster_id).files
+        mark_damaged_files(services, cluster_id, (file for file in files if file.key in message))

@@ -22,11 +22,11 @@ from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.etcd.format.live_checksum import LiveChecksum, live_checksum
-from holdfast.etcd.format.merge import merged_records
+from holdfast.etcd.format.merge import BASE_DISAGREES, merged_records
 from holdfast.models.backup import Manifest
 from holdfast.models.base import is_merged
 from holdfast.models.comparison import CompareState
-from holdfast.models.continuous import LogBase, LogFile
+from holdfast.models.continuous import LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof, ProofResult
 from holdfast.models.run import Pending
 from holdfast.planning.continuous.keys import log_key
@@ -119,7 +119,8 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
             found["key_changed"] = has_key_change(proved, *revisions[2:])
             mark_damage_at_base(services, cluster_id, proved, base.revision)
         elif result == "mismatch":
-            marker = log_key(cluster_id, timeline, "mismatch", base.revision, proof.revision, proof.taken_at)
+            after = _last_undisputed(offered, base) if reason.startswith(BASE_DISAGREES) else base.revision
+            marker = log_key(cluster_id, timeline, "mismatch", after, proof.revision, proof.taken_at)
             services.writer.put(marker, reason.encode(), content_type="text/plain")
         elif result == "damaged" or reason.startswith("log_unsigned"):
             found["damaged_files"] = mark_damage_after(services, *revisions)
@@ -128,6 +129,12 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
     proof = LogProof.model_validate(dict(proof) | found)
     after = find_recoverable(replace(log, proofs=[proof, *others]))
     return proof.model_copy(update={"survey": survey_log(after.timeline, after.captured, services.clock())})
+
+
+def _last_undisputed(offered: Timeline, base: LogBase) -> int:
+    """Return the revision before a base that contradicts the log itself, as that of an undone history does."""
+    _, previous = find_base(offered, base.backup_id) or ("", None)
+    return min(previous.revision if previous else base.revision, base.revision - 1)
 
 
 def _is_marker_of(file: LogFile, proof: LogProof) -> bool:

@@ -17,6 +17,9 @@ from holdfast.etcd.format.seen import SeenKeys
 from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.format.writer import DatabasePages, Record, write_pages
 
+# How the message begins if the base is from another history than the log.
+BASE_DISAGREES = "the base and the log disagree"
+
 
 def merge(
     file: BinaryIO, base: PageSource, events: Iterable[Event], *, revision: int, lease_ttls: Mapping[int, int]
@@ -76,7 +79,7 @@ def merged_records(base: PageSource, events: Iterable[Event], revision: int) -> 
             if is_new(record_key(value)) and (not deleted or position >= target):
                 yield position, value
     if compared and (found != overlap or not tombstones <= deleted_keys):
-        raise _mismatch(f"the base and the log disagree about revision {base_revision}")
+        raise _mismatch(f"{BASE_DISAGREES} about revision {base_revision}")
 
 
 def _mismatch(reason: str) -> DamagedError:
