@@ -48,7 +48,8 @@ def plan_log_retention(
     # The backup after an unsigned roll-up is the only base that reaches its points without an override.
     signed = [file for file in files if file not in listing.unsigned]
     offered = intact_timeline(reader, spec.id, signed)[0].ranges if listing.unsigned and listing.has_signatures else ()
-    plan = retain_log([*files, *leftovers(listing)], (*ranges, *offered), cutoff, failed_drills)
+    stored = [*files, *leftovers(listing)]
+    plan = retain_log(stored, (*ranges, *offered), cutoff, failed_drills)
     irreplaceable = {
         base.backup_id: reason
         for each in ranges
@@ -56,7 +57,7 @@ def plan_log_retention(
         if base.backup_id not in plan.bases
         if (reason := _why_irreplaceable(reader, spec.id, previous.backup_id, base.backup_id))
     }
-    trim = next_trim(load_trim(reader, spec.id), files, plan.expired, cutoff, now)
+    trim = next_trim(load_trim(reader, spec.id), stored, plan.expired, cutoff, now)
     return LogRetention({**plan.bases, **irreplaceable}, plan.expired, trim)
 
 

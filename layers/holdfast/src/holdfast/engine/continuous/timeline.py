@@ -1,7 +1,7 @@
 """Find out what a cluster's continuous log can recover. This reads no file of the log, so any auditor may do it."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import pairwise
 
@@ -19,6 +19,7 @@ from holdfast.engine.continuous.log import read_listing, read_state
 from holdfast.engine.continuous.records import load_records, load_trim
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError, none_on
+from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof
 from holdfast.models.timeline import TimelineReport
@@ -28,7 +29,12 @@ from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.listing import LogListing
 from holdfast.planning.continuous.proof import proof_key
 from holdfast.planning.continuous.ranges import build_timeline, without_damage, without_misdated
-from holdfast.planning.continuous.recoverable import StoredLog, find_recoverable, standings_at_first_backup
+from holdfast.planning.continuous.recoverable import (
+    StoredLog,
+    find_recoverable,
+    standings_at_first_backup,
+    stray_timelines,
+)
 from holdfast.planning.continuous.timeline_text import damage_finding, record_findings, state_findings, timeline_report
 from holdfast.planning.lifecycle.standing import Standing, standings
 from holdfast.planning.naming import SIGNATURE, backup_key
@@ -75,14 +81,14 @@ def read_stored_log(
     entries, uploads = scan_uploads(reader, cluster_id) if files or since else ([], dict[str, datetime]())
     unsigned = {each.backup_id for each in entries if backup_key(cluster_id, each.backup_id, SIGNATURE) not in uploads}
     ranked = standings(entries)
-    bases = _bases(reader, ranked, uploads, files, since)
-    timelines = {*recorded, *heads_of(trust.state), *(file.timeline for file in listing.files)}
-    return StoredLog(
+    bases, unusable = _bases(reader, ranked, uploads, files, since)
+    damaged = (each.entry for each in ranked if each.has("damaged") and not each.entry.imported_at)
+    log = StoredLog(
         cluster_id=cluster_id,
         listing=listing,
         bases=bases,
         unsigned_bases=unsigned,
-        damaged_backups=[each.entry.taken_at for each in ranked if each.has("damaged") and not each.entry.imported_at],
+        damaged_backups=[entry.taken_at for entry in (*damaged, *unusable)],
         proofs=[proof for base in bases if (proof := load_proof(reader, cluster_id, base.backup_id))],
         records=records,
         record_error=record_error,
@@ -90,14 +96,25 @@ def read_stored_log(
         state=trust.state,
         records_are_signed=bool(stored and stored.signature),
         needs_signature=(trust.signing.is_required or has_signatures) and "log_unsigned" not in trust.allow,
-        after_data_loss=_after_data_loss(reader, timelines, records, ranked),
     )
+    timelines = {*recorded, *heads_of(trust.state)}
+    if unrecorded := {file.timeline for file in listing.files} - timelines:
+        timelines |= unrecorded - stray_timelines(log)
+    dated = {entry.backup_id for entry in without_misdated([each.entry for each in ranked if each.is_usable], uploads)}
+    return replace(log, after_data_loss=_after_data_loss(reader, timelines, records, ranked, dated))
 
 
 def _after_data_loss(
-    reader: ObjectReader, timelines: Collection[str], records: Sequence[TimelineRecord], ranked: Sequence[Standing]
+    reader: ObjectReader,
+    timelines: Collection[str],
+    records: Sequence[TimelineRecord],
+    ranked: Sequence[Standing],
+    dated: Collection[str],
 ) -> set[str]:
-    """Return the timelines that began with a loss of data. A backup that the catalogue omits counts too."""
+    """Return the timelines that began with a loss of data. A backup that the catalogue omits counts too.
+
+    `dated` has the ids of the backups whose date is right. Another one does not show how a timeline began.
+    """
     suspects = sorted(each for each in timelines if parse_timeline_id(each)[1] == "restore")
     omitted = {each.backup_id for each in ranked if each.is_usable and not each.entry.raw_size}
     if suspects and omitted:
@@ -106,14 +123,16 @@ def _after_data_loss(
     replaced = {each: parse_timeline_id(following)[0] for each, following in pairwise(suspects)}
     first_bases = {each.timeline: each.since for each in records}
     limits = {each: min(filter(None, (replaced.get(each), first_bases.get(each))), default=None) for each in suspects}
-    return {each for each in suspects if _began_with_data_loss(reader, each, ranked, limits[each])}
+    return {each for each in suspects if _began_with_data_loss(reader, each, ranked, limits[each], dated)}
 
 
 def _began_with_data_loss(
-    reader: ObjectReader, timeline: str, ranked: Sequence[Standing], until: datetime | None
+    reader: ObjectReader, timeline: str, ranked: Sequence[Standing], until: datetime | None, dated: Collection[str]
 ) -> bool:
     """To a capture, a wiped etcd looks like a restored one. Diagnosing the next backup tells them apart."""
-    then = standings_at_first_backup(ranked, parse_timeline_id(timeline)[0])
+    since = parse_timeline_id(timeline)[0]
+    plausible = [each for each in ranked if each.backup_id in dated or each.entry.taken_at < since]
+    then = standings_at_first_backup(plausible, since)
     if not then or (until and then[0].entry.taken_at > until):
         return False
     return then[0].has("data_loss") and find_data_loss(reader, then) is not None
@@ -174,7 +193,7 @@ def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -
     if not files:
         return []
     entries, uploads = scan_uploads(reader, cluster_id)
-    return _bases(reader, standings(entries), uploads, files, None)
+    return _bases(reader, standings(entries), uploads, files, None)[0]
 
 
 def _bases(
@@ -183,9 +202,10 @@ def _bases(
     uploads: Mapping[str, datetime],
     files: Sequence[LogFile],
     since: datetime | None,
-) -> list[LogBase]:
-    """Return the possible bases, back to the oldest file or to `since`."""
+) -> tuple[list[LogBase], list[BackupEntry]]:
+    """Return the possible bases, back to the oldest file or to `since`, and the backups that turn out to be damaged."""
     bases: list[LogBase] = []
+    damaged: list[BackupEntry] = []
     first = min((file.after for file in files), default=1 << 63)
     oldest = min(filter(None, (since, *(file.until for file in files))), default=None)
     # An imported file may be from any history, and its date may be an estimate.
@@ -196,16 +216,19 @@ def _bases(
         except PermanentError as error:
             if error.code not in UNUSABLE_MANIFEST:
                 raise
+            damaged.append(entry)
             continue
         if manifest.imported:  # only the catalogue shows that in a listing, and it may be lost
             continue
         snapshot, revision = manifest.snapshot, manifest.database.revision
         if oldest and revision < first and entry.taken_at < oldest:
             break
+        if snapshot.size != entry.size:
+            damaged.append(entry)
         # A listing through the API is not the database of any revision, and SQLite's revisions are not etcd's.
-        if snapshot.size == entry.size and manifest.source.transport != "api" and not snapshot.sqlite:
+        elif manifest.source.transport != "api" and not snapshot.sqlite:
             # An adopted snapshot is older than its upload, and a restore may lie in between.
             taken_at = entry.taken_at if manifest.source.own_snapshot else snapshot.started_at
             times = {"taken_at": taken_at, "finished_at": snapshot.finished_at}
             bases.append(LogBase(backup_id=entry.backup_id, revision=revision, **times))
-    return bases
+    return bases, damaged

@@ -77,13 +77,7 @@ class _History:
 
 def find_recoverable(log: StoredLog, *, paused: bool = False) -> Recoverable:
     """Return the ranges and gaps. If capture is `paused`, a gap follows the last capture."""
-    heads, recorded = heads_of(log.state), {each.timeline: each for each in log.records}
-    readable = log.listing.readable(needs_signature=log.needs_signature)
-    known = (*heads, *recorded, *(file.timeline for file in log.listing.damaged))
-    files: dict[str, list[LogFile]] = {name: [] for name in known}
-    for file in readable:
-        files.setdefault(file.timeline, []).append(file)
-    found = [_history(log, name, files[name], heads.get(name), recorded.get(name)) for name in sorted(files)]
+    found = _histories(log)
     histories = list(_linked(log, [each for each in found if not _is_stray(each, found, log.state)]))
     gaps = _gaps(log, histories, paused=paused or bool(log.state and log.state.resumed_at))
     return Recoverable(
@@ -96,6 +90,22 @@ def find_recoverable(log: StoredLog, *, paused: bool = False) -> Recoverable:
         authentic=[file for each in histories for file in each.authentic],
         records=tuple(each.record for each in histories if each.is_confirmed and not _has_expired(each)),
     )
+
+
+def stray_timelines(log: StoredLog) -> set[str]:
+    """Return the timelines that a slower capture began, and that were never part of the log."""
+    found = _histories(log)
+    return {each.record.timeline for each in found if _is_stray(each, found, log.state)}
+
+
+def _histories(log: StoredLog) -> list[_History]:
+    heads, recorded = heads_of(log.state), {each.timeline: each for each in log.records}
+    readable = log.listing.readable(needs_signature=log.needs_signature)
+    known = (*heads, *recorded, *(file.timeline for file in log.listing.damaged))
+    files: dict[str, list[LogFile]] = {name: [] for name in known}
+    for file in readable:
+        files.setdefault(file.timeline, []).append(file)
+    return [_history(log, name, files[name], heads.get(name), recorded.get(name)) for name in sorted(files)]
 
 
 def _history(
@@ -287,15 +297,19 @@ def _losses(log: StoredLog, history: _History) -> Iterator[LogGap]:
         reason = _loss_reason(log, history, after, last)
         if reason is None and otherwise == "missing":
             # No revision is lacking, so only the times show which files would have filled the period.
-            damaged = (file for file in log.listing.damaged if file.timeline == record.timeline)
-            reason = "damaged" if any(file.until > start or file.until >= end for file in damaged) else None
+            unusable: dict[GapReason, Iterable[LogFile]] = {
+                "damaged": (file for file in log.listing.damaged if file.timeline == record.timeline),
+                "unsigned": set(history.captured) - set(history.authentic),
+            }
+            causes = (name for name, files in unusable.items() if any(f.until > start or f.until >= end for f in files))
+            reason = next(causes, None)
         return LogGap(start=start, end=end, reason=reason or otherwise)
 
     if record.since and not _is_given_up(history):
         promised = max(record.since, record.trimmed_until or record.since)
         if not ranges:
             # Without writes, only the times show that the file which reached the base is gone.
-            is_cut_short = all(file.until < min(record.since, history.until) for file in history.captured)
+            is_cut_short = all(file.until < min(record.since, history.until) for file in history.authentic)
             reason: GapReason = "missing" if is_cut_short else "no_base"
             yield gap(min(promised, history.until), history.until, record.after, history.last, reason)
         elif promised < ranges[0].start:
