@@ -56,9 +56,9 @@ def _answer_alarms(world: World, cluster: Cluster) -> None:
     for backup in model.present():
         if backup.is_held or backup.damaged_at:  # a legal hold outlives a lost catalogue
             world.terminal.run("backup", "unhold", cluster.id, backup.id)
-    world.terminal.hints.clear()
     world.terminal.run("status", cluster.id)
-    for hint in [each for each in world.terminal.hints if each[:3] == ("retention", "accept", cluster.id)]:
-        world.terminal.run(*hint)
+    for hint in dict.fromkeys(world.terminal.last_hints):
+        if hint[:3] in (("retention", "accept", cluster.id), ("backup", "index", cluster.id)):
+            world.terminal.run(*hint)
     if model.present():
         drill(world, cluster, "passed", sum(each.taken_at > world.now for each in model.present()))

@@ -32,6 +32,14 @@ class Cause:
     end: datetime
 
 
+@dataclass(frozen=True)
+class HiddenRestore:
+    """A manual restore between two polls that etcd does not show: the limit that docs/guarantees.md states."""
+
+    before: Capture
+    after: Capture
+
+
 @dataclass
 class LogModel:
     """`polls` has every reading of etcd, and `captures` those of the captures that ended well."""
@@ -39,6 +47,7 @@ class LogModel:
     polls: list[Capture] = field(default_factory=list)
     captures: list[Capture] = field(default_factory=list)
     causes: list[Cause] = field(default_factory=list)
+    hidden_restores: list[HiddenRestore] = field(default_factory=list)
     promised_since: datetime | None = None
     unseen_damage: set[str] = field(default_factory=set)  # keys that no roll-up, proof or merge has read since
     harms: int = 0
@@ -52,13 +61,23 @@ class LogModel:
     merged_points: set[tuple[object, ...]] = field(default_factory=set)  # those that a rule has checked
 
     def polled(self, etcd: Etcd, now: datetime, *, is_compacted: bool, has_lost_data: bool) -> None:
-        if any(each.etcd is not etcd for each in (*self.polls[-1:], *self.captures[-1:])):
+        poll = Capture(now, etcd, etcd.revision)
+        for before in (each for each in (*self.polls[-1:], *self.captures[-1:]) if each.etcd is not etcd):
             self.broke("restore" if etcd.is_restored else "wipe", now)
             if has_lost_data:
                 self.broke("data_loss", now)
+            if _seems_to_continue(before, etcd):
+                self.hidden_restores.append(HiddenRestore(before, poll))
+                self.causes.append(Cause("mismatch", before.at, now))
         if is_compacted:
             self.broke("gap", now)
-        self.polls.append(Capture(now, etcd, etcd.revision))
+        # The log starts again only when it is next captured.
+        captured_at = self.captures[-1].at if self.captures else LONG_AGO
+        if self.table_lost_at > captured_at:
+            self.broke("start", now)
+        if self.polls and self.resumed_at > captured_at:
+            self.broke("pause", now)
+        self.polls.append(poll)
 
     def broke(self, reason: str, now: datetime) -> None:
         self.causes.append(Cause(reason, now, now))
@@ -103,6 +122,13 @@ class LogModel:
         margin = timedelta(milliseconds=2)
         return [each.etcd for each in self.polls if start - margin <= each.at <= end + margin]
 
+    def continuations(self, sources: list[Etcd]) -> list[Etcd]:
+        """Return the data, and all that took its place in a hidden restore."""
+        found = [*sources]
+        for hidden in self.hidden_restores:
+            found += [hidden.after.etcd] * (hidden.before.etcd in found)
+        return found
+
     def promised(self, now: datetime) -> list[datetime]:
         """Return a moment before each capture in the window, since the log first had a backup to start from.
 
@@ -113,6 +139,13 @@ class LogModel:
         traced = (each for each in self.captures if each.at > self.table_lost_at or each.at not in self.lost_segments)
         moments = (each.at - timedelta(milliseconds=2) for each in traced if each.at not in anew)
         return [each for each in moments if self.promised_since and each >= max(self.promised_since, now - WINDOW)]
+
+
+def _seems_to_continue(before: Capture, etcd: Etcd) -> bool:
+    """Return whether other data has the same id, the same keys at the last revision seen, and no shorter Raft log."""
+    old, revision = before.etcd, before.revision
+    is_possible = etcd.cluster_id == old.cluster_id and etcd.started_at <= old.started_at and revision <= etcd.revision
+    return is_possible and etcd.keys_at(revision) == old.keys_at(revision)
 
 
 def complete_until(key: str) -> datetime:

@@ -119,6 +119,7 @@ class Restore:
     is_approved: bool = False
     steps: list[str] = field(default_factory=list)  # its destructive steps so far
     first_stop_at: datetime | None = None  # when its present execution began to stop the cluster
+    earlier_stops: list[datetime] = field(default_factory=list)  # the same, of its earlier executions
     aborted_after: int | None = None  # the number of steps at the time of the abort
     # The situation in which its execution last started or was approved, and whether etcd could be asked then.
     proceeded_in: int = 0
@@ -138,6 +139,7 @@ class Restore:
 
     def proceed(self, etcd: Etcd | None) -> None:
         self.status, self.proceeded_in, self.could_check = "running", self.cluster.situation, etcd is not None
+        self.earlier_stops += filter(None, [self.first_stop_at])
         self.first_stop_at, self.found = None, (etcd, etcd.revision) if etcd else None
 
     def end(self, *, has_succeeded: bool) -> None:
@@ -173,7 +175,8 @@ class ClusterModel:
         self._current: dict[Etcd, State] = {}
         self._listed: tuple[State, frozenset[str]] | None = None
         self._losses = 0
-        self._restored: list[tuple[datetime, State]] = []  # when Holdfast restored which state
+        self._restored: list[tuple[datetime, State, str]] = []  # when Holdfast restored which state and backup
+        self._restored_manually: list[datetime] = []
         self._batches: list[tuple[Etcd, range, State]] = []  # the revisions of each write, and the state before it
 
     # --- The cluster ---
@@ -210,7 +213,10 @@ class ClusterModel:
             self.log.broke("restore", now)
             self.replaced_by.append(run)
             self._current[etcd] = state = self.find_state(etcd.keys) or State(frozenset(etcd.keys.items()))
-            self._restored += [(now, state)] if run else []
+            if run:
+                self._restored.append((now, state, self.restore(run).told.get("backup_id", "")))
+            else:
+                self._restored_manually.append(now)
             if state.loss and not state.writes:  # a backup of a cluster that had just been wiped
                 self.restarts_empty.add(self.situation)
 
@@ -348,37 +354,65 @@ class ClusterModel:
         # A restore to an earlier state undoes an acceptance too.
         # It stays undone if the accepted state comes back manually: to Holdfast, that is another loss.
         undone_at = max(
-            (at for at, state in self._restored if at <= backup.sealed_at and state.loss != loss), default=LONG_AGO
+            (at for at, state, _ in self._restored if at <= backup.sealed_at and state.loss != loss), default=LONG_AGO
         )
         lasting = (each for each in accepted if each is backup or each.sealed_at >= undone_at)
+        lasting = (each for each in lasting if not self._is_undone(each, backup))
         ancestors = (each.state for each in lasting if each.state and set(each.state.writes) <= set(writes))
         is_after_loss = loss and not any(each.loss == loss for each in ancestors)
         # The cluster from before an accepted rebuild came back, which may be a restore or a stale disk.
         # The first backup needs no acceptance.
         first = [each for each in self.own()[-1:] if each.id < backup.id]
         is_back = any(each.state and each.state.loss > loss for each in (*accepted, *first))
-        unclear = {"emptied": is_after_loss or is_back or "secrets" in backup.gaps, "future": backup.is_misdated}
+        is_suspicious = is_after_loss or is_back or self._has_shrunk_manually(backup, accepted)
+        unclear = {"emptied": is_suspicious or "secrets" in backup.gaps, "future": backup.is_misdated}
         unclear["damaged"] = backup.damaged_at is not None
         doubts = self.doubts(backup, now) | {name for name, holds in unclear.items() if holds}
         return doubts | ({"no-bundle", "lost-bundle"} if doubts & {"no-bundle", "lost-bundle"} else set())
 
+    def _is_undone(self, earlier: Backup, backup: Backup) -> bool:
+        """Return whether, between two backups, Holdfast restored one that precedes both."""
+        return any(earlier.sealed_at <= at <= backup.sealed_at and name < earlier.id for at, _, name in self._restored)
+
+    def _has_shrunk_manually(self, backup: Backup, accepted: list[Backup]) -> bool:
+        """Return whether a manual restore has left far less than an earlier backup has. That looks like a loss."""
+        state = backup.state
+        since = max((each.sealed_at for each in accepted if not each.is_misdated), default=LONG_AGO)
+        at = max((each for each in self._restored_manually if since < each <= backup.sealed_at), default=LONG_AGO)
+        earlier = (each.state for each in self.own() if each.state and each.sealed_at <= at)
+        return state is not None and any(
+            2 * len(state.keys) < len(each.keys) or each.has_secrets > state.has_secrets for each in earlier
+        )
+
     def _is_emptied(self, backup: Backup, now: datetime) -> bool:
         """Return whether it has lost its Secrets or most of its keys, compared with each backup from before the loss.
 
-        An accepted backup is the new normal.
+        Holdfast may or may not be able to tell the true order of backups with wrong dates, so both orders must agree.
         """
-        state, before = backup.state, []
-        if state is None or not state.loss:
+        if backup.state is None or not backup.state.loss:
             return False
-        for each in (each for each in self.present() if each is backup or not each.is_imported):
-            is_readable = self.looks_intact(each) and self._has_manifest(each)
-            if each.id < backup.id and each.state and is_readable and each.taken_at <= now:
-                is_earlier = each.state.loss < state.loss or each.is_accepted
-                before += [each.listed_keys] if is_earlier else []
+        # An import is the cluster's own history only once it has been restored.
+        restored = {name for _, _, name in self._restored}
+        by_id = [each for each in self.present() if each is backup or not each.is_imported or each.id in restored]
+        by_time = sorted(by_id, key=lambda each: each.sealed_at if each.is_misdated else each.taken_at, reverse=True)
+        return all(self._has_less_than(backup, backup.state, order, now) for order in (by_id, by_time))
+
+    def _has_less_than(self, backup: Backup, state: State, newest_first: list[Backup], now: datetime) -> bool:
+        """An accepted backup is the new normal. A damaged one proves no loss, but its figures count as usual."""
+        before, is_past = [], False
+        for each in newest_first:
+            is_earlier = each.state and (each.state.loss < state.loss or each.is_accepted) and each.taken_at <= now
+            if is_past and is_earlier and not (each.is_accepted and self._is_undone(each, backup)):
+                before += [each] if each.verified_at else []
+            is_past |= each is backup
             if each.is_accepted:
                 break
-        lost_secrets = not state.has_secrets and all("secrets" in map(resource_of, each) for each in before)
-        return bool(before) and (lost_secrets or all(2 * len(state.keys) < len(each) - 1 for each in before))
+        keys = [each.listed_keys for each in before]
+        lost_secrets = not state.has_secrets and all("secrets" in map(resource_of, each) for each in keys)
+        is_proved = any(
+            self.looks_intact(each) and self._has_manifest(each) and not each.is_imported for each in before
+        )
+        return is_proved and (lost_secrets or all(2 * len(state.keys) < len(each) - 1 for each in keys))
 
     def good(self, now: datetime) -> list[Backup]:
         """Return the backups that are good beyond doubt, newest first."""

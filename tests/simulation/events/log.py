@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from typing import get_args
 
@@ -176,10 +176,10 @@ def damage_log(world: World, cluster: Cluster, file: str, how: str, age: int) ->
     if how == "lost":
         _lose(world, cluster, [key])
         return
-    body = objects[key].body
+    body, until = objects[key].body, _reaches(world, key)
     objects[key] = replace(objects[key], body=body[: len(body) // 2] if how == "truncated" else bytes(len(body)))
     log.unseen_damage.add(key)
-    log.harmed(complete_until(key), "damaged", *(["unsigned"] if key.endswith(".segment") else []))
+    log.harmed(until, "damaged", *(["unsigned"] if key.endswith(".segment") else []))
     world.model.is_pristine = False
     world.tell(f"{key}: {how}")
 
@@ -190,12 +190,19 @@ def lifecycle_rule_removes_log(world: World, cluster: Cluster, hours: int) -> No
     _lose(world, cluster, old)
 
 
+def _reaches(world: World, key: str) -> datetime:
+    """A segment that did not catch up with etcd has the time of the capture before it, but newer events."""
+    stored_at = world.services.snapshots.objects[key].modified
+    return max(complete_until(key), stored_at) if key.endswith(".segment") else complete_until(key)
+
+
 def _lose(world: World, cluster: Cluster, keys: list[str]) -> None:
     """A lost segment leaves the earlier ones without anything that vouches for them."""
     for key in keys:
+        until = _reaches(world, key)
         del world.services.snapshots.objects[key]
         reasons = {"sig": ["unsigned"], "segment": ["missing", "unsigned"], "rollup": ["missing"]}
-        cluster.model.log.harmed(complete_until(key), *reasons[key.rpartition(".")[2]])
+        cluster.model.log.harmed(until, *reasons[key.rpartition(".")[2]])
         cluster.model.log.unseen_damage.discard(key)
         if key.endswith(".segment"):
             cluster.model.log.lost_segments.add(complete_until(key))

@@ -12,7 +12,7 @@ from holdfast.errors import HoldfastError
 from holdfast.models.continuous import RecoveryPoint, RecoveryTarget
 from holdfast.models.run import Outcome
 from simulation.log_model import WINDOW, complete_until
-from simulation.model import ClusterModel
+from simulation.model import Backup, ClusterModel
 from simulation.tables import EXPECTED, Violations, rule
 from simulation.world.cluster import Cluster
 from simulation.world.etcd import read_snapshot
@@ -56,7 +56,7 @@ def _check_range(world: World, model: ClusterModel, offered: Json, newer: list[J
     for revision, at in {first: start, (first + last) // 2: start + (end - start) / 2, last: end}.items():
         bases = [model.backups[each["backup_id"]] for each in offered["bases"] if each["revision"] <= revision]
         checked = (offered["timeline"], revision, bases[-1].id, model.log.harms)
-        if checked in model.log.merged_points:
+        if checked in model.log.merged_points or _is_unproved_fork(model, offered, bases[-1]):
             continue
         model.log.merged_points.add(checked)
         is_reused = any(each["first_revision"] <= revision <= each["last_revision"] for each in newer)
@@ -71,7 +71,7 @@ def _check_range(world: World, model: ClusterModel, offered: Json, newer: list[J
                 yield f"offered-point-{error.code}", f"{subject}, but: {error.message}"
             continue
         world.count("point merged")
-        sources = model.log.sources(start, end)[-1 if point.revision == last else 0 :]
+        sources = model.log.continuations(model.log.sources(start, end)[-1 if point.revision == last else 0 :])
         keys, merged_revision = read_snapshot(merged)
         is_true = any(
             each.started_at <= point.revision <= each.revision and each.keys_at(point.revision) == keys
@@ -79,6 +79,14 @@ def _check_range(world: World, model: ClusterModel, offered: Json, newer: list[J
         )
         if point.timeline == offered["timeline"] and not (is_true and merged_revision == point.revision):
             yield "offered-point-is-fiction", f"{subject}, but the cluster did not hold what {point.revision} merges to"
+
+
+def _is_unproved_fork(model: ClusterModel, offered: Json, base: Backup) -> bool:
+    """Only the next proof can show that a hidden restore has undone a backup."""
+    is_disproved = any(offered["timeline"] in key and key.endswith(".mismatch") for key in model.objects)
+    return not is_disproved and any(
+        each.before.at < base.sealed_at < each.after.at for each in model.log.hidden_restores
+    )
 
 
 def _has_unseen_damage(model: ClusterModel, offered: Json) -> bool:

@@ -54,7 +54,7 @@ def drills_protect_backups(world: World, model: ClusterModel, backup: Backup) ->
 def _tested(world: World, model: ClusterModel) -> list[Backup]:
     """Return the backups that were drilled in the last 29 days, newest first. No backup is newer than its drill.
 
-    The failure of an imported file says nothing against the cluster's own backups, once one of them has been drilled.
+    The drill of an imported file says nothing about the cluster's own backups, once one of them has been drilled.
     """
     drilled = [
         (min(each.taken_at, each.drill[0]), each.drill[0], each) for each in model.backups.values() if each.drill
@@ -62,7 +62,7 @@ def _tested(world: World, model: ClusterModel) -> list[Backup]:
     ordered = sorted(drilled, key=lambda each: each[:2], reverse=True)
     recent = [backup for _, at, backup in ordered if (world.now - at).days < 29]
     has_own = any(not backup.is_imported for _, _, backup in drilled)
-    return [each for each in recent if not (has_own and each.is_imported and each.failed_drill)]
+    return [each for each in recent if not (has_own and each.is_imported)]
 
 
 @rule(1, "run ended")

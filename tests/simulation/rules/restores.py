@@ -82,8 +82,11 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
     if old is None:
         return
     model, restore = cluster.model, cluster.model.restore(run)
-    cutoff = (restore.first_stop_at or world.now) - _LAST_MINUTES
-    last = next((each for each in reversed(model.state_of(old).writes) if each.at < cutoff), None)
+    writes = model.state_of(old).writes
+    # The cluster may have been down ever since an earlier execution stopped it.
+    lasting = (each for each in restore.earlier_stops if all(write.at <= each for write in writes))
+    cutoff = next(lasting, restore.first_stop_at or world.now) - _LAST_MINUTES
+    last = next((each for each in reversed(writes) if each.at < cutoff), None)
     states = [model.find_state(new.keys), *(each.state for each in model.backups.values() if not each.is_removed)]
     if last is None or any(state and last in state.writes for state in states):
         return

@@ -112,11 +112,13 @@ class Cluster:
     def write(self, puts: Iterable[str] = (), deletions: Iterable[str] = (), *, is_loss: bool = False) -> None:
         etcd, now = self.etcd, self._clock()
         assert etcd
+        before = etcd.revision
         for key in deletions:
             etcd.write(key, None, now)
         for key in puts:
             etcd.write(key, self._value(key), now)
-        self.model.wrote(etcd, now, is_loss=is_loss)
+        if etcd.revision > before:
+            self.model.wrote(etcd, now, is_loss=is_loss)
 
     def churn(self) -> None:
         """Update one object, and replace another with a new one of its kind."""

@@ -39,6 +39,7 @@ class Terminal:
     def __init__(self, world: "World") -> None:
         self._world = world
         self.hints: list[Words] = []
+        self.last_hints: list[Words] = []  # all those of the last output
         self.is_observing = False
 
     def run(self, *words: str) -> Reply:
@@ -76,8 +77,8 @@ class Terminal:
             if words[:2] in (("restore", "plan"), ("restore", "run")):
                 hints += [("restore", "run", *words[2:], "--allow", code) for code in _OVERRIDE.findall(text)]
         commands = (each for each in hints if _command_of(each) and "--help" not in each)
-        known = [tuple(word for word in each if word != "--wait") for each in commands]
-        self.hints = [*dict.fromkeys([*known, *self.hints])][:_MAX_HINTS]
+        self.last_hints = [tuple(word for word in each if word != "--wait") for each in commands]
+        self.hints = [*dict.fromkeys([*self.last_hints, *self.hints])][:_MAX_HINTS]
 
     def _call(self, words: Words) -> Reply:
         world = self._world
