@@ -46,6 +46,7 @@ def test_any_other_answer_leaves_the_run_waiting(services: MemoryServices, capsy
     shown = capsys.readouterr()
     assert "error[approval_mismatch]" in shown.err
     assert f"to approve it later: holdfast restore approve {RUN}" in shown.err
+    assert f"to decline it: holdfast restore abort {RUN}" in shown.err
 
 
 def test_with_four_eyes_the_requester_is_not_prompted(services: MemoryServices) -> None:

@@ -45,6 +45,7 @@ def test_without_quorum_no_member_can_be_replaced() -> None:
     assert mentions(result.stdout, "quorum: lost", "1 of 3", "2", "needed")
     assert result.stdout.count("cannot be replaced now") == 2
     assert "quorum_would_be_lost" in result.stdout
+    assert "holdfast restore run prod-1 latest --wait\n" in result.stdout
 
 
 def test_unreachable_node_is_reported_with_the_reason() -> None:

@@ -192,6 +192,12 @@ def test_no_other_node_is_joined_to_the_empty_member(site: Site, is_backed_up: b
     assert site.restore_command in refused.value.hint
 
 
+def test_nodes_that_the_empty_member_does_not_list_are_named(site: Site) -> None:
+    site.wipe()
+    shown = text_of(site.run("member", "status", CLUSTER))
+    assert [node for node in ("n1", "n2", "n3") if f"{node} should run etcd" in shown] == ["n2", "n3"]
+
+
 def test_the_hint_for_wiped_nodes_that_formed_several_clusters_leads_to_the_restore(site: Site) -> None:
     site.wipe()
     site.nodes.alone, site.nodes.etcd_down = "n2", frozenset(("n3",))

@@ -411,6 +411,11 @@ def test_replacement_uses_a_healthy_follower_and_lists_all_members() -> None:
     assert {command.node for command in plan.step("etcd-ready").commands} == {"n1", "n2", "n3"}
 
 
+@pytest.mark.parametrize("name", ["stop-api", "stop-etcd", "start-api", "start-controllers"])
+def test_replacement_does_not_read_as_if_it_stopped_the_cluster(name: str) -> None:
+    assert " on n3" in replaced(Shape()).step(name).title
+
+
 def test_a_lost_host_gets_its_files_back_before_it_joins() -> None:
     plan = replaced(Shape(), lost_files=True)
     names = [step.name for step in plan.steps]

@@ -68,6 +68,7 @@ def offer_approval(session: Session, cluster: str, run: str) -> bool:
     except HoldfastError as error:
         show_error(error.code, error.family, error.message, error.hint, as_json=False)
         echo(console(stderr=True), f"to approve it later: holdfast restore approve {run}")
+        echo(console(stderr=True), f"to decline it: holdfast restore abort {run}")
         return False
     return True
 

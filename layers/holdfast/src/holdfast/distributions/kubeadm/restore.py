@@ -102,10 +102,12 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
     quorum_before, quorum_after_removal, quorum_after_promotion = task.tallies
     layout = task.node.member
     bundle_nodes = [task.node] if task.node.bundle else []
+    name = task.node.node
+    stop_etcd_title = f"Stop etcd on {name}; the other members keep running"
     return _without_none(
         [
-            steps.stop_api(task.run_id, target),
-            *steps.stop_etcd(task.run_id, target),
+            _titled(steps.stop_api(task.run_id, target), f"Stop the API server, controllers and scheduler on {name}"),
+            *(_titled(step, stop_etcd_title) for step in steps.stop_etcd(task.run_id, target)),
             data_steps.fetch_bundle(task.run_id, bundle_nodes),
             steps.swap_files(task.run_id, bundle_nodes),
             remove_member(task.helper, layout.name if layout else "", task.member_id, quorum_before)
@@ -119,14 +121,18 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             *steps.start_etcd(task.run_id, target),
             promote(task.helper, task.node, task.raw_size, quorum_after_promotion, name="promote"),
             member_steps.etcd_ready([*task.others, task.node], voters=task.voters, revision=0),
-            steps.start_api(task.run_id, target),
-            steps.start_controllers(task.run_id, target),
+            _titled(steps.start_api(task.run_id, target), f"Start the API server on {name}"),
+            _titled(steps.start_controllers(task.run_id, target), f"Start the controllers and scheduler on {name}"),
             data_steps.tidy(task.run_id, target),
             member_steps.node_ready(target),
             steps.write_watch(task.run_id, target),
             report_step(),
         ]
     )
+
+
+def _titled(step: RestoreStep | None, title: str) -> RestoreStep | None:
+    return step.model_copy(update={"title": title}) if step else None
 
 
 def _without_none(candidates: OptionalSteps) -> tuple[RestoreStep, ...]:

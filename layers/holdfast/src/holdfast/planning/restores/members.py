@@ -53,9 +53,20 @@ def member_report(
         notes=(
             *((_NO_MEMBER_LIST_NOTE,) if not observed.member_list() else ()),
             *(() if has_node_transport else (_NO_NODE_TRANSPORT_NOTE,)),
+            *_left_out_notes(spec, observed, member_nodes),
         ),
         lost_data=observed.lost_data,
     )
+
+
+def _left_out_notes(spec: ClusterSpec, observed: ObservedCluster, member_nodes: Mapping[str, str]) -> Iterator[str]:
+    """Name the etcd nodes that an emptied cluster does not list. They have neither a row nor a replacement."""
+    if observed.lost_data is None:
+        return
+    for node in node_names(spec, observed):
+        survey = observed.survey_of(node)
+        if survey and survey.etcd and node not in member_nodes.values():
+            yield f"{node} should run etcd, but is not a member of the emptied cluster"
 
 
 def _count_voters(spec: ClusterSpec, observed: ObservedCluster) -> Tally:
