@@ -159,7 +159,8 @@ def _from_signed_base(found: LogRange, unsigned: Collection[str]) -> LogRange | 
 
 def _authentic(files: list[LogFile], unsigned: Collection[LogFile], head: TimelineHead | None) -> list[LogFile]:
     """Return the signed roll-ups, and the segments from which the chain leads to one of those or to the head."""
-    anchors = [file.last for file in files if file.kind == "rollup" and file not in unsigned]
+    # A merge follows the chain through events, so it never reaches a roll-up that has none.
+    anchors = [file.last for file in files if file.kind == "rollup" and file not in unsigned and file.after < file.last]
     anchors += [head.revision] if head else []
     vouched = [
         (span.after, max((each for each in anchors if span.after <= each <= span.last), default=span.after))
