@@ -119,8 +119,8 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
             found["key_changed"] = has_key_change(proved, *revisions[2:])
             mark_damage_at_base(services, cluster_id, proved, base.revision)
         elif result == "mismatch":
-            after = _last_undisputed(offered, base) if reason.startswith(BASE_DISAGREES) else base.revision
-            marker = log_key(cluster_id, timeline, "mismatch", after, proof.revision, proof.taken_at)
+            start = _last_undisputed(offered, base) if reason.startswith(BASE_DISAGREES) else base.revision
+            marker = log_key(cluster_id, timeline, "mismatch", start, proof.revision, proof.taken_at)
             services.writer.put(marker, reason.encode(), content_type="text/plain")
         elif result == "damaged" or reason.startswith("log_unsigned"):
             found["damaged_files"] = mark_damage_after(services, *revisions)
