@@ -184,8 +184,9 @@ def measure_one_backup(target: Target, megabytes: int, folder: Path) -> dict[str
 def measure_undoes(target: Target, megabytes: int, folder: Path) -> Figures:
     """Compare a backup with a later one in which 1 % has changed. Like an emergency backup, that has no index."""
     services, path, backups = _services(target, target.client()), folder / "snapshot.db", []
-    for change_every in (0, 100):
-        write_snapshot(path, megabytes * 10**6, change_every=change_every)
+    # The changed values have other sizes, so only a slightly larger file is sure to reach a higher revision.
+    for change_every, bytes_per_mb in ((0, 1_000_000), (100, 1_002_000)):
+        write_snapshot(path, megabytes * bytes_per_mb, change_every=change_every)
         backups.append(_back_up(services, path))
     older, newer = backups
     services.remover.remove([backup_key(CLUSTER, newer, each) for each in INDEX_FILES])
