@@ -48,7 +48,7 @@ from holdfast.models.retention import RetentionPlan, Verdict
 from holdfast.models.run import BackupRun
 from holdfast.models.timeline_record import LogTrim
 from holdfast.planning.backups.backup_plan import LEASE_DURATION
-from holdfast.planning.backups.suspicion import suspicions
+from holdfast.planning.backups.suspicion import baseline_start, suspicions
 from holdfast.planning.drills.results import DrillResults, backup_to_keep, failure_finding
 from holdfast.planning.lifecycle.retention import decide, floor
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
@@ -97,7 +97,7 @@ def plan_retention(services: Services, cluster_id: str, *, current: str = "") ->
     facts = collect_facts(services.reader, cluster_id, spec, current)
     now = services.clock()
     omitted = _omitted(services, cluster_id, facts)
-    findings = _suspicions(facts.entries, current, now) + _catalog_findings(cluster_id, facts, omitted)
+    findings = _suspicions(facts.entries, current, now) + _catalog_findings(cluster_id, facts, omitted, now)
     drills = drill_results(services.reader, cluster_id, now, backups=facts.entries)
     if drills.newest_failure:
         findings += (failure_finding(drills.newest_failure),)
@@ -235,11 +235,13 @@ def _omitted(services: Services, cluster_id: str, facts: RetentionFacts) -> froz
     return facts.uncatalogued and facts.uncatalogued - begun_removals(services, cluster_id)
 
 
-def _catalog_findings(cluster_id: str, facts: RetentionFacts, uncatalogued: Collection[str]) -> tuple[Finding, ...]:
+def _catalog_findings(
+    cluster_id: str, facts: RetentionFacts, uncatalogued: Collection[str], now: datetime
+) -> tuple[Finding, ...]:
     """Pause retention if the catalogue omits backups of the baseline: without statistics, data loss is invisible."""
-    accepted = {each.backup_id for each in facts.entries if each.accepted and is_verified(each.state)}
-    baseline_start = max(accepted - facts.uncatalogued, default="")
-    omitted = {backup for backup in uncatalogued if backup > baseline_start}
+    dated = [each for each in facts.entries if each.backup_id not in facts.uncatalogued and each.taken_at <= now]
+    start = baseline_start(dated)
+    omitted = {backup for backup in uncatalogued if backup > start}
     if not omitted:
         return ()
     text = f"the catalogue omits {plural(len(omitted), 'verified backup')}, so data loss cannot be ruled out"

@@ -105,6 +105,12 @@ def entries_until(entries: Sequence[BackupEntry], backup: str) -> list[BackupEnt
     return [each for each in entries if _true_position(each) <= last]
 
 
+def baseline_start(entries: Sequence[BackupEntry]) -> str:
+    """Return the id of the accepted backup before which no new backup's baseline reaches, or "" if there is none."""
+    in_line = (each for each in entries if each.is_witness and not each.undone and not each.uploaded_at)
+    return max((each.backup_id for each in in_line if each.accepted and _is_intact(each)), default="")
+
+
 def newest_unsuspicious(entries: Sequence[BackupEntry]) -> BackupEntry | None:
     """Return the newest backup in the baseline of the newest verified backup."""
     comparison = _newest_comparison(entries)
