@@ -5,6 +5,7 @@ is not proved, so that this is what remains if the function is killed.
 """
 
 from collections import deque
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -119,7 +120,7 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
             found["key_changed"] = has_key_change(proved, *revisions[2:])
             mark_damage_at_base(services, cluster_id, proved, base.revision)
         elif result == "mismatch":
-            start = _last_undisputed(offered, base) if reason.startswith(BASE_DISAGREES) else base.revision
+            start = _last_undisputed(offered, base, others) if reason.startswith(BASE_DISAGREES) else base.revision
             marker = log_key(cluster_id, timeline, "mismatch", start, proof.revision, proof.taken_at)
             services.writer.put(marker, reason.encode(), content_type="text/plain")
         elif result == "damaged" or reason.startswith("log_unsigned"):
@@ -131,9 +132,15 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
     return proof.model_copy(update={"survey": survey_log(after.timeline, after.captured, services.clock())})
 
 
-def _last_undisputed(offered: Timeline, base: LogBase) -> int:
-    """Return the revision before a base that contradicts the log itself, as that of an undone history does."""
+def _last_undisputed(offered: Timeline, base: LogBase, proofs: Sequence[LogProof]) -> int:
+    """Return the revision before a base that contradicts the log itself, as that of an undone history does.
+
+    The bases just before it that were never compared with the log may be from that history too.
+    """
+    compared = {each.backup_id for each in proofs if each.result != "unproved"}
     _, previous = find_base(offered, base.backup_id) or ("", None)
+    if previous and previous.backup_id not in compared:
+        return _last_undisputed(offered, previous, proofs)
     return min(previous.revision if previous else base.revision, base.revision - 1)
 
 

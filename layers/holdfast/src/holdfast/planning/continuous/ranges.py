@@ -17,7 +17,8 @@ from holdfast.planning.schedules.freshness import CLOCK_SKEW
 class Span:
     """Consecutive revisions of one timeline. `reason` is why the previous span ended.
 
-    If a marker ends the span, `marked_at` is when the backup that the log contradicts was taken.
+    If a marker ends the span, `marked_at` is when the backup that the log contradicts was taken. If one precedes it,
+    `resumed_at` is: an earlier backup may be from another history.
     """
 
     timeline: str
@@ -26,6 +27,7 @@ class Span:
     until: datetime
     reason: GapReason
     marked_at: datetime | None = None
+    resumed_at: datetime | None = None
 
 
 def build_timeline(cluster_id: str, files: Iterable[LogFile], bases: Sequence[LogBase]) -> Timeline:
@@ -116,8 +118,9 @@ def _spans(files: list[LogFile]) -> Iterator[Span]:
             if marker.after >= span.after:
                 earlier = (file.until for file in data if file.last <= marker.after)
                 until = max(earlier, default=parse_timeline_id(span.timeline)[0])
-                yield Span(span.timeline, span.after, marker.after, until, span.reason, marker.until)
+                yield Span(span.timeline, span.after, marker.after, until, span.reason, marker.until, span.resumed_at)
             span.after, span.reason = marker.last, "mismatch"
+            span.resumed_at = marker.until if marker.key else span.resumed_at
         yield span
 
 
@@ -141,6 +144,8 @@ def range_in(span: Span, bases: Sequence[LogBase]) -> LogRange | None:
     """
     started = parse_timeline_id(span.timeline)[0]
     inside = [base for base in bases if span.after <= base.revision <= span.last and started <= base.taken_at]
+    if span.resumed_at:
+        inside = [base for base in inside if span.resumed_at <= (base.finished_at or base.taken_at)]
     # A marker starts at a base, which is usually in the middle of a roll-up.
     closing = (base for base in inside if span.marked_at and base.taken_at < span.marked_at)
     until = max((span.until, *(base.taken_at for base in closing if base.revision == span.last)))
