@@ -3,7 +3,6 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from itertools import pairwise
 
 from pydantic import ValidationError
 
@@ -23,7 +22,6 @@ from holdfast.models.backup import BackupEntry
 from holdfast.models.continuous import CaptureState, LogBase, LogFile, Timeline
 from holdfast.models.log_status import LogProof
 from holdfast.models.timeline import TimelineReport
-from holdfast.models.timeline_record import TimelineRecord
 from holdfast.planning.continuous.heads import heads_of
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.listing import LogListing
@@ -32,8 +30,8 @@ from holdfast.planning.continuous.ranges import build_timeline, without_damage, 
 from holdfast.planning.continuous.recoverable import (
     StoredLog,
     find_recoverable,
+    restored_timelines,
     standings_at_first_backup,
-    stray_timelines,
 )
 from holdfast.planning.continuous.timeline_text import damage_finding, record_findings, state_findings, timeline_report
 from holdfast.planning.lifecycle.standing import Standing, standings
@@ -81,7 +79,8 @@ def read_stored_log(
     entries, uploads = scan_uploads(reader, cluster_id) if files or since else ([], dict[str, datetime]())
     unsigned = {each.backup_id for each in entries if backup_key(cluster_id, each.backup_id, SIGNATURE) not in uploads}
     ranked = standings(entries)
-    bases, unusable = _bases(reader, ranked, uploads, files, since)
+    dated = _dated(ranked, uploads)
+    bases, unusable = _bases(reader, dated, files, since)
     damaged = (each.entry for each in ranked if each.has("damaged") and not each.entry.imported_at)
     log = StoredLog(
         cluster_id=cluster_id,
@@ -97,43 +96,36 @@ def read_stored_log(
         records_are_signed=bool(stored and stored.signature),
         needs_signature=(trust.signing.is_required or has_signatures) and "log_unsigned" not in trust.allow,
     )
-    timelines = {*recorded, *heads_of(trust.state)}
-    if unrecorded := {file.timeline for file in listing.files} - timelines:
-        timelines |= unrecorded - stray_timelines(log)
-    dated = {entry.backup_id for entry in without_misdated([each.entry for each in ranked if each.is_usable], uploads)}
-    return replace(log, after_data_loss=_after_data_loss(reader, timelines, records, ranked, dated))
+    return replace(log, after_data_loss=_after_data_loss(reader, log, ranked, {each.backup_id for each in dated}))
+
+
+def _dated(ranked: Sequence[Standing], uploads: Mapping[str, datetime]) -> list[BackupEntry]:
+    """Return the usable backups whose date is right. An imported file may be from any history, and of any date."""
+    return without_misdated([each.entry for each in ranked if each.is_usable and not each.entry.imported_at], uploads)
 
 
 def _after_data_loss(
-    reader: ObjectReader,
-    timelines: Collection[str],
-    records: Sequence[TimelineRecord],
-    ranked: Sequence[Standing],
-    dated: Collection[str],
+    reader: ObjectReader, log: StoredLog, ranked: Sequence[Standing], dated: Collection[str]
 ) -> set[str]:
     """Return the timelines that began with a loss of data. A backup that the catalogue omits counts too.
 
     `dated` has the ids of the backups whose date is right. Another one does not show how a timeline began.
     """
-    suspects = sorted(each for each in timelines if parse_timeline_id(each)[1] == "restore")
+    limits = restored_timelines(log)
     omitted = {each.backup_id for each in ranked if each.is_usable and not each.entry.raw_size}
-    if suspects and omitted:
+    if limits and omitted:
         ranked = standings(describe_omitted(reader, [each.entry for each in ranked], omitted)[0])
-    # Once the first base is gone, or the data was replaced again, the next backup may show another loss.
-    replaced = {each: parse_timeline_id(following)[0] for each, following in pairwise(suspects)}
-    first_bases = {each.timeline: each.since for each in records}
-    limits = {each: min(filter(None, (replaced.get(each), first_bases.get(each))), default=None) for each in suspects}
-    return {each for each in suspects if _began_with_data_loss(reader, each, ranked, limits[each], dated)}
+    return {each for each, until in limits.items() if _began_with_data_loss(reader, each, ranked, until, dated)}
 
 
 def _began_with_data_loss(
-    reader: ObjectReader, timeline: str, ranked: Sequence[Standing], until: datetime | None, dated: Collection[str]
+    reader: ObjectReader, timeline: str, ranked: Sequence[Standing], until: datetime, dated: Collection[str]
 ) -> bool:
     """To a capture, a wiped etcd looks like a restored one. Diagnosing the next backup tells them apart."""
     since = parse_timeline_id(timeline)[0]
     plausible = [each for each in ranked if each.backup_id in dated or each.entry.taken_at < since]
     then = standings_at_first_backup(plausible, since)
-    if not then or (until and then[0].entry.taken_at > until):
+    if not then or then[0].entry.taken_at > until:
         return False
     return then[0].has("data_loss") and find_data_loss(reader, then) is not None
 
@@ -193,24 +185,18 @@ def log_bases(reader: ObjectReader, cluster_id: str, files: Sequence[LogFile]) -
     if not files:
         return []
     entries, uploads = scan_uploads(reader, cluster_id)
-    return _bases(reader, standings(entries), uploads, files, None)[0]
+    return _bases(reader, _dated(standings(entries), uploads), files, None)[0]
 
 
 def _bases(
-    reader: ObjectReader,
-    ranked: Sequence[Standing],
-    uploads: Mapping[str, datetime],
-    files: Sequence[LogFile],
-    since: datetime | None,
+    reader: ObjectReader, entries: Sequence[BackupEntry], files: Sequence[LogFile], since: datetime | None
 ) -> tuple[list[LogBase], list[BackupEntry]]:
     """Return the possible bases, back to the oldest file or to `since`, and the backups that turn out to be damaged."""
     bases: list[LogBase] = []
     damaged: list[BackupEntry] = []
     first = min((file.after for file in files), default=1 << 63)
     oldest = min(filter(None, (since, *(file.until for file in files))), default=None)
-    # An imported file may be from any history, and its date may be an estimate.
-    own = [each.entry for each in ranked if each.is_usable and not each.entry.imported_at]
-    for entry in without_misdated(own, uploads):
+    for entry in entries:
         try:
             manifest, _ = load_manifest(reader, entry.cluster_id, entry.backup_id)
         except PermanentError as error:

@@ -6,7 +6,7 @@ It offers only the revisions that a merge will accept, and gives a reason for ev
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import dropwhile, pairwise, takewhile
 
 from holdfast.errors import HoldfastError
@@ -28,6 +28,9 @@ from holdfast.planning.continuous.keys import parse_timeline_id, timeline_id
 from holdfast.planning.continuous.listing import LogListing
 from holdfast.planning.continuous.ranges import Span, build_timeline, is_covered, log_spans, range_in, without_damage
 from holdfast.planning.lifecycle.standing import Standing, standings
+
+# A capture starts a new timeline's first backup, which may be taken before the next capture is stored.
+_FIRST_BACKUP_WITHIN = timedelta(minutes=15)
 
 
 @dataclass(frozen=True)
@@ -88,14 +91,30 @@ def find_recoverable(log: StoredLog, *, paused: bool = False) -> Recoverable:
         ),
         captured=[file for each in histories for file in each.captured],
         authentic=[file for each in histories for file in each.authentic],
-        records=tuple(each.record for each in histories if each.is_confirmed and not _has_expired(each)),
+        records=tuple(
+            each.record for each in histories if (each.is_confirmed or each.ranges) and not _has_expired(each)
+        ),
     )
 
 
-def stray_timelines(log: StoredLog) -> set[str]:
-    """Return the timelines that a slower capture began, and that were never part of the log."""
-    found = _histories(log)
-    return {each.record.timeline for each in found if _is_stray(each, found, log.state)}
+def restored_timelines(log: StoredLog) -> dict[str, datetime]:
+    """Return the timelines that began with a restore or a wipe, each with the time until which a backup shows which.
+
+    A backup may show a later loss if it follows the first base, another restore, or the end of the captures.
+    """
+    heads, first_bases = heads_of(log.state), {each.timeline: each.since for each in log.records}
+    known = {*first_bases, *heads}
+    names = {*known, *(file.timeline for file in log.listing.files)}
+    names = {each for each in names if parse_timeline_id(each)[1] == "restore"}
+    if names - known:
+        found = _histories(log)
+        names -= {each.record.timeline for each in found if _is_stray(each, found, log.state)}
+    if not names:
+        return {}
+    ordered = sorted(names)
+    captured = [head.until for head in heads.values()] + [file.until for file in log.listing.files]
+    ends = (*map(_start, ordered[1:]), max((_start(ordered[-1]), *captured)) + _FIRST_BACKUP_WITHIN)
+    return {name: min(end, first_bases.get(name) or end) for name, end in zip(ordered, ends, strict=True)}
 
 
 def _histories(log: StoredLog) -> list[_History]:
@@ -132,7 +151,7 @@ def _history(
         # An older release did not record the start, and may have trimmed the timeline since.
         after = head.after if head and head.after is not None else min((file.after for file in data), default=last)
         record = TimelineRecord(timeline=name, after=after)
-        is_confirmed = bool(head or ranges) or after < last
+        is_confirmed = head is not None or after < last
     else:
         is_confirmed = True
     record = _brought_up_to_date(record, log, data, last, until)
@@ -260,8 +279,8 @@ def _gaps(log: StoredLog, histories: Sequence[_History], *, paused: bool) -> lis
                 gaps.append(LogGap(start=end, end=min(starts), reason="missing" if is_lost else _gravest(reasons)))
             gaps += losses
             end, reasons = max((history.until, *(each.end for each in history.ranges))), []
-        elif end is None and history.record.since:  # it has expired, and so have the breaks before it
-            reasons = []
+        elif end is None and (history.record.since or _is_given_up(history)):
+            reasons = []  # it has expired, and so have the breaks before it
         if history.record.end:
             reasons.append(history.record.end.reason)
     if end and (reasons or paused):
@@ -273,7 +292,8 @@ def _gaps(log: StoredLog, histories: Sequence[_History], *, paused: bool) -> lis
 
 def _start_of_inherited_gap(log: StoredLog, history: _History, previous: _History | None) -> datetime | None:
     """The gap before a timeline outlives the timeline before it, whether that has expired or was lost."""
-    if history.record.parent is None or _is_given_up(history):
+    # Without a record, its parent may have expired unnoticed. An older release may have trimmed its start, though.
+    if _is_given_up(history) or (history.record.parent is None and _has_lost_its_start(log, history.record)):
         return None
     if log.trim:
         return max(log.trim.until, history.record.trimmed_until or log.trim.until)
@@ -310,7 +330,9 @@ def _losses(log: StoredLog, history: _History) -> Iterator[LogGap]:
         promised = max(record.since, record.trimmed_until or record.since)
         if not ranges:
             # Without writes, only the times show that the file which reached the base is gone.
-            is_cut_short = all(file.until < min(record.since, history.until) for file in history.authentic)
+            has_lost_base = any(_start(record.timeline) <= each <= history.until for each in log.damaged_backups)
+            needed = min(record.since, history.until) if has_lost_base else record.since
+            is_cut_short = all(file.until < needed for file in history.authentic)
             reason: GapReason = "missing" if is_cut_short else "no_base"
             yield gap(min(promised, history.until), history.until, record.after, history.last, reason)
         elif promised < ranges[0].start:

@@ -15,7 +15,7 @@ from holdfast.planning.text.figures import age, plural
 from holdfast.planning.text.name_lists import join_first
 
 GAP_REASONS: dict[GapReason, str] = {
-    "start": "capture started again",
+    "start": "capture started afresh",
     "gap": "etcd compacted changes before they were captured",
     "backlog": "too many changes were waiting to be captured",
     "restore": "etcd was restored or reset",  # without an earlier backup, a loss of data looks the same
