@@ -73,7 +73,7 @@ class LogModel:
             self.broke("gap", now)
         # The log starts again only when it is next captured.
         captured_at = self.captures[-1].at if self.captures else LONG_AGO
-        if self.table_lost_at > captured_at:
+        if self.table_lost_at >= captured_at:
             self.broke("start", now)
         if self.polls and self.resumed_at > captured_at:
             self.broke("pause", now)

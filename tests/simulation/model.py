@@ -69,6 +69,7 @@ class Backup:
     is_damage_known: bool = False  # Holdfast has had a reason to look
     is_marked_damaged: bool = False
     is_imported: bool = False
+    lost_entry: bool = False  # with the catalogue
 
     @property
     def taken_at(self) -> datetime:
@@ -326,6 +327,11 @@ class ClusterModel:
     def _has_manifest(self, backup: Backup) -> bool:
         return self.read(backup, MANIFEST).endswith((b"}", b"}\n"))
 
+    def looks_half_removed(self, backup: Backup) -> bool:
+        """Without its entry and its manifest, a backup looks like one whose removal was interrupted."""
+        is_listed = any(key.startswith(f"{self.id}/catalog/{backup.id}.") for key in self.objects)
+        return backup.lost_entry and not is_listed and not self.read(backup, MANIFEST)
+
     def looks_intact(self, backup: Backup) -> bool:
         """Return whether a listing of its objects shows a verified backup."""
         has_files = all(self.read(backup, file) for file in (MANIFEST, VERIFIED)) and not self.read(backup, DAMAGED)
@@ -371,8 +377,14 @@ class ClusterModel:
         return doubts | ({"no-bundle", "lost-bundle"} if doubts & {"no-bundle", "lost-bundle"} else set())
 
     def _is_undone(self, earlier: Backup, backup: Backup) -> bool:
-        """Return whether, between two backups, Holdfast restored one that precedes both."""
-        return any(earlier.sealed_at <= at <= backup.sealed_at and name < earlier.id for at, _, name in self._restored)
+        """Return whether, between two backups, Holdfast restored one that precedes both, and did not undo that."""
+        until = backup.sealed_at
+        for at, _, name in reversed(self._restored):
+            if earlier.sealed_at <= at <= until:
+                if name < earlier.id:
+                    return True
+                until = min(at, self.backups[name].taken_at)
+        return False
 
     def _has_shrunk_manually(self, backup: Backup, accepted: list[Backup]) -> bool:
         """Return whether a manual restore has left far less than an earlier backup has. That looks like a loss."""

@@ -93,7 +93,7 @@ def lose_catalogue(world: World, cluster: Cluster) -> None:
     for key in [each for each in objects if each.startswith(f"{cluster.id}/catalog/")]:
         del objects[key]
     for backup in cluster.model.backups.values():
-        backup.is_held = False
+        backup.is_held, backup.lost_entry = False, True
     cluster.model.lost_catalogue = True
     _note_loss(world, cluster, "the catalogue is lost")
 

@@ -176,7 +176,7 @@ def damage_log(world: World, cluster: Cluster, file: str, how: str, age: int) ->
     if how == "lost":
         _lose(world, cluster, [key])
         return
-    body, until = objects[key].body, _reaches(world, key)
+    body, until = objects[key].body, _reaches(world, cluster, key)
     objects[key] = replace(objects[key], body=body[: len(body) // 2] if how == "truncated" else bytes(len(body)))
     log.unseen_damage.add(key)
     log.harmed(until, "damaged", *(["unsigned"] if key.endswith(".segment") else []))
@@ -190,16 +190,22 @@ def lifecycle_rule_removes_log(world: World, cluster: Cluster, hours: int) -> No
     _lose(world, cluster, old)
 
 
-def _reaches(world: World, key: str) -> datetime:
-    """A segment that did not catch up with etcd has the time of the capture before it, but newer events."""
-    stored_at = world.services.snapshots.objects[key].modified
-    return max(complete_until(key), stored_at) if key.endswith(".segment") else complete_until(key)
+def _reaches(world: World, cluster: Cluster, key: str) -> datetime:
+    """A segment that did not catch up with etcd has the time of the capture before it, but newer events.
+
+    So has its roll-up.
+    """
+    until, stored_at = complete_until(key), world.services.snapshots.objects[key].modified
+    if key.endswith(".segment"):
+        return max(until, stored_at)
+    last = int(key.rpartition("/")[2].split("-")[1])
+    return next((each.at for each in cluster.model.log.polls if each.at >= until and each.revision >= last), until)
 
 
 def _lose(world: World, cluster: Cluster, keys: list[str]) -> None:
     """A lost segment leaves the earlier ones without anything that vouches for them."""
     for key in keys:
-        until = _reaches(world, key)
+        until = _reaches(world, cluster, key)
         del world.services.snapshots.objects[key]
         reasons = {"sig": ["unsigned"], "segment": ["missing", "unsigned"], "rollup": ["missing"]}
         cluster.model.log.harmed(until, *reasons[key.rpartition(".")[2]])

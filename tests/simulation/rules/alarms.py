@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from simulation.model import MANIFEST, SNAPSHOT, ClusterModel
+from simulation.model import SNAPSHOT, ClusterModel
 from simulation.tables import Violations, rule
 from simulation.world.world import World
 
@@ -36,8 +36,7 @@ def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
             doubts.discard("no-bundle")
         if verified[0].is_marked_damaged:  # it can no longer be restored, with or without its bundles
             doubts -= {"no-bundle", "lost-bundle"}
-        # Without its entry and its manifest, a backup looks like one whose removal was interrupted.
-        if model.lost_catalogue and not model.read(verified[0], MANIFEST):
+        if model.looks_half_removed(verified[0]):
             return
         is_gone = verified[0].damaged_at and not model.read(verified[0], "damaged.json")
         for doubt in sorted(doubts | ({"damaged"} if is_gone and not model.looks_intact(verified[0]) else set())):

@@ -55,14 +55,16 @@ def _tested(world: World, model: ClusterModel) -> list[Backup]:
     """Return the backups that were drilled in the last 29 days, newest first. No backup is newer than its drill.
 
     The drill of an imported file says nothing about the cluster's own backups, once one of them has been drilled.
+    Once the file is removed, nothing shows that it was an import.
     """
+    imports = [each for each in model.present() if each.is_imported]
     drilled = [
         (min(each.taken_at, each.drill[0]), each.drill[0], each) for each in model.backups.values() if each.drill
     ]
     ordered = sorted(drilled, key=lambda each: each[:2], reverse=True)
     recent = [backup for _, at, backup in ordered if (world.now - at).days < 29]
-    has_own = any(not backup.is_imported for _, _, backup in drilled)
-    return [each for each in recent if not (has_own and each.is_imported)]
+    has_own = any(backup not in imports for _, _, backup in drilled)
+    return [each for each in recent if not (has_own and each in imports)]
 
 
 @rule(1, "run ended")

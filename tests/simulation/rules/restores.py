@@ -48,11 +48,11 @@ def _has_only_moved_on(restore: Restore) -> bool:
 
 
 def _is_still_lost(restore: Restore) -> bool:
-    """Return whether a cluster that was down or wiped when the plan was made has only restarted empty since."""
+    """Return whether a cluster that was down or wiped when the plan was made has just restarted empty."""
     planned_in, empty = max(restore.situations, default=0), restore.cluster.restarts_empty
     notes = [(each["code"], each["level"]) for each in restore.told.get("findings", ())]
     was_lost = planned_in in empty or ("no_emergency_snapshot", "info") in notes
-    return was_lost and empty >= {*range(planned_in + 1, restore.proceeded_in + 1)}
+    return was_lost and restore.proceeded_in in empty
 
 
 @rule(3, "abort")
