@@ -183,10 +183,11 @@ def _has_left_a_trace(model: ClusterModel, moment: datetime) -> bool:
 
 
 def _backups_show_a_wipe(model: ClusterModel, start: datetime, end: datetime) -> bool:
-    """It takes a backup with the data, and no acceptance before the one that ends the gap: that calls it intended."""
+    """It takes a backup from before and one from after. An acceptance before the end of the gap calls it intended."""
     earlier = next((each for each in model.own() if each.sealed_at <= start and model.looks_intact(each)), None)
     within = [each for each in model.own() if start < each.sealed_at and each.taken_at <= end]
-    return bool(earlier and earlier.state and not earlier.state.loss) and not any(b.is_accepted for b in within[1:])
+    is_shown = any(map(model.looks_intact, within)) and not any(each.is_accepted for each in within[1:])
+    return is_shown and bool(earlier and earlier.state and not earlier.state.loss)
 
 
 def _has_outlived_its_base(model: ClusterModel, start: datetime, end: datetime) -> bool:
