@@ -48,6 +48,15 @@ def test_without_quorum_no_member_can_be_replaced() -> None:
     assert "holdfast restore run prod-1 latest --wait\n" in result.stdout
 
 
+def test_without_a_member_list_the_refusal_is_shown_once_and_denies_no_member() -> None:
+    services, nodes, _ = restorable_cluster()
+    nodes.etcd_down = frozenset({"n1", "n2", "n3"})
+    shown = holdfast("member", "status", "prod-1", services=services).stdout
+    assert "n1, n2, n3 cannot be replaced now" in shown
+    assert shown.count("quorum_would_be_lost") == 1
+    assert "has no member" not in shown
+
+
 def test_unreachable_node_is_reported_with_the_reason() -> None:
     services, nodes, _ = restorable_cluster()
     nodes.unreachable = frozenset({"n3"})

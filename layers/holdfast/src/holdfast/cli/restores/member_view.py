@@ -1,6 +1,7 @@
 """Output of `holdfast member status`: members, quorum and possible replacements."""
 
 from collections.abc import Iterator
+from itertools import groupby
 from typing import TYPE_CHECKING
 
 from rich.text import Text
@@ -33,9 +34,9 @@ def member_view(report: "MemberReport") -> "Iterator[RenderableType]":
         yield Text(f"{diagnosis.text} ({diagnosis.code})", style="bold red")
         yield "Do not join other nodes to it: they would copy the empty data."
         yield f"hint: {diagnosis.hint}"
-    for replacement in report.replacements:
+    for _, alike in groupby(report.replacements, key=_wording):
         yield ""
-        yield from _replacement(replacement)
+        yield from _replacement(*alike)
 
 
 def _row(row: "MemberRow") -> tuple[str | Text, ...]:
@@ -65,12 +66,19 @@ def quorum_line(report: "MemberReport") -> str:
     return f"quorum: {counts}; {report.may_fail} more may fail"
 
 
-def _replacement(replacement: "Replacement") -> "Iterator[RenderableType]":
-    subject = (
-        f"the member {replacement.member} of {replacement.node}"
-        if replacement.member
-        else f"{replacement.node}, which has no member,"
-    )
+def _wording(replacement: "Replacement") -> object:
+    """Without the member list, all nodes are refused for the same reason, which is shown once."""
+    is_anonymous = replacement.refusals and not (replacement.member or replacement.cause)
+    return replacement.refusals if is_anonymous else replacement.node
+
+
+def _replacement(replacement: "Replacement", *others: "Replacement") -> "Iterator[RenderableType]":
+    if replacement.member:
+        subject = f"the member {replacement.member} of {replacement.node}"
+    elif replacement.refusals:  # it may have a member that no list shows
+        subject = ", ".join(each.node for each in (replacement, *others))
+    else:
+        subject = f"{replacement.node}, which has no member,"
     if replacement.cause:
         subject = f"{subject} ({replacement.cause}: {replacement.reason})"
     if not replacement.refusals:
