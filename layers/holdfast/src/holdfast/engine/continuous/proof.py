@@ -23,7 +23,7 @@ from holdfast.engine.run_spec import spec_of_run
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError, none_on
 from holdfast.etcd.format.live_checksum import LiveChecksum, live_checksum
-from holdfast.etcd.format.merge import BASE_DISAGREES, merged_records
+from holdfast.etcd.format.merge import ForeignBaseError, merged_records
 from holdfast.models.backup import Manifest
 from holdfast.models.base import is_merged
 from holdfast.models.comparison import CompareState
@@ -104,13 +104,18 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
     offered = find_recoverable(replace(log, listing=unmarked, proofs=others)).timeline
     timeline, base = find_base(offered, proof.backup_id) or ("", None)
     result: ProofResult
+    cause: PermanentError | None = None
     if base:
-        result, reason = _compare(services, manifest, base, timeline, work_dir)
+        try:
+            result, reason = _compare(services, manifest, base, timeline, work_dir)
+        except PermanentError as error:
+            cause, result = error, _RESULTS.get(error.code, "unproved")
+            reason = f"{error.code}: {error.message}" if result == "unproved" else error.message
     elif timeline:
         result, reason = "first", "the backup starts a range"
     else:
-        cause = "it does not cover" if is_reached else "no capture has reached"
-        result, reason = "unproved", f"{cause} revision {proof.revision}"
+        lack = "it does not cover" if is_reached else "no capture has reached"
+        result, reason = "unproved", f"{lack} revision {proof.revision}"
     found: dict[str, object] = {"result": result, "reason": reason}
     if base:
         found |= {"base": base.backup_id, "base_taken_at": base.taken_at}
@@ -120,10 +125,10 @@ def _prove(services: Services, proof: LogProof, manifest: Manifest, work_dir: Pa
             found["key_changed"] = has_key_change(proved, *revisions[2:])
             mark_damage_at_base(services, cluster_id, proved, base.revision)
         elif result == "mismatch":
-            start = _last_undisputed(offered, base, others) if reason.startswith(BASE_DISAGREES) else base.revision
+            start = _last_undisputed(offered, base, others) if isinstance(cause, ForeignBaseError) else base.revision
             marker = log_key(cluster_id, timeline, "mismatch", start, proof.revision, proof.taken_at)
             services.writer.put(marker, reason.encode(), content_type="text/plain")
-        elif result == "damaged" or reason.startswith("log_unsigned"):
+        elif result == "damaged" or (cause and cause.code == "log_unsigned"):
             found["damaged_files"] = mark_damage_after(services, *revisions)
         if result != "proved":
             log = replace(log, listing=read_listing(reader, cluster_id))
@@ -153,21 +158,17 @@ def _compare(
     services: Services, manifest: Manifest, base: LogBase, timeline: str, work_dir: Path
 ) -> tuple[ProofResult, str]:
     revision = manifest.database.revision
-    try:
-        previous, _ = load_manifest(services.reader, manifest.cluster_id, base.backup_id)
-        expected = _checksum_of(services, manifest, work_dir)
-        log = open_log(services, manifest.cluster_id, timeline)
-        with download_snapshot(services.reader, previous.snapshot, work_dir) as source:
-            after = read_after(source, log)
-            try:
-                found = live_checksum(merged_records(source, log.newest_first(after, revision), revision))
-            except RefusedError:
-                # A damaged segment leaves those before it unsigned. Report the cause.
-                deque(open_log(services, manifest.cluster_id, timeline, ["log_unsigned"]).events(after, revision), 0)
-                raise
-    except PermanentError as error:
-        result = _RESULTS.get(error.code, "unproved")
-        return result, f"{error.code}: {error.message}" if result == "unproved" else error.message
+    previous, _ = load_manifest(services.reader, manifest.cluster_id, base.backup_id)
+    expected = _checksum_of(services, manifest, work_dir)
+    log = open_log(services, manifest.cluster_id, timeline)
+    with download_snapshot(services.reader, previous.snapshot, work_dir) as source:
+        after = read_after(source, log)
+        try:
+            found = live_checksum(merged_records(source, log.newest_first(after, revision), revision))
+        except RefusedError:
+            # A damaged segment leaves those before it unsigned. Report the cause.
+            deque(open_log(services, manifest.cluster_id, timeline, ["log_unsigned"]).events(after, revision), 0)
+            raise
     if found.keys != expected.keys:
         return "mismatch", f"at revision {revision}, they have {found.keys:,} and {expected.keys:,} keys"
     if found != expected:

@@ -17,8 +17,9 @@ from holdfast.etcd.format.seen import SeenKeys
 from holdfast.etcd.format.source import PageSource
 from holdfast.etcd.format.writer import DatabasePages, Record, write_pages
 
-# How the message begins if the base is from another history than the log.
-BASE_DISAGREES = "the base and the log disagree"
+
+class ForeignBaseError(DamagedError):
+    """The base is from another history than the log."""
 
 
 def merge(
@@ -79,11 +80,11 @@ def merged_records(base: PageSource, events: Iterable[Event], revision: int) -> 
             if is_new(record_key(value)) and (not deleted or position >= target):
                 yield position, value
     if compared and (found != overlap or not tombstones <= deleted_keys):
-        raise _mismatch(f"{BASE_DISAGREES} about revision {base_revision}")
+        raise _mismatch(f"the base and the log disagree about revision {base_revision}", ForeignBaseError)
 
 
-def _mismatch(reason: str) -> DamagedError:
-    return DamagedError(
+def _mismatch(reason: str, kind: type[DamagedError] = DamagedError) -> DamagedError:
+    return kind(
         "log_mismatch",
         reason,
         hint="Use a backup, or a point in another range. To list the ranges: holdfast timeline CLUSTER",
