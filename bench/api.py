@@ -61,7 +61,7 @@ def services_with_clusters() -> ApiServices:
 
 def bare_handler(services: ApiServices) -> dict[str, Any]:
     specs, _ = services.clusters.readable()
-    page = {"next": "", "clusters": [spec.model_dump(mode="json") for spec in specs], "unreadable": []}
+    page = {"next": "", "clusters": [spec.model_dump(mode="json") for spec in specs], "unreadable": [], "lost": []}
     return {"statusCode": 200, "body": json.dumps(page, separators=(",", ":"))}
 
 

@@ -49,7 +49,7 @@ def test_listing_and_freshness_are_measured_and_counted(s3_url: str, tmp_path: P
     with store(s3_url, tmp_path) as target:
         one = catalogue.measure_one_cluster(target, 120, QUIET)
         many = catalogue.measure_many_clusters(target, 3, 2, QUIET)
-    assert one["list_calls"] == {"ListObjectsV2": 2}  # the catalogue and the drills
+    assert one["list_calls"] == {"ListObjectsV2": 3}  # the catalogue, the drills and the newest backup's objects
     assert one["retention_sees"] == 120
     assert 4 <= float(str(many["freshness_calls_per_cluster"])) <= 5
 
