@@ -69,6 +69,7 @@ class Backup:
     is_damage_known: bool = False  # Holdfast has had a reason to look
     is_marked_damaged: bool = False
     is_imported: bool = False
+    is_emergency: bool = False
     lost_entry: bool = False  # with the catalogue
 
     @property
@@ -287,7 +288,10 @@ class ClusterModel:
         _, name, file = [*key.split("/"), ""][:3]
         self.changes += name not in ("runs", "log") and file != ""
         if file == MANIFEST and (name not in self.backups or self.backups[name].is_removed):
-            self.backups[name] = self._read_backup(name, now)
+            self.backups[name] = backup = self._read_backup(name, now)
+            # The gate's later emergency backup has a run id of its own.
+            is_restoring = any(each.status == "running" and each.is_approved for each in self.restores.values())
+            backup.is_emergency = is_restoring or backup.run in self.restores
         elif file == VERIFIED and name in self.backups:
             self.backups[name].verified_at = self.backups[name].verified_at or now
         elif file == DAMAGED and name in self.backups:

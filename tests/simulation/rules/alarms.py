@@ -32,7 +32,7 @@ def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
         yield "missed-backup", f"there is no verified backup since {due[-1]:%m-%d %H:%M}"
     if verified and not any(each.is_misdated for each in model.present()):
         doubts = model.doubts(verified[0], world.now) & {"emptied", "failed-drill", "no-bundle", "lost-bundle"}
-        if verified[0].run in model.restores:  # an emergency backup promises only the database
+        if verified[0].is_emergency:  # it promises only the database
             doubts.discard("no-bundle")
         if verified[0].is_marked_damaged:  # it can no longer be restored, with or without its bundles
             doubts -= {"no-bundle", "lost-bundle"}
