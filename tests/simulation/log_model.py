@@ -69,8 +69,6 @@ class LogModel:
             if _seems_to_continue(before, etcd):
                 self.hidden_restores.append(HiddenRestore(before, poll))
                 self.causes.append(Cause("mismatch", before.at, now))
-                if before not in self.captures:  # its segment may remain, and then contradicts the chain
-                    self.causes.append(Cause("damaged", before.at, now))
         if is_compacted:
             self.broke("gap", now)
         # The log starts again only when it is next captured.
