@@ -144,8 +144,9 @@ def _last_undisputed(offered: Timeline, base: LogBase, proofs: Sequence[LogProof
     """
     compared = {each.backup_id for each in proofs if each.result != "unproved"}
     _, previous = find_base(offered, base.backup_id) or ("", None)
-    if previous and previous.backup_id not in compared:
-        return _last_undisputed(offered, previous, proofs)
+    while previous and previous.backup_id not in compared:
+        base = previous
+        _, previous = find_base(offered, base.backup_id) or ("", None)
     return min(previous.revision if previous else base.revision, base.revision - 1)
 
 

@@ -203,7 +203,7 @@ def _brought_up_to_date(
     starts = [record.since, *(base.finished_at or base.taken_at for base in (whole.bases if whole else ()))]
     if record.since is None:
         # Before a roll-up has recorded the first base, it may be damaged, or expire because its files are lost.
-        starts += [each for each in log.damaged_backups if _start(name) <= each <= until]
+        starts += _damaged_bases(log, name, until)
         if whole and not is_covered(files, after, whole.first_revision):
             starts.append(_start(name))
     trims = [record.trimmed_until, min(trim.until, until) if trim and trim.until > _start(name) else None]
@@ -214,6 +214,11 @@ def _brought_up_to_date(
             "trimmed_until": max(filter(None, trims), default=None),
         }
     )
+
+
+def _damaged_bases(log: StoredLog, timeline: str, until: datetime) -> list[datetime]:
+    """Return when each damaged backup of a timeline was taken."""
+    return [each for each in log.damaged_backups if _start(timeline) <= each <= until]
 
 
 def _is_stray(history: _History, histories: Sequence[_History], state: CaptureState | None) -> bool:
@@ -330,7 +335,7 @@ def _losses(log: StoredLog, history: _History) -> Iterator[LogGap]:
         promised = max(record.since, record.trimmed_until or record.since)
         if not ranges:
             # Without writes, only the times show that the file which reached the base is gone.
-            has_lost_base = any(_start(record.timeline) <= each <= history.until for each in log.damaged_backups)
+            has_lost_base = bool(_damaged_bases(log, record.timeline, history.until))
             needed = min(record.since, history.until) if has_lost_base else record.since
             is_cut_short = all(file.until < needed for file in history.authentic)
             reason: GapReason = "missing" if is_cut_short else "no_base"
