@@ -322,6 +322,31 @@ def test_a_capture_that_died_before_recording_its_segment_does_not_block_the_new
     assert (cluster.offered()[-1], cluster.point(newest=True).revision, cluster.gaps()) == (recorded, recorded, [])
 
 
+@pytest.mark.parametrize("rolls_up_early", [False, True])
+def test_a_dead_captures_segment_that_a_restore_undid_supplies_no_events_and_no_times(rolls_up_early: bool) -> None:
+    cluster = captured_cluster()
+    restored = cluster.revision
+    for number in range(4):
+        cluster.put(f"/registry/configmaps/undone/c{number}")
+    cluster.services.captures.fail("advance", TransientError("state_unavailable", "throttled"))
+    with pytest.raises(TransientError):
+        cluster.poll()
+    del cluster.history[-4:]
+    cluster.revision = restored
+    quiet = cluster.poll().until + MINUTE / 2
+    cluster.poll()
+    for _ in range(3):
+        cluster.write()
+        cluster.write()
+        cluster.poll()
+        if rolls_up_early:
+            roll_up(cluster.services, CLUSTER)
+        assert (cluster.offered()[-1], cluster.point(at=quiet).revision) == (cluster.revision, restored)
+    cluster.hours(3)
+    assert (cluster.offered()[-1], cluster.point(at=quiet).revision, cluster.gaps()) == (cluster.revision, restored, [])
+    assert [file.last for file in cluster.files("segment")] == [cluster.revision]
+
+
 def test_the_segment_of_a_capture_that_died_is_no_loss_once_its_timeline_has_ended_and_its_head_is_gone() -> None:
     cluster = captured_cluster()
     cluster.hours(1)

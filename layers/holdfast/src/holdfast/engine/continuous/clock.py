@@ -13,6 +13,7 @@ from holdfast.objects.stored import StoredObject, encryption_of
 from holdfast.planning.continuous.clock import Interval, Renewal, interval_between
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.ranges import Span
+from holdfast.planning.continuous.rollups import undone_segments
 
 _CONTROL_PLANE_LEASES = b"/leases/kube-system/"
 _KEY_PRECISION = timedelta(milliseconds=1)
@@ -52,7 +53,7 @@ class LogClock:
             for file in self._log.files
             if file.kind != "mismatch" and file.last >= span.after and file.after <= span.last
         ]
-        return sorted(inside, key=lambda file: (file.last, file.until))
+        return sorted(set(inside) - undone_segments(inside), key=lambda file: (file.last, file.until, file.key))
 
     def _between(self, index: int, opens: Callable[[Poll], bool], closes: Callable[[Poll], bool]) -> Interval:
         """Search from a file in both directions for the nearest polls. A capture that fell behind records none."""

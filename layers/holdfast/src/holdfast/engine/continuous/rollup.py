@@ -27,7 +27,7 @@ from holdfast.planning.continuous.heads import head_of
 from holdfast.planning.continuous.keys import damage_key, is_upload_key, log_key, signature_key
 from holdfast.planning.continuous.listing import LogListing
 from holdfast.planning.continuous.recoverable import StoredLog, find_recoverable
-from holdfast.planning.continuous.rollups import replaced_segments, segment_groups, without_replaced
+from holdfast.planning.continuous.rollups import replaced_segments, segment_groups, undone_segments, without_replaced
 from holdfast.planning.naming import MANIFEST, backup_key
 
 # How long segments outlive their roll-up: longer than any function that may have listed them.
@@ -151,7 +151,7 @@ class _Run:
         """Store and return the roll-up of these segments, or nothing if the chain does not vouch for them."""
         after, last = segments[0].after, max(segment.last for segment in segments)
         try:
-            joined = _joined([log.open(segment).header for segment in segments], after, log.link(after))
+            joined = _joined(_headers(log, segments), after, log.link(after))
             header, body = encode_log_file(joined, log.events(after, last), rollup=True)
         except RefusedError as error:
             if error.code != "log_unsigned":
@@ -201,6 +201,12 @@ class _Run:
 def _named_rollups(files: Sequence[LogFile], error: HoldfastError) -> list[LogFile]:
     """Return the roll-ups that an error names. Rolling up segments also reads their neighbours in the chain."""
     return [file for file in files if file.kind == "rollup" and file.key in error.message]
+
+
+def _headers(log: AuthenticLog, segments: Sequence[LogFile]) -> list[LogHeader]:
+    """Return the segments' headers, without the polls that a restore has undone."""
+    undone = undone_segments(log.files)
+    return [log.open(each).header.model_copy(update={"polls": ()} if each in undone else {}) for each in segments]
 
 
 def _joined(headers: Sequence[LogHeader], after: int, chain_before: str) -> LogHeader:

@@ -77,7 +77,7 @@ def log_spans(files: Iterable[LogFile]) -> list[Span]:
 def covering_files(files: Iterable[LogFile], after: int, last: int) -> list[tuple[LogFile, int, int]]:
     """Choose the files of one timeline that hold (`after`, `last`], oldest first, each with the part that it supplies.
 
-    Roll-ups are preferred, because they are signed. The result ends before the first revision that is missing.
+    The result ends before the first revision that is missing.
     """
     usable = sorted((file for file in files if file.kind != "mismatch"), key=lambda file: file.after)
     starts = [file.after for file in usable]
@@ -89,10 +89,16 @@ def covering_files(files: Iterable[LogFile], after: int, last: int) -> list[tupl
         candidates, seen = [file for file in (*candidates, *usable[seen:reached]) if file.last > after], reached
         if not candidates:
             break
-        best = max(candidates, key=lambda file: (file.kind == "rollup", file.last))
+        best = max(candidates, key=_preference)
         chosen.append((best, after, min(best.last, last)))
         after = best.last
     return chosen
+
+
+def _preference(file: LogFile) -> tuple[bool, int, datetime, int]:
+    """Prefer a roll-up, which is signed, and then the later capture. A restore may have undone what a dead one read."""
+    is_rollup = file.kind == "rollup"
+    return is_rollup, file.last if is_rollup else 0, file.until, file.last
 
 
 def is_covered(files: Iterable[LogFile], after: int, last: int) -> bool:

@@ -42,6 +42,22 @@ def without_replaced(files: Sequence[LogFile]) -> list[LogFile]:
     return [file for file in files if file.key not in replaced]
 
 
+def undone_segments(files: Iterable[LogFile]) -> set[LogFile]:
+    """Return a timeline's segments that are ahead of a later capture, so that their polls date nothing.
+
+    A capture died before it could record such a segment, and a restore that etcd does not show then undid its writes.
+    Two captures that run at once can look the same, so the events may still be needed.
+    """
+    ordered = sorted((file for file in files if file.kind != "mismatch"), key=lambda file: file.last)
+    lasts = [file.last for file in ordered]
+
+    def is_undone(segment: LogFile) -> bool:
+        behind = ordered[bisect_left(lasts, segment.after) : bisect_left(lasts, segment.last)]
+        return any(file.until > segment.until for file in behind)
+
+    return {file for file in ordered if file.kind == "segment" and is_undone(file)}
+
+
 def segment_groups(files: Iterable[LogFile], head: TimelineHead | None) -> list[list[LogFile]]:
     """Group a timeline's segments into roll-ups, oldest first. Segments beyond the head wait for a later run."""
     segments = (file for file in files if file.kind == "segment")
