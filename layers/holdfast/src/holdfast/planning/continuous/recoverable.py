@@ -113,7 +113,9 @@ def restored_timelines(log: StoredLog) -> dict[str, datetime]:
         return {}
     ordered = sorted(names)
     captured = [head.until for head in heads.values()] + [file.until for file in log.listing.files]
-    ends = (*map(_start, ordered[1:]), max((_start(ordered[-1]), *captured)) + _FIRST_BACKUP_WITHIN)
+    # Ids have whole seconds, and a timeline's first backup usually starts in the same second as the timeline.
+    superseded = (_start(name) - timedelta(seconds=1) for name in ordered[1:])
+    ends = (*superseded, max((_start(ordered[-1]), *captured)) + _FIRST_BACKUP_WITHIN)
     return {name: min(end, first_bases.get(name) or end) for name, end in zip(ordered, ends, strict=True)}
 
 
