@@ -55,8 +55,10 @@ def product(tmp_path_factory: pytest.TempPathFactory, site_lifetime: contextlib.
         info = stack.up(home, lambda _line: None, iam="enforce", parameters=parameters)
         try:
             deployed = product_on(info, etcd, home.iam_log)
-            # Tests send the scheduler's events themselves.
-            deployed.client("events").disable_rule(Name=physical_id(deployed, "ScheduleDrillsFunctionTick"))
+            # Tests send these events themselves. The hourly one would record the chat tests' temporary access file,
+            # and once that file is deleted, the API would deny every request.
+            for rule in ("ScheduleDrillsFunctionTick", "EvidenceFunctionHourly"):
+                deployed.client("events").disable_rule(Name=physical_id(deployed, rule))
             yield deployed
         finally:
             stack.down(home)
