@@ -39,7 +39,7 @@ def find_rewinds(entries: Sequence[BackupEntry], future_dated: Collection[str] =
     dated = [
         each for each in verified_entries(entries) if each.backup_id not in future_dated and each.imported_at is None
     ]
-    dated.sort(key=lambda each: each.backup_id)
+    dated.sort(key=lambda each: (each.taken_at, each.revision))  # within one second, ids are in no order
     found: list[Rewind] = []
     by_identity: dict[str, list[BackupEntry]] = {}
     for entry in (each for each in dated if not each.undone):
