@@ -111,7 +111,9 @@ def _record(services: Services, manifest: Manifest, report: VerificationReport) 
         if existing is None:  # the stored report is unreadable
             services.writer.put(backup_key(cluster_id, backup, VERIFIED), body)
         report = existing or report
-    mark_verified(services, report)
+        mark_verified(services, report, again=True)
+    else:
+        mark_verified(services, report)
     if disproved:
         withdraw_damage(services, disproved)
     return report

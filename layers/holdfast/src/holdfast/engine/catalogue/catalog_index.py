@@ -1,6 +1,6 @@
 """Writing and rebuilding the catalogue."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -42,9 +42,11 @@ def mark_sealed(writer: ObjectWriter, manifest: Manifest) -> None:
     _write_entry(writer, _sealed_entry(manifest))
 
 
-def mark_verified(services: Services, report: VerificationReport) -> None:
+def mark_verified(services: Services, report: VerificationReport, *, again: bool = False) -> None:
+    """If it is verified `again`, leave its keys as they are: their time exposes a backup that a wrong clock dated."""
     manifest, _ = load_manifest(services.reader, report.cluster_id, report.backup_id)
-    _write_entry(services.writer, _verified_entry(manifest, report))
+    stored = services.reader.list(backup_keys_prefix(report.cluster_id, report.backup_id)) if again else ()
+    _write_entry(services.writer, _verified_entry(manifest, report), {info.key for info in stored})
 
 
 def mark_damaged(services: Services, cluster_id: str, backup: str) -> None:
@@ -199,6 +201,7 @@ def _verified_entry(manifest: Manifest, report: VerificationReport) -> BackupEnt
     return _sealed_entry(manifest).model_copy(update={"state": "verified", **figures})
 
 
-def _write_entry(writer: ObjectWriter, entry: BackupEntry) -> None:
+def _write_entry(writer: ObjectWriter, entry: BackupEntry, stored: Collection[str] = ()) -> None:
     for key in entry_keys(entry):
-        writer.put(key, _EMPTY, content_type=_CONTENT_TYPE)
+        if key not in stored:
+            writer.put(key, _EMPTY, content_type=_CONTENT_TYPE)
