@@ -222,6 +222,9 @@ class ClusterModel:
             if state.loss and not state.writes:  # a backup of a cluster that had just been wiped
                 self.restarts_empty.add(self.situation)
 
+    def was_restored_since(self, moment: datetime) -> bool:
+        return any(at >= moment for at in (*self._restored_manually, *(each[0] for each in self._restored)))
+
     def served(self, etcd: Etcd) -> None:
         self.highest_revision = max(self.highest_revision, etcd.revision)
 

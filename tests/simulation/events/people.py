@@ -99,7 +99,7 @@ def adopt(world: World, cluster: Cluster, hours_old: int) -> None:
     """Adopt a snapshot that the cluster took by itself, as a schedule with `adopt` does."""
     assert cluster.etcd
     taken_at = world.now - timedelta(hours=hours_old)
-    if cluster.model.state_of(cluster.etcd).loss:  # what it holds is too new to be dated back
+    if cluster.model.state_of(cluster.etcd).loss or cluster.model.was_restored_since(taken_at):  # too new to date back
         taken_at = world.now - timedelta(seconds=1)
     name = f"edge/etcd-snapshot-n1-{int(taken_at.timestamp())}"
     world.services.own_bucket.objects = {name: StoredObject(cluster.etcd.snapshot(), "", taken_at, "")}

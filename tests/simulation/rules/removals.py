@@ -92,9 +92,9 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
         good = [each for each in whole if each.kind == kind]
         for each in good[model.file.keep :]:
             if model.log.polls and not any(
-                each.id < newer.id and world.now - newer.taken_at > _LOG_KEPT for newer in good
+                each.id < newer.id and whole[0].taken_at - newer.taken_at > _LOG_KEPT for newer in good
             ):
-                continue  # it may be a base
+                continue  # it may be a base: the log's window ends at the newest good backup
             if not (each.is_held or each.is_accepted or each.drill or each.id == outcome.backup_id):
                 yield "never-expires", f"{each.id} is kept although {model.file.keep} newer ones are good"
 
