@@ -71,6 +71,7 @@ class Backup:
     is_imported: bool = False
     is_emergency: bool = False
     lost_entry: bool = False  # with the catalogue
+    is_copied: bool = False  # to a new stack, which loses the time of its upload
 
     @property
     def taken_at(self) -> datetime:
@@ -377,6 +378,9 @@ class ClusterModel:
         # The first backup needs no acceptance.
         first = [each for each in self.own()[-1:] if each.id < backup.id]
         is_back = any(each.state and each.state.loss > loss for each in (*accepted, *first))
+        # A misdated backup's copy may seem to follow the loss, which looks the same.
+        unplaced = (each.state for each in self.own() if each.is_misdated and each.is_copied and each.state)
+        is_back = is_back or any(each.loss < loss for each in unplaced)
         is_suspicious = is_after_loss or is_back or self._has_shrunk_manually(backup, accepted)
         unclear = {"emptied": is_suspicious or "secrets" in backup.gaps, "future": backup.is_misdated}
         unclear["damaged"] = backup.damaged_at is not None

@@ -171,6 +171,8 @@ def recover_elsewhere(world: World, _: Cluster, newest: int) -> None:
         model.registration = "removed" if model.registration == "removed" else "lost"
         note_recovery(world, model)
         model.log.moved(world.now)
+        for backup in model.present():
+            backup.is_copied = True
         for backup in (each for each in model.backups.values() if each.damaged_at and each not in model.present()):
             backup.is_held = False  # it could not be copied, and stays in the old bucket
         for restore in model.restores.values():
