@@ -16,7 +16,16 @@ TransportKind = Literal["etcd", "ssh", "ssm", "kubernetes", "api"]
 Compression = Literal["zstd", "gzip"]
 State = Literal["unsealed", "sealed", "verified", "damaged"]
 DoubtCode = Literal[
-    "damaged", "not_verified", "data_loss", "future_dated", "failed_drill", "missing_kinds", "missing_bundle", "unknown"
+    "damaged",
+    "not_verified",
+    "data_loss",
+    "future_dated",
+    "failed_drill",
+    "missing_kinds",
+    "missing_bundle",
+    "unknown",
+    "shrunk",
+    "undone",
 ]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
 # The start of a manifest's warning about a node whose upload failed. It is stored and read back, so it cannot change.
@@ -111,6 +120,8 @@ class Manifest(StoredModel):
     name: str = Field(default="", exclude_if=lambda value: not value)  # see backup_name.py
     # The snapshot is a file from a user's disk, whose name is `source.own_snapshot`.
     imported: bool = Field(default=False, exclude_if=lambda value: not value)
+    # A restore or a replacement took it before changing the cluster. Releases up to 0.3.0 did not record this.
+    emergency: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @property
     def nodes_without_bundle(self) -> tuple[str, ...]:
@@ -195,7 +206,7 @@ class BackupEntry(Model):
     gaps_digest: str = Field(default="", exclude=True)  # equal for incomplete backups that lack the same kinds
     bundle_gaps: str = Field(default="", exclude=True)  # a digest of the nodes whose secrets bundle it lacks, if any
     identity: str = Field(default="", exclude=True)  # a digest of the UID of kube-system, if it is known
-    revision: int = Field(default=0, exclude=True)  # the datastore's revision; known only along with `identity`
+    revision: int = Field(default=0, exclude=True)  # the datastore's revision; 0 if it is unknown
     failed_drill: str = ""  # its last conclusive drill, if that drill failed; set only by `with_failed_drills`
     undone: bool = Field(default=False, exclude=True)  # the cluster was later restored from an earlier backup
     doubts: tuple[Doubt, ...] = Field(default=(), exclude_if=lambda value: not value)  # set only in a `Listing`
@@ -203,6 +214,12 @@ class BackupEntry(Model):
     imported_at: Utc | None = Field(default=None, exclude_if=lambda value: value is None)
     restored: bool = Field(default=False, exclude=True)  # it was imported, and the cluster's data descends from it
     uploaded_at: Utc | None = Field(default=None, exclude=True)  # only if a wrong clock dated it after later ones
+    # The keys that do not expire by themselves. None until verification, and in entries from releases up to 0.3.0.
+    lasting_keys: int | None = Field(default=None, exclude=True)
+    fell_from: int = Field(default=0, exclude=True)  # if it was accepted after a fall: the lasting keys before that
+    # The backup that the next restore brought back, unless that restore undid this one.
+    next_restore: str = Field(default="", exclude=True)
+    emergency: bool = Field(default=False, exclude_if=lambda value: not value)
 
     @property
     def is_witness(self) -> bool:

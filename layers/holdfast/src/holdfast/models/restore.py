@@ -272,6 +272,8 @@ class RestorePlan(Model):
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores
     # What the restore undoes. None unless a whole cluster is restored, and in plans of earlier releases.
     undoes: Undoes | None = Field(default=None, exclude_if=lambda value: value is None)
+    # The UID of kube-system in the backup. "" if it is unknown, and in plans of earlier releases.
+    cluster_uid: str = Field(default="", exclude_if=lambda value: not value)
 
     @property
     def expected_hash(self) -> HashKV | None:

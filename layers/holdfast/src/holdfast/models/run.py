@@ -304,6 +304,8 @@ class Outcome(StoredModel):
     warnings: tuple[str, ...] = ()
     read_again: bool = False  # the run verified an existing backup instead of taking one
     followed_by: str = ""  # the backup run started after a restore, or ""
+    # After a restore: the command that restores its emergency backup, and so goes forward again.
+    forward_command: str = Field(default="", exclude_if=lambda value: not value)
     # The run imported a file, and so says nothing about the cluster.
     imported: bool = Field(default=False, exclude_if=lambda value: not value)
     # The kinds that a backup through the Kubernetes API could not list, and why.

@@ -37,6 +37,7 @@ def body(outcome: Outcome) -> str:
         *(f"Warning: {_one_line(warning)}" for warning in outcome.warnings),
         *([f"Backup:  {outcome.backup_id}"] if outcome.backup_id else []),
         *([f"Next:    a fresh backup has started: {outcome.followed_by}"] if outcome.followed_by else []),
+        *([f"To undo: {outcome.forward_command}"] if outcome.forward_command else []),
         f"Run:     {outcome.run_id}",
         f"Phase:   {outcome.phase}",
         f"Started: {outcome.started_at:%Y-%m-%d %H:%M:%S} UTC",

@@ -18,6 +18,7 @@ from rich.text import Text
 
 from holdfast.cli.output.render import echo, human_seconds, moment
 from holdfast.engine.restore.approval import approval_hint, deadline_text
+from holdfast.engine.restore.final_check import FINAL_CHECK
 from holdfast.engine.restore.follow import ObservedChange
 from holdfast.engine.restore.gate import BACKING_UP, INSPECTING
 from holdfast.engine.restore.phase import WAITING_FOR_BACKUP
@@ -131,12 +132,13 @@ def _phases_of(observation: ObservedChange) -> tuple[str, ...]:
 
 
 def wait_reason(progress: "Progress") -> str:
-    """Return why a run has no plan yet, or why an approved run has not started, or ""."""
+    """Return why a run has no plan yet, or what an approved run does besides its steps, or ""."""
     reasons = {
         MERGING: "merging the point into a backup",
         WAITING_FOR_BACKUP: "waiting for a backup that is in progress",
         INSPECTING: "checking that the cluster is still as planned",
         BACKING_UP: "taking a new emergency backup of the writes since the plan",
+        FINAL_CHECK: "checking that the cluster holds the restored data",
     }
     return reasons.get(progress.step, "")
 

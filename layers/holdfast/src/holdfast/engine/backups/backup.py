@@ -279,6 +279,7 @@ def put_manifest(
     snapshot: SnapshotObject,
     *,
     plan_sha256: str,
+    emergency: bool = False,
 ) -> Manifest:
     """Sign and store the manifest. `plan_sha256` is the hash of the stored plan."""
     run = state.run
@@ -304,6 +305,7 @@ def put_manifest(
         listing=state.listing,
         name=run.name,
         imported=run.imported,
+        emergency=emergency,
     )
     body = manifest.model_dump_json(indent=2).encode()
     key = backup_key(run.cluster_id, run.backup_id, MANIFEST)

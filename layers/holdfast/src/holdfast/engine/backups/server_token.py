@@ -48,7 +48,8 @@ def unverifiable_error(manifest: Manifest) -> HoldfastError | None:
             f"{backup} is intact but possibly dirty: it was forced while the cluster may have been changing",
             hint=f"Wait until no rollout is in progress, then run: holdfast backup run {cluster}",
         )
-    if distribution_of(manifest.source.driver).bundle_needed and not manifest.bundles:
+    # An emergency backup is meant for the servers that it came from, which have the token.
+    if distribution_of(manifest.source.driver).bundle_needed and not manifest.bundles and not manifest.emergency:
         return RefusedError(
             "server_token_missing",
             f"{backup} is intact but has no server token, so it cannot be restored onto new machines",

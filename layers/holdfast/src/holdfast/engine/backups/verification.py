@@ -4,11 +4,12 @@ import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
+from itertools import chain
 from pathlib import Path
 
 from holdfast.engine.backups.readback import open_database
 from holdfast.engine.backups.server_token import unverifiable_error
-from holdfast.engine.catalogue.catalog import load_manifest, read_report
+from holdfast.engine.catalogue.catalog import list_backups, load_manifest, read_report
 from holdfast.engine.catalogue.catalog_index import mark_verified
 from holdfast.engine.catalogue.damage import doubtful_backups, record_damage, withdraw_damage, withdrawable_damage
 from holdfast.engine.catalogue.signing import signature_state
@@ -19,6 +20,7 @@ from holdfast.errors import DamagedError, HoldfastError, PermanentError, Refused
 from holdfast.etcd.format.inventory import read_summary
 from holdfast.etcd.format.source import PageSource
 from holdfast.models.backup import Manifest, VerificationReport
+from holdfast.models.base import is_merged
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.run import BackupRun
 from holdfast.planning.naming import VERIFIED, backup_key
@@ -38,7 +40,8 @@ _INDEXING_TIME_LIMIT = timedelta(minutes=12)
 def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationReport | None:
     """Verify the run's backup. Return None if the backup is intact but must not count as verified.
 
-    Afterwards, re-verify the backups whose damage report is doubtful. Errors in that step never fail the run.
+    Afterwards, verify any emergency backups, and the backups whose damage report is doubtful. Errors in that step never
+    fail the run.
     """
     enter_phase(services, run, "Verify")
     reverify_until, index_until = services.clock() + _REVERIFY_TIME_LIMIT, services.clock() + _INDEXING_TIME_LIMIT
@@ -51,12 +54,20 @@ def verify(services: Services, run: BackupRun, work_dir: Path) -> VerificationRe
             raise
         report = None
     with suppress(HoldfastError):  # the next run retries
-        _verify_doubtful(services, run.cluster_id, work_dir, reverify_until)
+        _verify_others(services, run, work_dir, reverify_until)
     return report
 
 
-def _verify_doubtful(services: Services, cluster_id: str, work_dir: Path, until: datetime) -> None:
-    for backup in doubtful_backups(services.reader, cluster_id):
+def _unverified_emergency_backups(reader: ObjectReader, cluster_id: str) -> list[str]:
+    sealed = (each for each in list_backups(reader, cluster_id) if each.state == "sealed")
+    return [each.backup_id for each in sealed if each.emergency and not each.possibly_dirty]
+
+
+def _verify_others(services: Services, run: BackupRun, work_dir: Path, until: datetime) -> None:
+    cluster_id = run.cluster_id
+    # A merge is part of a recovery, which must not be kept waiting.
+    emergencies = [] if is_merged(run.backup_id) else _unverified_emergency_backups(services.reader, cluster_id)
+    for backup in chain(emergencies, doubtful_backups(services.reader, cluster_id)):
         if services.clock() >= until:
             return
         with suppress(PermanentError):  # damage is already recorded; `holdfast backup verify` shows other errors

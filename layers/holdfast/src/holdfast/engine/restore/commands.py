@@ -307,7 +307,8 @@ def next_steps(status: ChangeStatus) -> tuple[str, ...]:
     if outcome.status != "succeeded" or outcome.job == "restore-objects":
         return ()
     fresh = (f"a fresh backup has started: holdfast run watch {outcome.followed_by}",) if outcome.followed_by else ()
-    return *fresh, f"to check the members and nodes: holdfast cluster check {status.record.cluster_id}"
+    undo = (f"to undo this restore: {outcome.forward_command}",) if outcome.forward_command else ()
+    return *fresh, *undo, f"to check the members and nodes: holdfast cluster check {status.record.cluster_id}"
 
 
 def steps_after_approval(plan: RestorePlan) -> tuple[str, ...]:

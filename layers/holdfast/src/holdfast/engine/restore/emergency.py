@@ -6,6 +6,8 @@ user has overridden the check `no_emergency_snapshot`.
 
 If that backup is outdated when the cluster is about to stop, the gate takes a later one. Its `emergency.json` is stored
 under the backup's own run id, and the hash is in the restore's record.
+
+A restore does not wait for their verification. The cluster's next backup run does that (backups/verification.py).
 """
 
 import hashlib
@@ -137,7 +139,9 @@ def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan
         state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state)
     if state.pending is None and state.snapshot is not None:
         stored = load_and_check_hash(services, run, EMERGENCY)
-        put_manifest(services, plan, state, state.snapshot, plan_sha256=hashlib.sha256(stored).hexdigest())
+        put_manifest(
+            services, plan, state, state.snapshot, plan_sha256=hashlib.sha256(stored).hexdigest(), emergency=True
+        )
     return state
 
 
@@ -158,7 +162,7 @@ def poll_later(
     owner = f"{run.run_id}.{backup}"
     state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state, step_owner=owner)
     if state.pending is None and state.snapshot is not None:
-        put_manifest(services, plan, state, state.snapshot, plan_sha256=sha256)
+        put_manifest(services, plan, state, state.snapshot, plan_sha256=sha256, emergency=True)
     return state
 
 
@@ -177,6 +181,14 @@ def later_backup_notes(services: Services, run: ChangeRun) -> tuple[str, ...]:
         f"the cluster's writes since the plan was made are in a later emergency backup: {backup}"
         for backup in later_backups(services, run)
     )
+
+
+def forward_command(services: Services, run: ChangeRun, plan: RestorePlan | None) -> str:
+    """Return the command that restores the state which the run replaced, or "" if Holdfast cannot restore that."""
+    if plan is None or plan.job != "restore" or plan.rancher or distribution_of(plan.driver).snapshot_includes_bundle:
+        return ""
+    newest = [plan.emergency, *later_backups(services, run)][-1]
+    return f"holdfast restore run {run.cluster_id} {newest} --allow cluster_healthy --wait" if newest else ""
 
 
 def later_backups(services: Services, run: ChangeRun) -> list[str]:

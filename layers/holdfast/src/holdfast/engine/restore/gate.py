@@ -40,7 +40,18 @@ from holdfast.transports.base import Transport
 
 # The names of the pending step while the gate queries the nodes, and while it takes an emergency backup.
 INSPECTING, BACKING_UP = "gate-inspection", "gate-backup"
-_RETRY_S = 10
+RETRY_S = 10
+
+
+def query_id(run: ChangeRun, now: datetime) -> str:
+    """Return a new value for `GatePoll.query`."""
+    return hashlib.sha256(f"{run.execution} {now.isoformat()}".encode()).hexdigest()[:12]
+
+
+def outdated_plan_error(plan: RestorePlan, reason: str) -> RefusedError:
+    """`reason` continues a sentence whose subject is the cluster."""
+    hint = f"Plan again for the cluster as it is now: {rerun_command(plan)}"
+    return RefusedError(PLAN_OUTDATED, f"{plan.cluster_id} {reason}", hint=hint)
 
 
 def admit_batch(services: Services, run: ChangeRun, plan: RestorePlan, journal: Journal, step: RestoreStep) -> None:
@@ -131,16 +142,14 @@ class Gate:
         return verdict
 
     def outdated_error(self, reason: str) -> RefusedError:
-        """`reason` continues a sentence whose subject is the cluster."""
-        hint = f"Plan again for the cluster as it is now: {rerun_command(self._plan)}"
-        return RefusedError(PLAN_OUTDATED, f"{self._plan.cluster_id} {reason}", hint=hint)
+        return outdated_plan_error(self._plan, reason)
 
     def _inspect(self) -> ChangePending | None:
         services, now = self._services, self._services.clock()
         poll = self.poll or GatePoll(since=now)
         if poll.backup:
             return self._poll_backup(poll, poll.backup)
-        query = poll.query or self._unique(now)
+        query = poll.query or query_id(self._run, now)
         answer = self._query_nodes(f"{self._run.run_id}.{query}", poll.nodes)
         if isinstance(answer, Pending):
             return self._wait(poll.model_copy(update={"query": query, "nodes": answer}), answer.wait_s)
@@ -153,7 +162,7 @@ class Gate:
             gather_facts(services, self._plan, self._journal, self._record, resuming=resuming, inspection=seen)
         )
         if verdict.action == "wait":
-            return self._wait(GatePoll(since=poll.since), _RETRY_S)
+            return self._wait(GatePoll(since=poll.since), RETRY_S)
         poll = GatePoll(since=poll.since, datastore=seen.datastore, needs_backup=verdict.action == "back up")
         if verdict.action == "proceed":
             self._clear(poll, verdict.reason)
@@ -175,9 +184,6 @@ class Gate:
         if isinstance(lost_keys, Pending):
             return lost_keys
         return NodeReports(pending.surveys, pending.etcds, pending.failures, ()), lost_keys
-
-    def _unique(self, now: datetime) -> str:
-        return hashlib.sha256(f"{self._run.execution} {now.isoformat()}".encode()).hexdigest()[:12]
 
     def _begin_backup(self, poll: GatePoll, reports: NodeReports, assumed: Datastore | None) -> ChangePending | None:
         """Plan the backup. The next poll starts it, so that a retry of this one cannot start a second."""

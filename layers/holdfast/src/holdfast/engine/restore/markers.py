@@ -38,6 +38,12 @@ def replaced_at(plan: RestorePlan, records: Sequence[StepRecord], finished_at: d
     return min(last + timedelta(seconds=1), finished_at)
 
 
+def marker_time(plan: RestorePlan | None, records: Sequence[StepRecord], finished_at: datetime) -> datetime:
+    """Return a time no later than the last step. The run ends after it starts a backup, which it did not undo."""
+    last_step_at = max((record.at for record in records), default=finished_at)
+    return replaced_at(plan, records, last_step_at) if plan else last_step_at
+
+
 def rebuild_restore_markers(services: Services, cluster_id: str) -> tuple[str, ...]:
     """Write the missing marker of each restore whose report shows that it restored a backup. Return those runs."""
     markers = [info.key for info in services.reader.list(catalog_prefix(cluster_id)) if is_restore_key(info.key)]
@@ -72,10 +78,7 @@ def _stored_plan(services: Services, outcome: Outcome) -> RestorePlan | None:
 
 
 def _restored_at(services: Services, outcome: Outcome) -> datetime:
-    """Return a time no later than the last step. The run ends after it starts a backup, which it did not undo."""
-    plan, records = _stored_plan(services, outcome), _records(services, outcome)
-    last_step_at = max((record.at for record in records), default=outcome.finished_at)
-    return replaced_at(plan, records, last_step_at) if plan else last_step_at
+    return marker_time(_stored_plan(services, outcome), _records(services, outcome), outcome.finished_at)
 
 
 def _records(services: Services, outcome: Outcome) -> tuple[StepRecord, ...]:

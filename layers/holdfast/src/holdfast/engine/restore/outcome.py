@@ -11,11 +11,12 @@ from holdfast.distributions import distribution_of
 from holdfast.engine.catalogue.suspicion import mark_restored
 from holdfast.engine.nodes.stop_node_steps import stop_node_steps
 from holdfast.engine.object_restore.results import result_warnings
-from holdfast.engine.restore.emergency import clear_urls, later_backup_notes
+from holdfast.engine.restore.emergency import clear_urls, forward_command, later_backup_notes
+from holdfast.engine.restore.final_check import final_check_warnings
 from holdfast.engine.restore.follow_up_backup import start_backup_after
 from holdfast.engine.restore.journal import Journal
 from holdfast.engine.restore.lost_record import run_without_record
-from holdfast.engine.restore.markers import rancher_marker, replaced_at
+from holdfast.engine.restore.markers import marker_time, rancher_marker
 from holdfast.engine.restore.outlived import refuse_outlived
 from holdfast.engine.restore.rollback import current_step_name, refuse_rolled_back
 from holdfast.engine.restore.run_state import (
@@ -60,6 +61,7 @@ from holdfast.models.restore import (
 from holdfast.models.run import UNKNOWN_CLUSTER, CaughtError, Outcome, Progress, StatusChangeEvent
 from holdfast.planning.naming import run_key
 from holdfast.planning.object_restore.summary import PREDICTIONS
+from holdfast.planning.restores.gate import rewinds_data
 from holdfast.planning.restores.preparation import describe_leftovers
 from holdfast.planning.restores.rancher_plan import rancher_notes
 from holdfast.planning.restores.restore_advice import (
@@ -148,11 +150,12 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         manual_tasks = rancher_notes(run.cluster_id, plan.rancher)
     else:
         manual_tasks = distribution_of(plan.driver).follow_up_actions(plan) if plan else ()
+    records = Journal(services, run).records() if plan and rewinds_data(plan) else ()
     source, at = run.backup_id, None
     if plan and plan.rancher:
-        source, at = rancher_marker(plan.rancher, Journal(services, run).records())
+        source, at = rancher_marker(plan.rancher, records)
     elif plan and run.job == "restore":
-        at = replaced_at(plan, Journal(services, run).records(), services.clock())
+        at = marker_time(plan, records, services.clock())
     catalog_warnings = mark_restored(services, run.cluster_id, source, at) if run.job == "restore" and source else ()
     follow_up, backup_warnings = start_backup_after(services, run, plan)
     outcome = Outcome(
@@ -172,9 +175,11 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *backup_warnings,
             *_round_warnings(services, run, plan),
             *_step_warnings(services, run, plan),
+            *final_check_warnings(records),
             *manual_tasks,
         ),
         followed_by=follow_up,
+        forward_command=forward_command(services, run, plan),
     )
     return _close(services, run, outcome)
 

@@ -13,6 +13,7 @@ from functools import partial
 from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.object_restore.steps import ObjectSteps
 from holdfast.engine.restore.approval import accept_approval, require_new_approval
+from holdfast.engine.restore.final_check import poll_final_check
 from holdfast.engine.restore.gate import Gate, admit_batch
 from holdfast.engine.restore.journal import ALL_NODES, Journal
 from holdfast.engine.restore.rancher_steps import RancherSteps
@@ -48,6 +49,7 @@ from holdfast.models.restore import (
 )
 from holdfast.models.run import ErrorInfo, Progress, RunRecord
 from holdfast.planning.restores.agreement import check_agreement
+from holdfast.planning.restores.gate import rewinds_data
 from holdfast.planning.restores.lost_nodes import unreachable_nodes
 from holdfast.planning.restores.restore_advice import STEP_LABEL
 from holdfast.state.failures import LeaseHeldError
@@ -69,7 +71,7 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
 
     If a step fails, raises PermanentError with the step's error code. Raises `approval_missing` or
     `approval_of_other_plan` if this plan is not approved, and RefusedError `past_no_return` if it is too late to roll
-    back. Also raises the same errors as `Gate.check`.
+    back. Also raises the same errors as `Gate.check` and `poll_final_check`.
     """
     run = state.run
     record = find_record(services, run.cluster_id, run.run_id)
@@ -118,7 +120,9 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
             pending = phase.roll_back(steps) if state.phase == "Rollback" else phase.run_steps(steps)
             if pending is None:
                 phase.run_ahead(ahead)
-        failed_rollbacks, gate_poll = phase.failed_rollbacks, gate.poll
+            failed_rollbacks, gate_poll = phase.failed_rollbacks, gate.poll
+            if pending is None and state.phase == "Finished" and rewinds_data(plan):
+                pending, gate_poll = poll_final_check(services, transport, spec, state, plan, journal)
     after = _with_node_progress(progress, pending)
     if pending and after != before and (after.said or after.away or before.away or gate_poll or state.gate):
         with suppress(HoldfastError):  # a failed progress update must not fail the step

@@ -211,7 +211,10 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
         return Verdict("proceed", "is down, and the plan promised no emergency backup")
     if _is_backup_recent(plan, facts, seen):
         return Verdict("proceed", "is down, and its emergency backup is recent")
-    return _wait_or_refuse(seen, "no longer responds, so its writes since the plan was made cannot be backed up")
+    verdict = _wait_or_refuse(seen, "no longer responds, so its writes since the plan was made cannot be backed up")
+    if verdict.action == "refuse" and "no_emergency_snapshot" in plan.allowed:
+        return Verdict("try to back up", verdict.reason)
+    return verdict
 
 
 def _wait_or_refuse(seen: Inspection, reason: str) -> Verdict:
@@ -230,7 +233,8 @@ def _change(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Datastor
     if now.is_wiped and (assumed is None or assumed.is_wiped):
         return ""  # it crash-loops or restarts empty, and a new plan would be outdated just as fast
     if assumed is None:
-        return "was down when the plan was made, and is running again" if now.has_quorum else ""
+        may_run = rewinds_data(plan) and "cluster_healthy" in plan.allowed
+        return "was down when the plan was made, and is running again" if now.has_quorum and not may_run else ""
     if reason := _other_datastore(assumed, now):
         return reason
     if _may_have_data_again(assumed, now) and now.revision - assumed.revision > _MAX_WIPED_WRITES:

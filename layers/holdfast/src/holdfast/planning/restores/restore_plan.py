@@ -68,6 +68,7 @@ def plan_restore(
         bundle_keys={node.node: node.bundle.key for node in nodes if node.bundle},
         steps=driver.restore_steps(task),
         bump=bump,
+        backup_after=True,
     )
 
 
@@ -111,6 +112,7 @@ def plan_from_backup(
         steps=steps,
         raised=hash_after_restore(summary, bump) if summary and bump else None,
         backup_after=backup_after,
+        cluster_uid=summary.cluster_uid if summary else "",
     )
 
 
