@@ -59,6 +59,8 @@ def _note_doubts(latest: "Latest") -> None:
         return
     if latest.chosen.objection:
         echo(console(stderr=True), f"warning: no backup is good; {latest.chosen.backup_id} {latest.chosen.objection}")
+    if shrunk := next((each for each in latest.chosen.doubts if each.code == "shrunk"), None):
+        echo(console(stderr=True), f'note: "latest" {shrunk.text}')
     if newer := [each for each in latest.passed_over if not each.has("not_verified")]:
         more = f" and {len(newer) - 1} more" if newer[1:] else ""
         text = f'note: "latest" passes over {newer[0].backup_id}{more}: {"the first" if more else "it"}'

@@ -33,7 +33,7 @@ class RestoredBackup(Model):
 
 
 class GoodBackup(Model):
-    """A verified backup that is not suspicious."""
+    """A verified backup that can be `latest`."""
 
     backup_id: BackupId
     age_s: int
@@ -54,13 +54,13 @@ class Freshness(Model):
     findings: tuple[Finding, ...] = ()
     last_drill: DrillEntry | None = None  # the latest drill, whether or not it passed
     last_restored: RestoredBackup | None = None
-    last_good: GoodBackup | None = None  # set if `suspicious`: the newest backup from before the loss
+    last_good: GoodBackup | None = None  # set if `suspicious`: the backup that `latest` stands for
     log: LogStatus | None = Field(default=None, exclude_if=lambda value: value is None)  # with continuous backup
     lost_data: LostData | None = Field(default=None, exclude_if=lambda value: value is None)
 
     @property
     def backup_to_restore(self) -> GoodBackup | None:
-        """The newest verified backup that is not suspicious."""
+        """The backup that `latest` stands for."""
         if self.suspicious or self.backup_id is None or self.age_s is None:
             return self.last_good
         return GoodBackup(backup_id=self.backup_id, age_s=self.age_s)

@@ -291,9 +291,7 @@ def _cluster_details(cluster: ClusterReport) -> Iterator[Markup]:
         backup = f"{status.cluster_id} {good.backup_id if good else 'latest'}"
         preview = f"object restore {backup} -A --decrypt --dry-run" if status.objects_only else f"restore plan {backup}"
         command = element("code", f"holdfast {preview}")
-        label = (
-            " To preview a restore of the last backup that is not suspicious: " if good else " To preview a restore: "
-        )
+        label = " To preview a restore of the recommended backup: " if good else " To preview a restore: "
         restore_hint = () if cluster.refusal else (label, command)
         yield element("p", "Last verified backup: ", newest, " from ", backup_time, ".", *restore_hint)
     if status.log:

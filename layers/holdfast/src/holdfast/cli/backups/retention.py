@@ -104,7 +104,14 @@ def _confirm(session: Session, retention: "RetentionPlan") -> None:
 
 
 @app.command(epilog=GLOBAL_OPTIONS_HELP)
-def accept(context: typer.Context, cluster: ClusterArgument, backup: BackupArgument) -> None:
+def accept(
+    context: typer.Context,
+    cluster: ClusterArgument,
+    backup: BackupArgument,
+    confirm: Annotated[
+        str, typer.Option("--confirm", metavar="ID", help="Cluster id, required if the cluster was wiped.")
+    ] = "",
+) -> None:
     """Confirm that a suspiciously small backup is correct, so that retention resumes.
 
     Here, "latest" is the newest verified backup, even if it is suspicious.
@@ -114,7 +121,8 @@ def accept(context: typer.Context, cluster: ClusterArgument, backup: BackupArgum
 
     session = session_of(context)
     backup = resolve_backup(session, cluster, backup, mutating=True, newest=True)
-    accepted = accept_backup(session.services, cluster, backup, accepted_by=session.services.identity.caller())
+    caller = session.services.identity.caller()
+    accepted = accept_backup(session.services, cluster, backup, accepted_by=caller, confirmation=confirm.strip())
     effect = "later backups will be compared with it"
     if any(each.backup_id == backup and not each.is_witness for each in list_backups(session.services.reader, cluster)):
         effect = "it was imported, so other backups are not compared with it, and their findings remain"

@@ -8,6 +8,7 @@ from rich.text import Text
 from holdfast.cli.output.render import key_value_table
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
+from holdfast.planning.lifecycle.falls import RESTORE_CANDIDATE
 from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
 
@@ -31,4 +32,5 @@ def verdict(plan: "RestorePlan") -> "Iterator[RenderableType]":
 
 def is_in_summary(finding: "Finding") -> bool:
     """Return whether the summary already contains the finding."""
-    return finding.level == "refuse" or finding.code in (WRITTEN_SINCE, NEWER_IN_LOG, PASSED_OVER, CLUSTER_LOST_DATA)
+    summarized = (WRITTEN_SINCE, NEWER_IN_LOG, PASSED_OVER, RESTORE_CANDIDATE, CLUSTER_LOST_DATA)
+    return finding.level == "refuse" or finding.code in summarized

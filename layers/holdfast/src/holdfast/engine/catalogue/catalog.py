@@ -21,6 +21,7 @@ from holdfast.planning.lifecycle.catalog_key import (
     catalog_prefix,
     is_damaged_key,
     parse_catalog_keys,
+    with_plausible_time,
 )
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.lifecycle.wrong_dates import with_upload_times
@@ -74,7 +75,7 @@ def _parse_keys(reader: ObjectReader, cluster_id: str, objects: Iterable[ObjectI
     The Verify state has no permission to delete keys, so one backup can have a "damaged" key as well as a key with
     another state. In that case the backup's objects determine its state, and retention later removes the wrong key.
     """
-    keys = [info.key for info in objects]
+    keys = [with_plausible_time(info.key, info.modified, CLOCK_SKEW) for info in objects]
     catalog = parse_catalog_keys(cluster_id, keys)
     damaged = {entry.backup_id for entry in catalog.all_entries if entry.state == "damaged"}
     others = parse_catalog_keys(cluster_id, (key for key in catalog.superseded if not is_damaged_key(key)))
@@ -171,30 +172,20 @@ def _entries(cluster_id: str, objects: Iterable[ObjectInfo], catalog: Catalog) -
 def _entry(
     cluster_id: str, backup: str, sizes: dict[str, int], catalog: Catalog, indexed: BackupEntry | None
 ) -> BackupEntry:
+    size, state = _size(sizes), _state(sizes)
+    held, accepted = backup in catalog.held, backup in catalog.accepted or ACCEPTED in sizes
+    if indexed:
+        return indexed.model_copy(update={"size": size, "state": state, "held": held, "accepted": accepted})
     taken_at, kind = parse_backup_id(backup)
     return BackupEntry(
         cluster_id=cluster_id,
         backup_id=backup,
         kind=kind,
         taken_at=taken_at,
-        size=_size(sizes),
-        state=_state(sizes),
-        raw_size=indexed.raw_size if indexed else 0,
-        live_keys=indexed.live_keys if indexed else 0,
-        resources=indexed.resources if indexed else "",
-        held=backup in catalog.held,
-        accepted=backup in catalog.accepted or ACCEPTED in sizes,
-        possibly_dirty=indexed.possibly_dirty if indexed else False,
-        incomplete=indexed.incomplete if indexed else False,
-        gaps_digest=indexed.gaps_digest if indexed else "",
-        bundle_gaps=indexed.bundle_gaps if indexed else "",
-        identity=indexed.identity if indexed else "",
-        revision=indexed.revision if indexed else 0,
-        undone=indexed.undone if indexed else False,
-        name=indexed.name if indexed else "",
-        imported_at=indexed.imported_at if indexed else None,
-        restored=indexed.restored if indexed else False,
-        uploaded_at=indexed.uploaded_at if indexed else None,
+        size=size,
+        state=state,
+        held=held,
+        accepted=accepted,
     )
 
 

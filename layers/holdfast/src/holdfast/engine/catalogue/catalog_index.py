@@ -15,7 +15,7 @@ from holdfast.engine.catalogue.catalog import (
 from holdfast.engine.services import Services
 from holdfast.errors import DamagedError, PermanentError
 from holdfast.models.backup import BackupEntry, Manifest, VerificationReport
-from holdfast.planning.backups.suspicion import resources_digest
+from holdfast.planning.backups.suspicion import count_lasting_keys, resources_digest
 from holdfast.planning.lifecycle.catalog_key import (
     accept_key,
     backup_keys_prefix,
@@ -148,8 +148,8 @@ def described_entry(reader: ObjectReader, entry: BackupEntry) -> BackupEntry | N
         return None
     if actual.state == "sealed":
         return None
-    markers = {name: getattr(entry, name) for name in ("held", "accepted", "undone", "restored", "failed_drill")}
-    return actual.model_copy(update=markers)
+    markers = ("held", "accepted", "fell_from", "undone", "next_restore", "restored", "failed_drill")
+    return actual.model_copy(update={name: getattr(entry, name) for name in markers})
 
 
 def _entry_from_files(reader: ObjectReader, entry: BackupEntry) -> BackupEntry:
@@ -181,6 +181,7 @@ def _sealed_entry(manifest: Manifest) -> BackupEntry:
         raw_size=manifest.snapshot.raw_size,
         possibly_dirty=manifest.possibly_dirty,
         name=manifest.name,
+        emergency=manifest.emergency,
         imported_at=manifest.snapshot.started_at.replace(microsecond=0) if manifest.imported else None,
         incomplete=bool(unlisted),
         gaps_digest=gaps_digest(unlisted) if unlisted else "",
@@ -193,10 +194,11 @@ def _verified_entry(manifest: Manifest, report: VerificationReport) -> BackupEnt
     resources = resources_digest(name for name, usage in database.resources.items() if usage.count)
     figures = {
         "live_keys": database.live_keys,
+        "lasting_keys": count_lasting_keys(database),
         "resources": resources,
         "identity": identity_digest(database.cluster_uid),
         # A listing through the API is not the database of any revision.
-        "revision": database.head.revision if database.cluster_uid and not manifest.listing else 0,
+        "revision": 0 if manifest.listing else database.head.revision,
     }
     return _sealed_entry(manifest).model_copy(update={"state": "verified", **figures})
 

@@ -96,7 +96,7 @@ def _with_doubts(services: Services, entries: Sequence[BackupEntry], *, scanned:
     taken = [entry for entry in entries if not is_merged(entry.backup_id)]
     if scanned:
         taken, unknown = describe_omitted(reader, taken, {entry.backup_id for entry in taken if not entry.raw_size})
-        ranked = standings(taken, future_dated=find_future_dated(reader, taken, now), unknown=unknown)
+        ranked = standings(taken, future_dated=find_future_dated(reader, taken, now), unknown=unknown, now=now)
     else:
         ranked = checked_standings(reader, taken, now)
     merged = (standings([entry])[0] for entry in entries if is_merged(entry.backup_id))

@@ -109,9 +109,9 @@ def removable_orphans(orphans: Sequence[str], facts: RetentionFacts) -> tuple[st
 def with_import_times(
     reader: ObjectReader, entries: Sequence[BackupEntry], omitted: Collection[str]
 ) -> Sequence[BackupEntry]:
-    """Mark the imports among the backups that the catalogue omits, with one GET for each manual backup.
+    """Mark the imports and emergency backups among those that the catalogue omits, with one GET for each manual backup.
 
-    An import is often older than every rule allows, and only this mark gives it its grace period.
+    They are often older than every rule allows, and only this mark gives them their own period.
     """
 
     def marked(entry: BackupEntry) -> BackupEntry:
@@ -121,7 +121,8 @@ def with_import_times(
             if error.code not in UNUSABLE_MANIFEST:
                 raise
             return entry
-        return entry.model_copy(update={"imported_at": manifest.snapshot.started_at}) if manifest.imported else entry
+        imported_at = manifest.snapshot.started_at if manifest.imported else None
+        return entry.model_copy(update={"imported_at": imported_at, "emergency": manifest.emergency})
 
     return [marked(each) if each.backup_id in omitted and each.kind == "manual" else each for each in entries]
 

@@ -88,4 +88,4 @@ def omitted_entries(reader: ObjectReader, cluster_id: str, listed: Collection[st
 
 def standings_of(reader: ObjectReader, entries: Sequence[BackupEntry], now: datetime) -> tuple[Standing, ...]:
     """Return the standings of entries that the caller has listed. Makes no call unless one is dated after `now`."""
-    return standings(entries, future_dated=find_future_dated(reader, entries, now))
+    return standings(entries, future_dated=find_future_dated(reader, entries, now), now=now)

@@ -30,7 +30,7 @@ def checked_standings(
     future_dated = find_future_dated(reader, entries, now)
     checked = set(omitted)
     while True:
-        ranked = standings(entries, future_dated=future_dated, unknown=unknown)
+        ranked = standings(entries, future_dated=future_dated, unknown=unknown, now=now)
         due = [entry for entry in _relied_on(ranked) if entry.backup_id not in checked]
         if due and len(checked) > len(omitted) + 2 * MAX_SPOT_CHECKS:  # much is wrong, so check all that remain
             due = [entry for entry in entries if entry.backup_id not in checked]

@@ -7,13 +7,28 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from holdfast.engine.catalogue.catalog import find_backup, read_report
+from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, RefusedError
 from holdfast.models.backup import BackupEntry, VerificationReport
 from holdfast.models.base import BackupId, ClusterId, StoredModel, Utc
 from holdfast.models.plan import Finding, warn
-from holdfast.planning.backups.suspicion import backups_to_compare, suspicions, vanished_findings, vanished_resources
-from holdfast.planning.lifecycle.catalog_key import accept_key, catalog_prefix, parse_catalog_keys, restore_key
+from holdfast.planning.backups.suspicion import (
+    DataLoss,
+    accept_command,
+    backups_to_compare,
+    suspicions,
+    vanished_findings,
+    vanished_resources,
+)
+from holdfast.planning.lifecycle.catalog_key import (
+    accept_key,
+    accepted_fall_key,
+    catalog_prefix,
+    parse_catalog_keys,
+    restore_key,
+)
+from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.naming import ACCEPTED, backup_key, parse_backup_id
 from holdfast.storage.base import ObjectReader
@@ -80,10 +95,13 @@ class Acceptance(StoredModel):
     accepted_at: Utc
 
 
-def accept_backup(services: Services, cluster_id: str, backup: str, *, accepted_by: str) -> Acceptance:
+def accept_backup(
+    services: Services, cluster_id: str, backup: str, *, accepted_by: str, confirmation: str = ""
+) -> Acceptance:
     """Accept a suspicious backup, so that retention resumes.
 
-    Raises PermanentError `backup_unknown` or RefusedError `backup_not_verified`.
+    Raises PermanentError `backup_unknown` or RefusedError `backup_not_verified`. For the backup of a wiped cluster,
+    raises RefusedError `cluster_lost_data` unless `confirmation` is the cluster's id.
     """
     parse_backup_id(backup)
     entry = find_backup(services.reader, cluster_id, backup)
@@ -93,12 +111,28 @@ def accept_backup(services: Services, cluster_id: str, backup: str, *, accepted_
     if not is_verified(entry.state):
         hint = f"Verify it first: holdfast backup verify {cluster_id} {backup}"
         raise RefusedError("backup_not_verified", f"{backup} is {entry.state}, so its content is unknown", hint=hint)
+    ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
+    loss = next((each.loss for each in ranked if each.backup_id == backup and each.entry.is_witness), None)
+    if loss and loss.is_wipe and confirmation != cluster_id:
+        raise _unconfirmed_wipe(cluster_id, backup, loss)
+    if loss and not loss.is_wipe:
+        services.writer.put(accepted_fall_key(cluster_id, backup, loss.keys_before), b"", content_type="text/plain")
     acceptance = Acceptance(
         cluster_id=cluster_id, backup_id=backup, accepted_by=accepted_by, accepted_at=services.clock()
     )
     for key in (backup_key(cluster_id, backup, ACCEPTED), accept_key(cluster_id, backup)):
         services.writer.put(key, acceptance.model_dump_json(indent=2).encode())
     return acceptance
+
+
+def _unconfirmed_wipe(cluster_id: str, backup: str, loss: DataLoss) -> RefusedError:
+    return RefusedError(
+        CLUSTER_LOST_DATA,
+        f'{backup} was taken after {cluster_id} was wiped: {loss.evidence}. Accepting it makes it count as "latest", '
+        f"and lets retention remove the backups with the old data, up to {loss.last_good}",
+        hint=f"See how to bring the data back: holdfast status {cluster_id}\n"
+        f"If you rebuilt the cluster on purpose: {accept_command(cluster_id, backup, is_wipe=True)}",
+    )
 
 
 def record_acceptances(services: Services, cluster_id: str) -> tuple[str, ...]:

@@ -3,10 +3,12 @@
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import islice
 from math import ceil
 from typing import NamedTuple
 
+from holdfast.engine.catalogue.catalog import UNUSABLE_MANIFEST, load_manifest
 from holdfast.engine.catalogue.standing import read_standings
 from holdfast.engine.continuous.cluster_log import UNREADABLE, ClusterLog
 from holdfast.engine.continuous.deletions import find_deletion
@@ -14,6 +16,7 @@ from holdfast.engine.continuous.next_changes import next_changes
 from holdfast.engine.continuous.past_objects import PastObjects
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
+from holdfast.models.base import is_merged
 from holdfast.models.continuous import LogRange, NextChange, RecoveryPoint, RecoveryTarget, Timeline
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.continuous.newest import NewestPoint, history_changes, newest_good_point
@@ -101,7 +104,20 @@ def _choose(objects: PastObjects, target: RecoveryTarget, command: str) -> _Choi
 
 def _newest(log: ClusterLog) -> NewestPoint:
     ranked = read_standings(log.services.reader, log.cluster_id, log.services.clock(), drills=False)
-    return newest_good_point(log.timeline, log.recoverable.records, log.backups, ranked)
+    return newest_good_point(log.timeline, log.recoverable.records, log.backups, ranked, partial(_point_of, log))
+
+
+def _point_of(log: ClusterLog, backup: str) -> RecoveryPoint | None:
+    """Return the point of a merged backup, unless that backup has expired or is damaged."""
+    if not is_merged(backup):
+        return None
+    try:
+        merge = load_manifest(log.services.reader, log.cluster_id, backup)[0].merge
+    except PermanentError as error:
+        if error.code not in UNUSABLE_MANIFEST:
+            raise
+        return None
+    return merge.point if merge else None
 
 
 def timeline_to_latest(services: Services, cluster_id: str) -> Timeline:

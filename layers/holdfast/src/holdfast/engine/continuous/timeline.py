@@ -206,6 +206,8 @@ def _bases(
             continue
         if manifest.imported:  # only the catalogue shows that in a listing, and it may be lost
             continue
+        if manifest.emergency:  # it has no secrets bundles, so the points after it would have none either
+            continue
         snapshot, revision = manifest.snapshot, manifest.database.revision
         if oldest and revision < first and entry.taken_at < oldest:
             break

@@ -32,8 +32,9 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.planning.backups.suspicion import entries_until
 from holdfast.planning.drills.results import drill_findings, restored_backup
 from holdfast.planning.lifecycle.data_loss import with_diagnosis_first
+from holdfast.planning.lifecycle.falls import latest_findings
 from holdfast.planning.lifecycle.rewinds import find_rewinds, rewind_findings
-from holdfast.planning.lifecycle.standing import own_or_imported, verified_entries
+from holdfast.planning.lifecycle.standing import Standing, own_or_imported, verified_entries
 from holdfast.planning.naming import GZIPPED_SNAPSHOT, MANIFEST, SNAPSHOT, backup_prefix
 from holdfast.planning.schedules.freshness import (
     CLOCK_SKEW,
@@ -172,10 +173,12 @@ def _check_cluster(
     if result.suspicious:
         from holdfast.engine.restore.diagnosis import diagnose_cluster  # `holdfast status` must start quickly
 
-        loss = diagnose_cluster(reader, spec, standings_of(reader, judged, now), services=services)
-        last_good = _last_good(reader, judged, now)
+        ranked = standings_of(reader, judged, now)
+        loss = diagnose_cluster(reader, spec, ranked, services=services)
+        last_good = _last_good(reader, ranked, now)
         needed = [each for each in present if last_good and each.backup_id == last_good.backup_id]
         found = tuple(dict.fromkeys((*result.findings, *_replica_findings(copies_of, needed, now))))
+        found += latest_findings(ranked, now)
         result = with_diagnosis_first(result.model_copy(update={"findings": found, "last_good": last_good}), loss)
     return result.model_copy(
         update={
@@ -202,9 +205,9 @@ def _check_older(
     return [warn("backups_unchecked", text, f"Check them now: holdfast backup list {cluster_id} --objects")]
 
 
-def _last_good(reader: ObjectReader, entries: Sequence[BackupEntry], now: datetime) -> GoodBackup | None:
+def _last_good(reader: ObjectReader, ranked: Sequence[Standing], now: datetime) -> GoodBackup | None:
     """Return the backup that `latest` stands for, unless that is only a last resort."""
-    candidates = [each.entry for each in standings_of(reader, entries, now) if each.can_be_latest]
+    candidates = [each.entry for each in ranked if each.can_be_latest]
     if not (complete := _complete_backups(reader, candidates)[0]):
         return None
     return GoodBackup(backup_id=complete[0].backup_id, age_s=max(0, int((now - complete[0].at).total_seconds())))

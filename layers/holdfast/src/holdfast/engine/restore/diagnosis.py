@@ -32,7 +32,8 @@ def diagnose_cluster(
     # Imported here because it loads cryptography, which would slow down every `holdfast status`.
     from holdfast.engine.continuous.timeline import offered_timeline
 
+    is_latest = any(each.backup_id == loss.last_good and each.can_be_latest for each in ranked)
     try:
-        return with_last_point(loss, offered_timeline(services, spec.id))
+        return with_last_point(loss, offered_timeline(services, spec.id), is_latest=is_latest)
     except HoldfastError:  # the backup can be restored without the log, and its plan reports this error
         return loss

@@ -21,6 +21,7 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
+from holdfast.planning.lifecycle.falls import candidate_findings
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
@@ -150,7 +151,7 @@ def with_diagnosis(services: Services, spec: ClusterSpec, observed: ObservedClus
     now = services.clock()
     ranked = read_standings(services.reader, spec.id, now, drills=False)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
-    return replace(observed, lost_data=loss)
+    return replace(observed, lost_data=loss, candidates=candidate_findings(ranked, now))
 
 
 def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:

@@ -158,7 +158,9 @@ def findings_of(
     failure = emergency_backup if isinstance(emergency_backup, EndpointFailure) else None
     driver_findings = planner_of(spec.driver).findings(spec, observed, backup, request, now)
     driver_findings = with_lost_data(driver_findings, observed, backup, request, now)
-    data_loss = written_since(observed, backup) if isinstance(request.task, RestoreBackup) else ()
+    data_loss = (
+        (*written_since(observed, backup), *observed.candidates) if isinstance(request.task, RestoreBackup) else ()
+    )
     emergency_notes = (
         emergency_findings(observed, emergency_id, failure, request.allow) if _changes_etcd(request) else ()
     )

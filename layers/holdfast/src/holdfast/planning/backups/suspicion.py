@@ -3,16 +3,19 @@
 A backup can be intact but come from a cluster whose data was just deleted, and retention must then keep the older
 backups. A `refuse` finding therefore pauses retention until an operator accepts the backup.
 
-The baseline is the median of recent backups. Suspicious backups never become part of it, however many there are. The
-exception is a database that shrank but kept its keys, as after a defragmentation: four backups later, its new size
-counts as normal.
+A loss is either a wipe or a fall. A wipe is a fact: the cluster has a new identity, or nothing is left. A fall in size
+is a guess, because the deletion may have been intended. Only lasting keys count, not Events and others that expire.
+
+The baseline is the recent backups: their median, and the newest. Suspicious backups never become part of it, however
+many there are. A fall like one that was accepted before is not suspicious.
 """
 
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime
 from statistics import median
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from holdfast.models.backup import BackupEntry
 from holdfast.models.database import DatabaseSummary
@@ -29,6 +32,8 @@ MIN_KEYS_RATIO = 0.5
 MIN_SIZE_RATIO = 0.5
 # If a database shrank but still has this fraction of its usual keys, it lost free pages rather than data.
 KEYS_KEPT_RATIO = 0.9
+# A fall repeats an accepted one if, relative to that one, it leaves at least and removes at most this many keys.
+_MIN_LEFT_RATIO, _MAX_LOST_RATIO = 0.75, 1.5
 
 # Resources that exist in every cluster and that no controller recreates. Do not reorder them: an entry's position
 # determines its bit in a stored digest (see `resources_digest`). A new entry needs a new bit.
@@ -53,18 +58,42 @@ SHORT_LIVED = {
     "csistoragecapacities": "recreated by the storage driver",
     "acme.cert-manager.io/challenges": "exist only while a certificate is being issued",
 }
+# The resources whose keys are not counted. Stored digests depend on SHORT_LIVED, so further ones are added only here.
+_EXPIRING = frozenset((*SHORT_LIVED, "peerserverleases", "oauth/accesstokens", "oauth/authorizetokens"))
 
 
 @dataclass(frozen=True)
 class DataLoss:
-    """Why a backup appears to follow a loss of data. `last_good` is the newest backup in its baseline."""
+    """Why a backup appears to follow a loss of data.
+
+    `last_good` is the backup just before the loss, and `first` the first one that shows it. `keys_before` is the number
+    of lasting keys with which the backup was compared.
+    """
 
     findings: tuple[Finding, ...]
     last_good: str
+    first: BackupEntry | None = None
+    is_wipe: bool = False
+    keys_before: int = 0
+    reason: str = ""
 
     @property
     def evidence(self) -> str:
-        return self.findings[0].text.partition(": ")[2]
+        return self.reason or self.findings[0].text.partition(": ")[2]
+
+    @property
+    def noticed_at(self) -> datetime | None:
+        return self.first and (self.first.uploaded_at or self.first.taken_at)
+
+
+class _Anomaly(NamedTuple):
+    code: str
+    text: str
+
+
+class _AcceptedFall(NamedTuple):
+    keys_before: int
+    after: BackupEntry
 
 
 @dataclass(frozen=True)
@@ -72,21 +101,37 @@ class _Comparison:
     """A backup, its baseline (oldest first), and what comparing them found."""
 
     entry: BackupEntry
-    baseline: Sequence[BackupEntry]
-    findings: tuple[Finding, ...]
+    baseline: Sequence[BackupEntry] = ()
+    loss: DataLoss | None = None
+
+
+@dataclass(frozen=True)
+class _Ancestry:
+    """What the next backup is compared with. `suspect` is the previous backup, if that has a `loss`."""
+
+    baseline: Sequence[BackupEntry] = ()
+    accepted_falls: Sequence[_AcceptedFall] = ()
+    suspect: BackupEntry | None = None
+    loss: DataLoss | None = None
 
     @property
-    def is_normal(self) -> bool:
-        return _joins_baseline(self.entry, self.baseline, self.findings)
+    def previous(self) -> BackupEntry:
+        return self.suspect or self.baseline[-1]
 
 
 def data_losses(entries: Sequence[BackupEntry]) -> dict[str, DataLoss]:
     """Return the backups that were taken after a loss of data and not accepted, by id. A defragmentation is no loss."""
-    return {
-        each.entry.backup_id: DataLoss(each.findings, each.baseline[-1].backup_id)
-        for each in _comparisons(entries)
-        if not each.is_normal
-    }
+    return {each.entry.backup_id: each.loss for each in _comparisons(entries) if each.loss}
+
+
+def count_lasting_keys(database: DatabaseSummary) -> int:
+    """Count the keys that stay until they are deleted."""
+    return database.live_keys - sum(each.count for name, each in database.resources.items() if name in _EXPIRING)
+
+
+def accept_command(cluster_id: str, backup: str, *, is_wipe: bool) -> str:
+    command = f"holdfast retention accept {cluster_id} {backup}"
+    return f"{command} --confirm {cluster_id}" if is_wipe else command
 
 
 def suspicions(entries: Sequence[BackupEntry]) -> tuple[Finding, ...]:
@@ -96,7 +141,7 @@ def suspicions(entries: Sequence[BackupEntry]) -> tuple[Finding, ...]:
     lack verification statistics, are ignored.
     """
     comparison = _newest_comparison(entries)
-    return comparison.findings if comparison else ()
+    return comparison.loss.findings if comparison and comparison.loss else ()
 
 
 def entries_until(entries: Sequence[BackupEntry], backup: str) -> list[BackupEntry]:
@@ -136,8 +181,8 @@ def vanished_findings(before: BackupEntry, after: BackupEntry, names: Sequence[s
     """Turn the result of `vanished_resources` into findings: `refuse` for essential resources, `warn` for the rest."""
     essential = [name for name in names if name in ESSENTIAL]
     others = [name for name in names if name not in ESSENTIAL]
-    findings = (_vanished_finding(before, after, essential), _vanished_finding(before, after, others, level="warn"))
-    return tuple(finding for finding in findings if finding)
+    levels: dict[Level, list[str]] = {"refuse": essential, "warn": others}
+    return tuple(_finding(after, _vanished(before, after, gone), level=level) for level, gone in levels.items() if gone)
 
 
 def resources_digest(names: Iterable[str]) -> str:
@@ -165,25 +210,72 @@ def _comparisons(entries: Sequence[BackupEntry]) -> Iterator[_Comparison]:
     because its statistics still show what the cluster held. An imported backup is compared with earlier ones, but is
     a baseline only for the backups after its restore. That restore explains a new identity, but no loss of data.
     """
-    trunk: Sequence[BackupEntry] = ()
-    baseline: Sequence[BackupEntry] = ()
+    trunk = branch = _Ancestry()
     for entry in sorted(filter(_has_statistics, entries), key=_true_position):
         if entry.imported_at:
-            earlier = () if entry.accepted else trunk or baseline
-            comparison = _Comparison(entry, earlier, _anomalies(entry, earlier) if earlier else ())
-            yield comparison
-            trunk = [entry] if entry.restored and comparison.is_normal else trunk
-            continue
-        if entry.accepted:
-            baseline = ()
-        elif trunk and not entry.undone:
-            baseline = trunk
-        comparison = _Comparison(entry, baseline, _anomalies(entry, baseline) if baseline else ())
+            comparison, _ = _judge(entry, trunk if trunk.baseline else branch)
+            if entry.restored and not comparison.loss:
+                trunk = _Ancestry([entry], trunk.accepted_falls)
+        else:
+            comparison, branch = _judge(entry, trunk if trunk.baseline and not entry.undone else branch)
+            if not entry.undone:
+                trunk = branch
         yield comparison
-        if comparison.is_normal:
-            baseline = [*baseline, entry][-BASELINE_SIZE:]
-        if not entry.undone:
-            trunk = baseline
+
+
+def _judge(entry: BackupEntry, ancestry: _Ancestry) -> tuple[_Comparison, _Ancestry]:
+    """Compare a backup with its ancestry. Also return the ancestry of the backup after it."""
+    comparison = _compare(entry, ancestry) if ancestry.baseline else _Comparison(entry)
+    loss, falls = comparison.loss, ancestry.accepted_falls
+    fell_from = loss.keys_before if loss and not loss.is_wipe else 0
+    if entry.accepted:
+        if keys_before := entry.fell_from or fell_from:
+            falls = [*falls, _AcceptedFall(keys_before, entry)]
+        return _Comparison(entry), _Ancestry([entry], falls)
+    if loss is None:
+        return comparison, _Ancestry([*ancestry.baseline, entry][-BASELINE_SIZE:], falls)
+    if fell_from and any(_repeats(fall, entry, ancestry.baseline) for fall in falls):
+        return _Comparison(entry), _Ancestry([entry], falls)
+    return comparison, replace(ancestry, suspect=entry, loss=loss)
+
+
+def _compare(entry: BackupEntry, ancestry: _Ancestry) -> _Comparison:
+    baseline, anomalies = ancestry.baseline, _anomalies(entry, ancestry.baseline)
+    if not anomalies:
+        return _Comparison(entry, baseline)
+    is_wipe, earlier = _is_wipe(entry, ancestry), ancestry.loss
+    findings = tuple(_finding(entry, each, is_wipe=is_wipe) for each in anomalies)
+    keys_before = _key_counts(entry, baseline).before
+    loss = DataLoss(findings, ancestry.previous.backup_id, entry, is_wipe, keys_before, anomalies[0].text)
+    if earlier and earlier.is_wipe and not is_wipe:  # a manual restore has brought back the old identity
+        loss = replace(loss, last_good=earlier.last_good)
+    elif earlier and earlier.is_wipe == is_wipe and (is_wipe or not _anomalies(entry, [ancestry.previous])):
+        loss = replace(loss, last_good=earlier.last_good, first=earlier.first)
+    return _Comparison(entry, baseline, loss)
+
+
+def _is_wipe(entry: BackupEntry, ancestry: _Ancestry) -> bool:
+    """Return whether a suspicious backup is of a cluster that started again, rather than of one that shrank."""
+    known = next((each.identity for each in reversed(ancestry.baseline) if each.identity), "")
+    if known and entry.identity:
+        return entry.identity != known
+    if _own_keys(entry) == 0 or (ancestry.loss and ancestry.loss.is_wipe):
+        return True
+    previous = ancestry.previous
+    if 0 < entry.revision < previous.revision:
+        return True
+    if entry.incomplete or not _check_key_count(entry, [previous]):
+        return False
+    # Kubernetes refuses to delete kube-system, and a new API server creates no Secret.
+    return bool(previous.identity) or "secrets" in _lost_essentials(previous, entry)
+
+
+def _repeats(fall: _AcceptedFall, entry: BackupEntry, baseline: Sequence[BackupEntry]) -> bool:
+    counts, left = _key_counts(entry, baseline), _own_keys(fall.after)
+    if set(_lost_essentials(baseline[-1], entry)) - set(_lost_essentials(baseline[-1], fall.after)):
+        return False
+    is_enough_left = counts.now >= left * _MIN_LEFT_RATIO
+    return is_enough_left and counts.before - counts.now <= (fall.keys_before - left) * _MAX_LOST_RATIO
 
 
 def _true_position(entry: BackupEntry) -> str:
@@ -210,91 +302,107 @@ def _has_statistics(entry: BackupEntry) -> bool:
     return entry.raw_size > 0 and (entry.live_keys > 0 or entry.resources != "")
 
 
-def _joins_baseline(entry: BackupEntry, baseline: Sequence[BackupEntry], findings: Sequence[Finding]) -> bool:
-    return not findings or (
-        [each.code for each in findings] == ["backup_size_fell"] and _kept_its_keys(entry, baseline)
-    )
-
-
 def _kept_its_keys(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> bool:
-    return entry.live_keys >= _usual_keys(baseline) * KEYS_KEPT_RATIO
+    counts = _key_counts(entry, baseline)
+    return counts.now >= min(counts.usual, counts.previous) * KEYS_KEPT_RATIO
 
 
-def _usual_keys(baseline: Sequence[BackupEntry]) -> int:
-    return int(median(each.live_keys for each in baseline))
+class _KeyCounts(NamedTuple):
+    now: int
+    usual: int
+    previous: int
+    unit: str
+
+    @property
+    def before(self) -> int:
+        return max(self.usual, self.previous)
 
 
-def _anomalies(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> tuple[Finding, ...]:
-    findings = (_check_key_count(entry, baseline), _check_size(entry, baseline), _check_essentials(entry, baseline))
-    found = tuple(finding for finding in findings if finding)
+def _key_counts(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _KeyCounts:
+    """Count the lasting keys or, if one side does not record them, all keys on both sides."""
+    lasting = [each.lasting_keys for each in baseline if each.lasting_keys is not None]
+    if entry.lasting_keys is None or baseline[-1].lasting_keys is None:
+        usual = int(median(each.live_keys for each in baseline))
+        return _KeyCounts(entry.live_keys, usual, baseline[-1].live_keys, "keys")
+    has_others = any(_own_keys(each) < each.live_keys for each in (entry, baseline[-1]))
+    return _KeyCounts(entry.lasting_keys, int(median(lasting)), lasting[-1], "lasting keys" if has_others else "keys")
+
+
+def _own_keys(entry: BackupEntry) -> int:
+    return entry.live_keys if entry.lasting_keys is None else entry.lasting_keys
+
+
+def _anomalies(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> tuple[_Anomaly, ...]:
+    found = tuple(
+        filter(None, (check(entry, baseline) for check in (_check_key_count, _check_size, _check_essentials)))
+    )
     # The figures say more than the identity, unless they look normal.
     reinstalled = None if entry.restored else _check_identity(entry, baseline)
-    return (reinstalled,) if reinstalled and _joins_baseline(entry, baseline, found) else found
+    return (reinstalled,) if reinstalled and not found else found
 
 
-def _check_identity(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
+def _check_identity(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _Anomaly | None:
     """A wiped cluster that GitOps has refilled has the usual figures, but not what existed only in the cluster."""
     known = next((each for each in reversed(baseline) if each.identity), None)
     if known is None or entry.identity in ("", known.identity) or _replaces_empty_cluster(entry, known):
         return None
     text = f"the namespace kube-system has a new UID; backup {known.backup_id} still has the old one"
-    return _finding(entry, "backup_identity_changed", text)
+    return _Anomaly("backup_identity_changed", text)
 
 
 def _replaces_empty_cluster(entry: BackupEntry, earlier: BackupEntry) -> bool:
     """The first backups may be those of a wiped cluster, which has few keys and no Secret. Then its data comes back."""
-    if not (entry.resources and earlier.resources) or earlier.incomplete:
-        return False
-    has_gained_secrets = _essential_bits(entry) & ~_essential_bits(earlier) & 1 << ESSENTIAL.index("secrets")
-    return bool(has_gained_secrets) and earlier.live_keys < entry.live_keys * MIN_KEYS_RATIO
+    has_gained_secrets = "secrets" in _lost_essentials(entry, earlier) and not earlier.incomplete
+    return has_gained_secrets and earlier.live_keys < entry.live_keys * MIN_KEYS_RATIO
 
 
-def _check_key_count(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
-    usual = _usual_keys(baseline)
-    if usual and not entry.live_keys:
-        return _finding(entry, "backup_empty", f"the database has no keys; it usually has {usual}")
-    if entry.live_keys < usual * MIN_KEYS_RATIO:
-        return _finding(entry, "backup_keys_fell", f"only {entry.live_keys} of the usual {usual} keys are left")
+def _check_key_count(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _Anomaly | None:
+    now, usual, previous, unit = _key_counts(entry, baseline)
+    if usual and not now:
+        return _Anomaly("backup_empty", f"the database has no {unit}; it usually has {usual}")
+    if now < usual * MIN_KEYS_RATIO:
+        return _Anomaly("backup_keys_fell", f"only {now} of the usual {usual} {unit} are left")
+    if now < previous * MIN_KEYS_RATIO:
+        text = f"only {now} of the {previous} {unit} in backup {baseline[-1].backup_id} are left"
+        return _Anomaly("backup_keys_fell", text)
     return None
 
 
-def _check_size(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
+def _check_size(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _Anomaly | None:
+    """A database that shrank but kept its keys was defragmented, which is routine."""
     usual = int(median(each.raw_size for each in baseline))
-    if entry.raw_size >= usual * MIN_SIZE_RATIO:
+    if entry.raw_size >= min(usual, baseline[-1].raw_size) * MIN_SIZE_RATIO or _kept_its_keys(entry, baseline):
         return None
     text = f"the database shrank to {human_bytes(entry.raw_size)} from the usual {human_bytes(usual)}"
-    caveat = " but kept its keys, as after a defragmentation" if _kept_its_keys(entry, baseline) else ""
-    return _finding(entry, "backup_size_fell", text + caveat)
+    return _Anomaly("backup_size_fell", text)
 
 
-def _check_essentials(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> Finding | None:
-    with_digest = [each for each in baseline if each.resources]
-    if not with_digest or not entry.resources:
-        return None
-    gone = _essential_bits(with_digest[-1]) & ~_essential_bits(entry)
-    return _vanished_finding(
-        with_digest[-1], entry, [name for index, name in enumerate(ESSENTIAL) if gone >> index & 1]
-    )
+def _check_essentials(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _Anomaly | None:
+    before = next((each for each in reversed(baseline) if each.resources), None)
+    if before and (names := _lost_essentials(before, entry)):
+        return _vanished(before, entry, names)
+    return None
+
+
+def _lost_essentials(before: BackupEntry, after: BackupEntry) -> list[str]:
+    if not (before.resources and after.resources):
+        return []
+    gone = _essential_bits(before) & ~_essential_bits(after)
+    return [name for index, name in enumerate(ESSENTIAL) if gone >> index & 1]
 
 
 def _essential_bits(entry: BackupEntry) -> int:
     return int(entry.resources[:2], 16)
 
 
-def _vanished_finding(
-    before: BackupEntry, newest: BackupEntry, names: Sequence[str], *, level: Level = "refuse"
-) -> Finding | None:
-    if not names:
-        return None
+def _vanished(before: BackupEntry, newest: BackupEntry, names: Sequence[str]) -> _Anomaly:
     gone = "are gone or could not be listed" if newest.incomplete else "are gone"
-    text = f"all {', '.join(names)} {gone}; backup {before.backup_id} still has some"
-    return _finding(newest, "resources_vanished", text, level=level)
+    return _Anomaly("resources_vanished", f"all {', '.join(names)} {gone}; backup {before.backup_id} still has some")
 
 
-def _finding(entry: BackupEntry, code: str, text: str, *, level: Level = "refuse") -> Finding:
-    hint = (
-        f"Inspect the backup. If the change is intended: holdfast retention accept {entry.cluster_id} {entry.backup_id}"
-    )
+def _finding(entry: BackupEntry, anomaly: _Anomaly, *, level: Level = "refuse", is_wipe: bool = False) -> Finding:
+    accept = accept_command(entry.cluster_id, entry.backup_id, is_wipe=is_wipe)
+    hint = f"Inspect the backup. If the change is intended: {accept}"
     if entry.undone:
         hint = f"The cluster has been restored since. Back it up again: holdfast backup run {entry.cluster_id} --wait"
-    return Finding(level=level, code=code, text=f"{entry.backup_id}: {text}", hint=hint)
+    return Finding(level=level, code=anomaly.code, text=f"{entry.backup_id}: {anomaly.text}", hint=hint)

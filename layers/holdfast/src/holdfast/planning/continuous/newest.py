@@ -1,11 +1,11 @@
 """Decide what `--at latest` means: the newest point whose base could be `latest`."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import pairwise
 from typing import NamedTuple
 
-from holdfast.models.continuous import LogBase, LogRange, RecoveryTarget, Timeline
+from holdfast.models.continuous import LogBase, LogRange, RecoveryPoint, RecoveryTarget, Timeline
 from holdfast.models.timeline_record import TimelineRecord
 from holdfast.planning.continuous.keys import parse_timeline_id
 from holdfast.planning.continuous.merges import target_options
@@ -38,11 +38,16 @@ def history_changes(records: Sequence[TimelineRecord]) -> list[HistoryChange]:
 
 
 def newest_good_point(
-    timeline: Timeline, records: Sequence[TimelineRecord], backups: Sequence[LogBase], ranked: Sequence[Standing]
+    timeline: Timeline,
+    records: Sequence[TimelineRecord],
+    backups: Sequence[LogBase],
+    ranked: Sequence[Standing],
+    point_of: Callable[[str], RecoveryPoint | None] = lambda _backup: None,
 ) -> NewestPoint:
     """Return the point, with notes on all that is newer. If every base is doubted, return the end of the log.
 
     Data that was deleted within a range went at an unknown revision, so the point is then the last good backup's own.
+    A range that a restore undid counts only up to what was restored. `point_of` returns a merged backup's point.
     """
     doubted = {each.backup_id: each for each in ranked if not each.can_be_latest}
     newest = timeline.ranges[-1]
@@ -51,15 +56,31 @@ def newest_good_point(
     )
     found, base = next(good, (newest, newest.bases[-1]))
     revision, at = found.last_revision, found.end
-    if base != found.bases[-1]:
+    source = next((each.entry.next_restore for each in ranked if each.backup_id == base.backup_id), "")
+    restored = point_of(source) if source else None
+    if restored and restored.timeline == found.timeline and base.revision <= restored.revision:
+        revision, at = min(restored.revision, revision), min(restored.at, at)
+    elif source or base != found.bases[-1]:
         revision, at = base.revision, min(base.finished_at or base.taken_at, found.end)
     point = NewestPoint(found, revision, at, ())
     notes = (
-        *_doubt_notes(point, newest, doubted),
+        *(_undone_notes(point) if source and found == newest else _doubt_notes(point, newest, doubted)),
         *_backup_notes(point, [each for each in backups if each.backup_id not in doubted]),
         *_history_notes(point, timeline, records),
     )
     return point._replace(notes=notes)
+
+
+def _undone_notes(point: NewestPoint) -> Iterator[str]:
+    if point.revision < point.range.last_revision:
+        yield _passed_over_note(point.range, "a restore undid them")
+
+
+def _passed_over_note(newest: LogRange, reason: str) -> str:
+    return (
+        f"Passed over the newer points, up to {format_time(newest.end, UTC)}, because {reason}. "
+        f"To use the newest anyway: {target_options(RecoveryTarget(at=newest.end))}"
+    )
 
 
 def _doubt_notes(point: NewestPoint, newest: LogRange, doubted: Mapping[str, Standing]) -> Iterator[str]:
@@ -70,10 +91,7 @@ def _doubt_notes(point: NewestPoint, newest: LogRange, doubted: Mapping[str, Sta
     if (point.range, point.revision) == (newest, newest.last_revision):
         yield f"The log has no point without a doubt: {doubt}."
         return
-    yield (
-        f"Passed over the newer points, up to {format_time(newest.end, UTC)}, because {doubt}. "
-        f"To use the newest anyway: {target_options(RecoveryTarget(at=newest.end))}"
-    )
+    yield _passed_over_note(newest, doubt)
     if point.revision != point.range.last_revision:
         yield "This point is the last good backup. To get closer to the loss, use --before-deletion or --at TIME."
 

@@ -2,10 +2,13 @@
 
     <cluster>/catalog/<backup>.<s|v|d>.<size>.<raw size>.<live keys>.<resources>   sealed, verified, damaged
     <cluster>/catalog/<backup>.v.uid-<digest>.<revision>                           kube-system's UID, the revision
+    <cluster>/catalog/<backup>.v.lasting-<keys>.<revision>                         the keys that do not expire
+    <cluster>/catalog/<backup>.<s|v>.emergency                                     taken before a restore
     <cluster>/catalog/<backup>.<s|v>.name-<name>                                   its name, if it has one
     <cluster>/catalog/<backup>.<s|v>.imported-<time>                               when it was imported from a file
     <cluster>/catalog/<backup>.hold                                                exempt from retention
     <cluster>/catalog/<backup>.accept                                              suspicious content accepted
+    <cluster>/catalog/<backup>.fell-<keys>.accept                                  the keys before the accepted fall
     <cluster>/catalog/<time>.restored.<backup>                                     the cluster was restored from it
 
 Sizes are in bytes. `resources` is the digest from `backups/suspicion.py`, or "-" if there is none. It is "dirty" if the
@@ -13,8 +16,8 @@ backup was forced while the cluster was changing; such a backup is never verifie
 digest of the missing kinds if a backup through the Kubernetes API could not list them all, or by "-bundles" and a
 digest of the nodes that failed to upload their secrets bundle. A backup that was sealed and later verified has two keys
 until the Retain phase removes the outdated one: damaged overrides verified, which overrides sealed. A damaged key stays
-even if a later verification succeeds, so readers also check that backup's objects. The UID and the revision have
-their own key, so that an older command line can still read the entry.
+even if a later verification succeeds, so readers also check that backup's objects. The other facts have
+their own keys, so that an older command line can still read the entry.
 
 A key is written after the backup's objects and removed before them. After a crash, the catalogue may omit a backup, but
 it never lists one that is gone. Nothing is rewritten, so there are no conflicts and writers need no read permission.
@@ -29,9 +32,10 @@ bucket would have no catalogue.
 
 import hashlib
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from holdfast.errors import InvalidInputError
 from holdfast.models.backup import BackupEntry, State
@@ -52,6 +56,9 @@ _RESTORE = re.compile(r"([0-9]{8}T[0-9]{6}Z)\.restored\.([0-9A-Za-z-]+)")
 _IDENTITY = re.compile(r"v\.uid-([0-9a-f]{8})(?:\.([0-9]{1,19}))?")
 _GIVEN_NAME = re.compile(r"[svd]\.name-([a-z0-9._-]{1,63})")
 _IMPORT = re.compile(r"[svd]\.imported-([0-9]{10})")
+_LASTING = re.compile(rf"v\.lasting-{_NUMBER}\.([0-9]{{1,19}})")
+_EMERGENCY = re.compile(r"[svd]\.emergency")
+_ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
 
 
@@ -93,6 +100,11 @@ def accept_key(cluster_id: str, backup: str) -> str:
     return f"{backup_keys_prefix(cluster_id, backup)}{_ACCEPT}"
 
 
+def accepted_fall_key(cluster_id: str, backup: str, keys_before: int) -> str:
+    """Return the key that remembers the size of an accepted fall after the backups from before it have expired."""
+    return f"{backup_keys_prefix(cluster_id, backup)}fell-{keys_before}.{_ACCEPT}"
+
+
 def restore_key(cluster_id: str, backup: str, restored_at: datetime) -> str:
     """Return the key of a restore's marker. It outlives the backup, so it does not start with the backup's id."""
     return f"{catalog_prefix(cluster_id)}{restored_at:%Y%m%dT%H%M%SZ}.restored.{backup}"
@@ -100,6 +112,14 @@ def restore_key(cluster_id: str, backup: str, restored_at: datetime) -> str:
 
 def is_restore_key(key: str) -> bool:
     return _RESTORE.fullmatch(key.rpartition("/")[2]) is not None
+
+
+def with_plausible_time(key: str, stored_at: datetime, skew: timedelta) -> str:
+    """Correct a restore marker that a wrong clock dated after its upload. It would undo all backups until that date."""
+    match = _RESTORE.fullmatch(key.rpartition("/")[2])
+    if match is None or match[1] <= f"{stored_at.astimezone(UTC) + skew:%Y%m%dT%H%M%SZ}":
+        return key
+    return restore_key(key.partition("/")[0], match[2], stored_at.astimezone(UTC))
 
 
 def is_damaged_key(key: str) -> bool:
@@ -129,6 +149,8 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
     """Return the keys to write for an entry, in order: it must never be listed without its identity, name or origin."""
     markers = (
         entry.identity and f"v.uid-{entry.identity}.{entry.revision}",
+        entry.lasting_keys is not None and f"v.lasting-{entry.lasting_keys}.{entry.revision}",
+        entry.emergency and f"{_letter(entry)}.emergency",
         entry.name and f"{_letter(entry)}.name-{entry.name}",
         entry.imported_at and f"{_letter(entry)}.imported-{entry.imported_at.timestamp():010.0f}",
     )
@@ -145,10 +167,7 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     """Parse catalogue keys. They may be in any order, and may include keys that Holdfast did not write."""
     best: dict[str, tuple[int, str, BackupEntry]] = {}
     marked: dict[str, set[str]] = {_HOLD: set(), _ACCEPT: set()}
-    identities: dict[str, str] = {}
-    revisions: dict[str, int] = {}
-    names: dict[str, str] = {}
-    imports: dict[str, datetime] = {}
+    facts: dict[str, dict[str, object]] = defaultdict(dict)
     superseded: list[str] = []
     unrecognized: list[str] = []
     restores: list[tuple[str, str]] = []
@@ -163,32 +182,26 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
             superseded += [each[1] for each in (previous, candidate) if each and each is not best[backup]]
         elif marker in marked and _is_backup_id(backup):
             marked[marker].add(backup)
-        elif identity := _IDENTITY.fullmatch(marker):
-            identities[backup] = identity[1]
-            revisions[backup] = max(int(identity[2] or 0), revisions.get(backup, 0))
-        elif given := _GIVEN_NAME.fullmatch(marker):
-            names[backup] = given[1]
-        elif imported := _IMPORT.fullmatch(marker):
-            imports[backup] = datetime.fromtimestamp(int(imported[1]), UTC)
+        elif found := _parse_marker(marker):
+            facts[backup] |= found
         elif restore := _RESTORE.fullmatch(name):
             restores.append((restore[1], restore[2]))
         else:
             unrecognized.append(key)
-    undone, sources = _undone(best, restores), {source for _, source in _lasting(restores)}
+    lasting = list(_lasting(restores))[::-1]
     held, accepted = frozenset(marked[_HOLD]), frozenset(marked[_ACCEPT])
 
     def with_markers(backup: str, entry: BackupEntry) -> BackupEntry:
+        source = _next_restore(backup, lasting)
+        is_undone = "" < source < backup
         markers = {
             "held": backup in held,
             "accepted": backup in accepted,
-            "undone": backup in undone,
-            "identity": identities.get(backup, ""),
-            "revision": revisions.get(backup, 0),
-            "name": names.get(backup, ""),
-            "imported_at": imports.get(backup),
-            "restored": backup in imports and backup in sources,
+            "undone": is_undone,
+            "next_restore": "" if is_undone else source,
+            "restored": "imported_at" in facts[backup] and any(backup == each for _, each in lasting),
         }
-        return entry.model_copy(update=markers) if any(markers.values()) else entry
+        return entry.model_copy(update=facts[backup] | markers) if facts[backup] or any(markers.values()) else entry
 
     entries = [with_markers(backup, best[backup][2]) for backup in sorted(best, reverse=True)]
     return Catalog(
@@ -201,9 +214,28 @@ def parse_catalog_keys(cluster_id: str, keys: Iterable[str]) -> Catalog:
     )
 
 
-def _undone(backups: Collection[str], restores: Iterable[tuple[str, str]]) -> set[str]:
-    """Return the backups from which the cluster's data no longer descends, given each restore's time and backup."""
-    return {backup for at, source in _lasting(restores) for backup in backups if source < backup < at}
+def _parse_marker(marker: str) -> dict[str, object]:
+    """Return the fields of an entry that the part of a key after the backup's id sets, or {} if it is no marker."""
+    if identity := _IDENTITY.fullmatch(marker):
+        return {"identity": identity[1], **_known_revision(identity[2])}
+    if lasting := _LASTING.fullmatch(marker):
+        return {"lasting_keys": int(lasting[1]), **_known_revision(lasting[2])}
+    if given := _GIVEN_NAME.fullmatch(marker):
+        return {"name": given[1]}
+    if imported := _IMPORT.fullmatch(marker):
+        return {"imported_at": datetime.fromtimestamp(int(imported[1]), UTC)}
+    if fall := _ACCEPTED_FALL.fullmatch(marker):
+        return {"fell_from": int(fall[1])}
+    return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}
+
+
+def _known_revision(digits: str | None) -> dict[str, int]:
+    return {"revision": int(digits)} if digits and int(digits) else {}
+
+
+def _next_restore(backup: str, restores: Sequence[tuple[str, str]]) -> str:
+    """Return the source of the first restore after a backup, or "". `restores` has times and sources, oldest first."""
+    return next((source for restored_at, source in restores if backup < restored_at), "")
 
 
 def _lasting(restores: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:

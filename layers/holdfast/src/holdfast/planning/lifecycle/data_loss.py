@@ -14,13 +14,15 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from holdfast.models.backup import BackupEntry
-from holdfast.models.continuous import Timeline
+from holdfast.models.continuous import LogRange, RecoveryTarget, Timeline
 from holdfast.models.data_loss import LostData
 from holdfast.models.database import DatabaseSummary
 from holdfast.models.freshness import Freshness
 from holdfast.models.plan import Finding, refuse
-from holdfast.planning.backups.suspicion import MIN_KEYS_RATIO
+from holdfast.planning.backups.suspicion import MIN_KEYS_RATIO, accept_command
+from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.standing import Standing, choose_latest
+from holdfast.planning.naming import parse_backup_id
 from holdfast.planning.text.figures import moment, plural
 
 CLUSTER_LOST_DATA = "cluster_lost_data"
@@ -95,6 +97,9 @@ def diagnose(ranked: Sequence[Standing], samples: Mapping[str, Sample], live: Sa
         emptied = [live] if (live.uid and reference.uid) or _lost_keys(live, reference) else []
     if not emptied:
         return None
+    # If no backup shows the wipe yet, a recent fall still holds `latest` back.
+    fallen = (each for each in ranked if each.backup_id == last_old.backup_id and each.is_usable)
+    latest = next((each for each in fallen if each.loss and not each.loss.is_wipe), latest)
     cluster_id = latest.entry.cluster_id
     return LostData(
         cluster_id=cluster_id,
@@ -107,15 +112,25 @@ def diagnose(ranked: Sequence[Standing], samples: Mapping[str, Sample], live: Sa
     )
 
 
-def with_last_point(loss: LostData, timeline: Timeline) -> LostData:
-    """Recommend the last good point if the log continues the last good backup. Its end also narrows the time."""
-    for each in timeline.ranges:
-        base = next((base for base in each.bases if base.backup_id == loss.last_good), None)
-        if base and each.last_revision > base.revision:
-            command = f"holdfast restore run {loss.cluster_id} --at latest --wait"
-            after = each.end if loss.after < each.end < loss.before else loss.after
-            return loss.model_copy(update={"after": after, "has_point": True, "command": command})
-    return loss
+def with_last_point(loss: LostData, timeline: Timeline, *, is_latest: bool = True) -> LostData:
+    """Recommend the last good point if the log continues the last good backup. Its end also narrows the time.
+
+    Unless that backup `is_latest`, `--at latest` means an earlier point too, so the command names the time.
+    """
+    found = next((each for each in timeline.ranges if _continues(each, loss)), None)
+    if found is None:
+        return loss
+    options = "--at latest" if is_latest else target_options(RecoveryTarget(at=found.end))
+    command = f"holdfast restore run {loss.cluster_id} {options} --wait"
+    after = found.end if loss.after < found.end < loss.before else loss.after
+    return loss.model_copy(update={"after": after, "has_point": True, "command": command})
+
+
+def _continues(found: LogRange, loss: LostData) -> bool:
+    if base := next((base for base in found.bases if base.backup_id == loss.last_good), None):
+        return found.last_revision > base.revision
+    # An emergency backup is no base.
+    return found.start <= parse_backup_id(loss.last_good)[0] < found.end <= loss.before
 
 
 def describe_loss(loss: LostData) -> str:
@@ -124,7 +139,7 @@ def describe_loss(loss: LostData) -> str:
 
 def loss_finding(loss: LostData) -> Finding:
     """Return the diagnosis with both ways out of it."""
-    accept = f"holdfast retention accept {loss.cluster_id} {loss.newest_backup or 'BACKUP'}"
+    accept = accept_command(loss.cluster_id, loss.newest_backup or "BACKUP", is_wipe=True)
     intended = f": {accept}" if loss.newest_backup else f", take a backup and accept it: {accept}"
     source = "point" if loss.has_point else "backup"
     action = "Apply the cluster file with transport ssh or ssm, then restore" if loss.needs_transport else "Restore"

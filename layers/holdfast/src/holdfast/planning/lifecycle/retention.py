@@ -22,12 +22,22 @@ from typing import Protocol
 from holdfast.models.backup import BackupEntry, Kind
 from holdfast.models.plan import Finding
 from holdfast.models.retention import RetentionRule, RetentionSpec, RuleName, Verdict
-from holdfast.planning.lifecycle.rewinds import find_rewinds, kept_for_rewinds
-from holdfast.planning.lifecycle.standing import Standing, is_verified, standings, verified_entries, witnesses
+from holdfast.planning.lifecycle.falls import kept_for_falls
+from holdfast.planning.lifecycle.rewinds import KEPT_DAYS, find_rewinds, kept_for_rewinds
+from holdfast.planning.lifecycle.standing import (
+    Standing,
+    is_restorable,
+    is_verified,
+    standings,
+    verified_entries,
+    witnesses,
+)
 from holdfast.planning.text.figures import plural
 
 # An imported backup may already be older than any rule allows, so it is kept at least this long after its import.
 IMPORT_GRACE = timedelta(days=7)
+# An emergency backup has the writes that its restore discarded, so it is kept as long as those of a manual rewind.
+_EMERGENCY_DAYS = KEPT_DAYS
 _KINDS: tuple[Kind, ...] = ("recurring", "manual")
 # Maps a time to the period that contains it, in UTC.
 _PERIODS: Mapping[RuleName, Callable[[datetime], Hashable]] = {
@@ -122,6 +132,7 @@ def decide(
     verdicts = [verdict(standing) for standing in ranked]
     kept = {each.backup_id for each in verdicts if each.keep}
     needed = kept_for_rewinds(find_rewinds(entries, future_dated), kept)
+    needed |= kept_for_falls(ranked, kept)
     needed |= witnesses(ranked, {*kept, *needed})
     return tuple(_kept(each, needed[each.backup_id]) if each.backup_id in needed else each for each in verdicts)
 
@@ -136,9 +147,12 @@ def floor(entries: Sequence[BackupEntry], spec: RetentionSpec) -> tuple[BackupEn
     Each kind is counted separately, so that manual backups cannot displace scheduled ones while a schedule is paused.
     """
     verified = sorted(verified_entries(entries), key=lambda entry: entry.backup_id, reverse=True)
-    return tuple(
-        entry for kind in _KINDS for entry in [each for each in verified if each.kind == kind][: spec.keep_at_least]
-    )
+    return tuple(entry for kind in _KINDS for entry in _counted(verified, kind)[: spec.keep_at_least])
+
+
+def _counted(verified: Sequence[BackupEntry], kind: Kind) -> list[BackupEntry]:
+    """Return the backups that the rule of one kind counts. Emergency backups have their own period."""
+    return [entry for entry in verified if entry.kind == kind and not entry.emergency]
 
 
 def successors(entries: Sequence[BackupEntry], spec: RetentionSpec) -> set[str]:
@@ -146,7 +160,7 @@ def successors(entries: Sequence[BackupEntry], spec: RetentionSpec) -> set[str]:
     ordered = sorted(entries, key=lambda entry: entry.backup_id, reverse=True)
     found: set[str] = set()
     for kind in _KINDS:
-        verified = [entry for entry in ordered if is_verified(entry.state) and entry.kind == kind]
+        verified = _counted(verified_entries(ordered), kind)
         kept = kept_by(spec.rule_of(kind), verified, at_least=spec.keep_at_least)
         pairs = pairwise(entry.backup_id for entry in verified)
         found.update(newer for newer, older in pairs if newer in kept and older not in kept)
@@ -175,11 +189,13 @@ class _Policy:
     pause_reason: str
     floor: frozenset[str]
     newest_accepted: str
+    accepted_fall: str
     restore_baseline: str
     last_drilled: str
     rules: Mapping[str, tuple[RuleName, ...]]
     newest_verified: str
     age_reference: datetime | None
+    emergency_reference: datetime | None
     future_dated: Collection[str]
 
     def verdict(
@@ -189,6 +205,7 @@ class _Policy:
         policy_reason = self._keep_reason(entry)
         keep_reason = (
             policy_reason
+            or self._emergency_reason(entry)
             or (verified and self.pause_reason and f"removal is paused: {self.pause_reason}")
             or self._recent_damage_reason(damaged_at)
             or _recent_import_reason(entry, None if self.current in self.future_dated else now)
@@ -225,6 +242,8 @@ class _Policy:
             return "the newest that passed a restore drill"
         if entry.backup_id == self.newest_accepted:
             return "the newest accepted backup, which is the baseline for newer ones"
+        if entry.backup_id == self.accepted_fall:
+            return "shows an accepted fall, so that it can recur without an alarm"
         if entry.backup_id == self.restore_baseline:
             return "the baseline for the backups after a restore"
         return ""
@@ -240,6 +259,13 @@ class _Policy:
             return f"{entry.state}, and no more than {self._unverified_period} older than the newest verified one"
         return ""
 
+    def _emergency_reason(self, entry: BackupEntry) -> str:
+        if not (entry.emergency and is_restorable(entry.state)):
+            return ""
+        if self.emergency_reference and is_older_than(entry, self.emergency_reference, _EMERGENCY_DAYS):
+            return ""
+        return f"an emergency backup, kept for {_EMERGENCY_DAYS} days"
+
     def _has_no_age(self, entry: BackupEntry) -> bool:
         """A damaged backup that a wrong clock dated a year ahead must not keep its alarm on for that year."""
         return entry.state == "damaged" and entry.backup_id in self.future_dated
@@ -252,6 +278,8 @@ class _Policy:
         return f"damaged, and kept for {self._unverified_period} after the damage was found"
 
     def _removal_reason(self, entry: BackupEntry) -> str:
+        if entry.emergency and is_restorable(entry.state):
+            return f"an emergency backup, more than {_EMERGENCY_DAYS} days older than the newest verified one"
         if is_verified(entry.state):
             return why_removed(self.spec.rule_of(entry.kind), entry.kind)
         if entry.state == "unsealed":
@@ -280,7 +308,7 @@ def _build_policy(
     verified = verified_entries(ordered)
     rules: dict[str, tuple[RuleName, ...]] = {}
     for kind in _KINDS:
-        of_kind = [entry for entry in verified if entry.kind == kind]
+        of_kind = _counted(verified, kind)
         rules |= kept_by(spec.rule_of(kind), of_kind, at_least=spec.keep_at_least)
     # Without an older backup, those that a restore undid would become the baseline and raise a false alarm.
     oldest_undone = min((entry.backup_id for entry in verified if entry.undone), default="")
@@ -290,11 +318,13 @@ def _build_policy(
         pause_reason=pause_reason,
         floor=frozenset(entry.backup_id for entry in floor(verified, spec)),
         newest_accepted=next((entry.backup_id for entry in verified if entry.accepted), ""),
+        accepted_fall=next((entry.backup_id for entry in verified if entry.accepted and entry.fell_from), ""),
         restore_baseline=next((entry.backup_id for entry in verified if entry.backup_id < oldest_undone), ""),
         last_drilled=last_drilled,
         rules=rules,
         newest_verified=verified[0].backup_id if verified else "",
         age_reference=age_reference_time(verified, spec.unverified_days, at_least=spec.keep_at_least),
+        emergency_reference=age_reference_time(verified, _EMERGENCY_DAYS, at_least=spec.keep_at_least),
         future_dated=future_dated,
     )
 

@@ -2,20 +2,28 @@
 
 `latest`, retention, recovery, freshness, drills and restore plans all ask this module, and tests/unit/test_standing.py
 forbids them to compare a backup's state themselves.
+
+Facts choose `latest`: damage, a wipe, a future date, and having been undone by a restore. A fall in size is only a
+guess. It counts as `data_loss` for `FALL_HOLD`, and afterwards as `shrunk`, which does not affect `latest`.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 
 from holdfast.models.backup import BackupEntry, Doubt, DoubtCode, State
 from holdfast.planning.backups.suspicion import KEYS_KEPT_RATIO, DataLoss, data_losses
 
+# An accidental mass deletion is noticed within a day. After that, the work since the fall is worth more.
+FALL_HOLD = timedelta(hours=24)
 # The doubts that make `latest` pass a backup over. With any other doubt, it is still the best state to return to.
 _UNUSABLE: tuple[DoubtCode, ...] = ("damaged", "not_verified")
-_MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss")
+_MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss", "undone")
 # The doubts that a backup's state does not show by itself.
 _LABELS: dict[DoubtCode, str] = {
     "data_loss": "data loss",
+    "shrunk": "shrunk",
+    "undone": "undone",
     "future_dated": "future-dated",
     "failed_drill": "drill failed",
     "missing_kinds": "incomplete",
@@ -26,7 +34,7 @@ _LABELS: dict[DoubtCode, str] = {
 
 @dataclass(frozen=True)
 class Standing:
-    """A backup and its doubts, the most serious first. `loss` explains the doubt `data_loss`."""
+    """A backup and its doubts, the most serious first. `loss` explains the doubts `data_loss` and `shrunk`."""
 
     entry: BackupEntry
     doubts: tuple[Doubt, ...] = ()
@@ -47,7 +55,7 @@ class Standing:
 
     @property
     def can_be_latest(self) -> bool:
-        """Whether it is usable, and neither dated in the future nor taken after a loss of data."""
+        """Whether it is usable, and not dated in the future, taken after a loss of data, or undone."""
         return not self.has(*_UNUSABLE, *_MISLEADING)
 
     @property
@@ -85,31 +93,57 @@ class Latest:
 
 
 def standings(
-    entries: Sequence[BackupEntry], *, future_dated: Collection[str] = (), unknown: Collection[str] = ()
+    entries: Sequence[BackupEntry],
+    *,
+    future_dated: Collection[str] = (),
+    unknown: Collection[str] = (),
+    now: datetime | None = None,
 ) -> tuple[Standing, ...]:
     """Return the standing of each of a cluster's backups, newest first.
 
     `future_dated` has the ids of the backups that are dated later than their upload. `unknown` has the ids of those
-    whose statistics could not be read.
+    whose statistics could not be read. `now` defaults to the time of the newest backup.
     """
+    if not entries:
+        return ()
     losses = data_losses(entries)
+    dated = [each for each in entries if each.backup_id not in future_dated] or entries
+    settled = _settled_falls(losses, now or max(each.taken_at for each in dated))
 
     def standing(entry: BackupEntry) -> Standing:
         backup, loss = entry.backup_id, losses.get(entry.backup_id)
-        return Standing(entry, tuple(_doubts(entry, loss, backup in future_dated, backup in unknown)), loss)
+        is_settled = backup in settled and not entry.imported_at
+        return Standing(entry, tuple(_doubts(entry, loss, backup in future_dated, backup in unknown, is_settled)), loss)
 
     return tuple(map(standing, sorted(entries, key=lambda entry: entry.backup_id, reverse=True)))
 
 
-def _doubts(entry: BackupEntry, loss: DataLoss | None, is_future_dated: bool, is_unknown: bool) -> Iterator[Doubt]:
+def _settled_falls(losses: Mapping[str, DataLoss], now: datetime) -> set[str]:
+    """Return the backups whose fall no longer holds `latest` back: it is old, or a wipe or a restore followed it."""
+    wipes = (each.noticed_at for each in losses.values() if each.is_wipe and each.first and not each.first.imported_at)
+    until = max([now - FALL_HOLD, *filter(None, wipes)])
+    return {
+        backup
+        for backup, loss in losses.items()
+        if not loss.is_wipe and loss.first and loss.noticed_at and (loss.noticed_at <= until or loss.first.next_restore)
+    }
+
+
+def _doubts(
+    entry: BackupEntry, loss: DataLoss | None, is_future_dated: bool, is_unknown: bool, is_settled: bool
+) -> Iterator[Doubt]:
     if entry.state == "damaged":
         yield Doubt(code="damaged", text="is damaged")
     elif not is_verified(entry.state):
         yield Doubt(code="not_verified", text="has not been verified")
-    if loss:
+    if loss and not is_settled:
         yield Doubt(code="data_loss", text=f"was taken after a loss of data: {loss.evidence}")
     if is_future_dated:
         yield Doubt(code="future_dated", text="is dated in the future by a wrong clock")
+    if entry.undone:
+        yield Doubt(code="undone", text="holds changes that a later restore undid")
+    if loss and is_settled:
+        yield Doubt(code="shrunk", text=f"lacks much of what {loss.last_good} has: {loss.evidence}")
     if entry.failed_drill:
         yield Doubt(code="failed_drill", text="failed its last restore drill")
     if entry.incomplete:
@@ -186,7 +220,8 @@ def _next_backup(ranked: Sequence[Standing]) -> BackupEntry | None:
     newest = next((each.entry for each in ranked if each.can_be_latest and not each.entry.imported_at), None)
     if newest is None:
         return None
-    figures = {name: int(getattr(newest, name) * KEYS_KEPT_RATIO) for name in ("live_keys", "raw_size")}
+    sizes = {"live_keys": newest.live_keys, "lasting_keys": newest.lasting_keys, "raw_size": newest.raw_size}
+    figures = {name: int(size * KEYS_KEPT_RATIO) for name, size in sizes.items() if size}
     upcoming = newest.model_copy(update={"backup_id": f"{newest.backup_id}+", "accepted": False, **figures})
     return None if upcoming.backup_id in data_losses([*(each.entry for each in ranked), upcoming]) else upcoming
 
@@ -214,7 +249,8 @@ def newest_with_fallbacks(ranked: Sequence[Standing], count: int, *, with_bundle
 def describe_state(entry: BackupEntry) -> str:
     """Describe a listed backup's state and doubts for a table cell, such as `verified, data loss`."""
     labels = [] if entry.state == "damaged" else [_LABELS[each.code] for each in entry.doubts if each.code in _LABELS]
-    return ", ".join((entry.state, *labels, *(["imported"] if entry.imported_at else [])))
+    origins = {"imported": entry.imported_at, "emergency": entry.emergency}
+    return ", ".join((entry.state, *labels, *(name for name, applies in origins.items() if applies)))
 
 
 def is_verified(state: State) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from holdfast.models.backup import DoubtCode
 from holdfast.models.plan import Finding, info, warn
+from holdfast.planning.lifecycle.falls import RESTORE_CANDIDATE
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.text.figures import plural
 
@@ -12,6 +13,11 @@ STANDING_UNKNOWN = "backup_standing_unknown"
 # The code and hint of each doubt's warning. `check_backup_state` reports the other doubts from the backup's own files.
 _WARNINGS: dict[DoubtCode, tuple[str, str]] = {
     "data_loss": ("backup_after_data_loss", "Look for a backup from before the loss: holdfast backup list {}"),
+    "shrunk": (
+        "backup_after_data_loss",
+        "If the deletion was a mistake, choose an earlier one: holdfast backup list {}",
+    ),
+    "undone": ("backup_undone", "Unless you want those changes back, choose another: holdfast backup list {}"),
     "future_dated": ("backup_future_dated", "Check whether a more recent backup exists: holdfast backup list {}"),
     "missing_bundle": ("backup_lacks_bundle", "If the nodes lost their files, choose another: holdfast backup list {}"),
     "unknown": (STANDING_UNKNOWN, "Rebuild the catalogue: holdfast backup index {}"),
@@ -31,9 +37,9 @@ def doubt_warnings(standing: Standing) -> Iterator[Finding]:
 
 
 def passed_over_findings(newer: Sequence[Standing]) -> Iterator[Finding]:
-    """Name the backups that `latest` passes over. An unverified one is routine: every emergency backup is."""
+    """Name the backups that `latest` passes over. Unverified and undone ones are routine around a restore."""
     for standing in newer[:_MAX_NAMED]:
-        finding = info if standing.doubts[0].code == "not_verified" else warn
+        finding = info if standing.doubts[0].code in ("not_verified", "undone") else warn
         yield finding(PASSED_OVER, f"{standing.backup_id} is newer, but {standing.objection}")
     if rest := newer[_MAX_NAMED:]:
         oldest = rest[-1]
@@ -48,4 +54,6 @@ def standing_facts(findings: Sequence[Finding]) -> Iterator[tuple[str, str]]:
     """Yield the (label, value) pairs that open a plan's summary. The summary shows refusals anyway."""
     doubts = [each.text for each in findings if each.code in _DOUBT_CODES and each.level != "refuse"]
     newer = [each.text for each in findings if each.code == PASSED_OVER]
-    yield from ((label, "\n".join(texts)) for label, texts in (("doubt", doubts), ("passed over", newer)) if texts)
+    candidates = [each.text for each in findings if each.code == RESTORE_CANDIDATE]
+    facts = {"doubt": doubts, "passed over": newer, "candidates": candidates}
+    yield from ((label, "\n".join(texts)) for label, texts in facts.items() if texts)

@@ -73,6 +73,7 @@ class ObservedCluster:
     last_restore: int = 0  # the serial of the newest entry in the restore history (history.py)
     highest_revision: int = 0  # in that history and in the newest backups
     reported: tuple[NodeSurvey, ...] = ()  # the original `surveys`, if hosts without etcd got the backup's layout
+    candidates: tuple[Finding, ...] = ()  # the backups on both sides of an unaccepted fall in size
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:

@@ -168,7 +168,7 @@ def _finding(level: str, code: str, text: str, hint: str) -> Finding:
 
 
 def codes(cluster: Freshness) -> tuple[str, ...]:
-    return tuple(sorted({finding.code for finding in cluster.findings}))
+    return tuple(sorted({finding.code for finding in cluster.findings if finding.level != "info"}))
 
 
 def changes(report: FreshnessReport, reported: Mapping[str, Sequence[str]]) -> FreshnessChange | None:

@@ -129,7 +129,8 @@ def obstacle(cluster: ClusterReport) -> Obstacle | None:
         diagnosis = loss_finding(status.lost_data)
         return Obstacle("backup too old", diagnosis.text, diagnosis.hint)
     if status.suspicious and not cluster.has_recent_backup:  # findings about the content come last
-        return Obstacle("suspicious backup", status.findings[-1].text, status.findings[-1].hint)
+        finding = next(each for each in reversed(status.findings) if each.level != "info")
+        return Obstacle("suspicious backup", finding.text, finding.hint)
     if failure := status.drill_failure:
         return Obstacle("drill failed", failure.text, failure.hint)
     if not cluster.has_recent_backup:

@@ -1,0 +1,99 @@
+"""What follows from a fall in size that no operator has accepted.
+
+Holdfast cannot know whether the deletion was intended. So it keeps the backup from before the fall, and shows both that
+backup and the newest one wherever the user has to choose.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import takewhile
+
+from holdfast.models.backup import BackupEntry
+from holdfast.models.plan import Finding, info
+from holdfast.planning.lifecycle.rewinds import KEPT_DAYS
+from holdfast.planning.lifecycle.standing import FALL_HOLD, Standing, choose_latest
+from holdfast.planning.text.figures import age, minute
+
+RESTORE_CANDIDATE = "restore_candidate"
+
+
+@dataclass(frozen=True)
+class _Fall:
+    """The newest backups on both sides of a fall. `latest` stays before the fall until `held_until`, if that is set."""
+
+    before: BackupEntry
+    after: BackupEntry
+    evidence: str
+    held_until: datetime | None
+
+
+def candidate_findings(ranked: Sequence[Standing], now: datetime) -> tuple[Finding, ...]:
+    """Return the two backups between which the approver of a restore has to choose, or () if there is no fall."""
+    fall = _open_fall(ranked)
+    if fall is None:
+        return ()
+    candidates = {"before the cluster shrank": fall.before, f"after it shrank ({fall.evidence})": fall.after}
+    return tuple(
+        info(
+            RESTORE_CANDIDATE,
+            f"{side}, {_age(entry, now)}: holdfast restore run {entry.cluster_id} {entry.backup_id} --wait",
+        )
+        for side, entry in candidates.items()
+    )
+
+
+def latest_findings(ranked: Sequence[Standing], now: datetime) -> tuple[Finding, ...]:
+    """Say what `latest` stands for, if a fall makes that a choice."""
+    fall, latest = _open_fall(ranked), choose_latest(ranked).chosen
+    if fall is None or latest is None:
+        return ()
+    text = f'"latest" is {latest.backup_id}, {_age(latest.entry, now)}'
+    if fall.held_until:
+        text += f", from before the cluster shrank; it moves past that fall at {minute(fall.held_until)}"
+    else:
+        text += f"; the last backup from before the cluster shrank is {fall.before.backup_id}, {_age(fall.before, now)}"
+    hint = (
+        f"See what is gone: holdfast object diff {fall.after.cluster_id} {fall.before.backup_id} {fall.after.backup_id}"
+    )
+    return (info("latest_backup", text, hint),)
+
+
+def kept_for_falls(ranked: Sequence[Standing], kept: Collection[str]) -> dict[str, str]:
+    """Return the backups to keep besides `kept`, each with its reason.
+
+    A cluster that grows back to its size ends the alarm, but may still lack what was deleted.
+    """
+    history = _history(ranked)
+    needed = {}
+    for each in takewhile(lambda each: not each.entry.accepted, history):
+        loss = each.loss
+        if not loss or loss.is_wipe or not loss.first:
+            continue
+        if history[0].entry.taken_at - loss.first.taken_at <= timedelta(days=KEPT_DAYS):
+            needed[loss.last_good] = f"the last backup before the cluster shrank, kept for {KEPT_DAYS} days"
+            needed.setdefault(loss.first.backup_id, "shows when the cluster shrank")
+    return {backup: reason for backup, reason in needed.items() if backup not in kept}
+
+
+def _history(ranked: Sequence[Standing]) -> list[Standing]:
+    """Return the usable backups from which the cluster's data descends, newest first."""
+    return [
+        each for each in ranked if each.is_usable and each.entry.is_witness and not each.has("undone", "future_dated")
+    ]
+
+
+def _open_fall(ranked: Sequence[Standing]) -> _Fall | None:
+    """Return the fall that the newest backup shows. After a wipe, that is the newest backup before the wipe."""
+    history = [each for each in _history(ranked) if not (each.loss and each.loss.is_wipe)]
+    if not history or (loss := history[0].loss) is None:
+        return None
+    before = next((each.entry for each in history[1:] if each.backup_id <= loss.last_good), None)
+    if before is None:
+        return None
+    held_until = loss.noticed_at + FALL_HOLD if loss.noticed_at and not history[0].can_be_latest else None
+    return _Fall(before, history[0].entry, loss.evidence, held_until)
+
+
+def _age(entry: BackupEntry, now: datetime) -> str:
+    return f"{age(max(0, (now - entry.taken_at).total_seconds()))} old"
