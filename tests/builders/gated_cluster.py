@@ -99,8 +99,8 @@ class GatedCluster:
 
     @property
     def emergency_backups(self) -> list[str]:
-        """The sealed but unverified backups, oldest first."""
-        return sorted(each.backup_id for each in scan_objects(self.services.reader, CLUSTER) if each.state == "sealed")
+        """The emergency backups, oldest first."""
+        return sorted(each.backup_id for each in scan_objects(self.services.reader, CLUSTER) if each.emergency)
 
 
 def gated_cluster() -> GatedCluster:

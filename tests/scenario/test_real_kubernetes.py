@@ -25,6 +25,7 @@ from holdfast.engine.catalogue.catalog import load_manifest
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.restore.run_state import load_plan
 from holdfast.engine.services import Services
+from holdfast.errors import HoldfastError
 from holdfast.local.machines.waiting import wait_for
 from holdfast.models.cluster import SshTransport
 from holdfast.models.continuous_spec import ContinuousSpec
@@ -299,3 +300,46 @@ def test_new_machine_becomes_the_same_control_plane_and_kubeadm_can_upgrade_it(
     scene.cluster.wait_until_ready()
     assert scene.files() == files
     scene.node.run("kubeadm", "upgrade", "node", "--dry-run", timeout_s=300)
+
+
+@pytest.mark.exhaustive
+def test_after_expired_events_an_intended_deletion_and_a_wipe_the_advice_brings_all_work_back(scene: Scene) -> None:
+    kubectl, etcdctl = scene.cluster.kubectl, scene.cluster.etcdctl
+
+    def create(count: int, **fields: Any) -> None:
+        items = [{"apiVersion": "v1", "metadata": {"name": f"item-{n}"}, **fields} for n in range(count)]
+        scene.node.write("/root/items.json", json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        kubectl("create", "-n", "large", "--validate=false", "-f", "/root/items.json", timeout_s=600)
+
+    def status() -> dict[str, Any]:
+        scene.capture()
+        scene.backup()
+        return dict(holdfast("status", CLUSTER, "-o", "json", services=scene.services).value["clusters"][0])
+
+    kubectl("create", "namespace", "large")
+    create(500, kind="ConfigMap")
+    create(1200, kind="Event", involvedObject={"namespace": "large"})
+    assert not status()["suspicious"]
+    for lease in {each["lease"] for each in etcdctl("get", "/registry/events/", "--prefix")["kvs"]}:
+        etcdctl("lease", "revoke", f"{lease:x}")  # as etcd does when their hour is over
+    assert not status()["suspicious"]
+    kubectl("delete", "namespace", "large", "--wait=false")
+    wait_for(lambda: not kubectl("get", "namespace", "large", "--ignore-not-found"), "the deletion", 240)
+    kubectl("create", "configmap", "in-a-backup", "-n", "default")
+    assert status()["suspicious"]
+    kubectl("create", "configmap", "in-the-log", "-n", "default")
+    scene.capture()
+    scene.node.run("sh", "-c", "pkill -KILL -x etcd; rm -r /var/lib/etcd/member; pkill -KILL -x kube-apiserver")
+
+    def runs_empty() -> bool:
+        try:
+            return "kvs" in etcdctl("get", "/registry/namespaces/kube-system")
+        except HoldfastError:
+            return False
+
+    wait_for(runs_empty, "the empty cluster", 240)
+    assert status()["lost_data"]["command"] == f"holdfast restore run {CLUSTER} --at latest --wait"
+    outcome = scene.restore(None, target={"newest": True})
+    assert outcome.status == "succeeded", outcome.error
+    assert len(kubectl("get", "configmap", "in-a-backup", "in-the-log", "-n", "default", "-o", "name").split()) == 2
+    assert not kubectl("get", "namespace", "large", "--ignore-not-found")

@@ -238,7 +238,7 @@ def test_an_old_import_casts_no_doubt_on_newer_backups(site: Site, old: bytes) -
     assert (site.latest(), site.problems()) == (own, [])
     site.services.clock.advance(timedelta(hours=1))
     mark_restored(site.services, "prod-1", imported)
-    assert (site.back_up(old), site.problems()) == (site.latest(), [])
+    assert (site.back_up(old), site.problems()) == (site.latest(), ["undone"])
 
 
 def test_a_restored_import_shows_a_later_loss(site: Site) -> None:

@@ -31,10 +31,13 @@ def delete_catalogue(services: MemoryServices) -> None:
     services.bucket.remove([f"{catalog_prefix(CLUSTER)}{name}" for name in catalogue_keys(services)])
 
 
-def test_a_finished_backup_has_one_catalogue_key_with_the_verification_results(services: MemoryServices) -> None:
+def test_a_finished_backup_has_catalogue_keys_with_the_verification_results(services: MemoryServices) -> None:
     backup = only_backup(services)
     (entry,) = list_backups(services.bucket, CLUSTER)
-    assert catalogue_keys(services) == [f"{backup}.v.{entry.size}.{entry.raw_size}.38.{entry.resources}"]
+    assert sorted(catalogue_keys(services)) == [
+        f"{backup}.v.{entry.size}.{entry.raw_size}.38.{entry.resources}",
+        f"{backup}.v.lasting-38.39",
+    ]
     assert entry.raw_size == len(services.member.snapshot_file)
     assert entry.size == services.bucket.head(backup_key(CLUSTER, backup, SNAPSHOT)).size
     assert find_backup(services.bucket, CLUSTER, backup) == entry

@@ -451,10 +451,10 @@ def test_the_newest_point_passes_over_a_wiped_cluster_which_is_never_called_a_re
     assert mentions(" ".join(point.notes), "Passed over", wiped, "lost its data")
     assert timeline_to_latest(services, CLUSTER).ranges[-1].last_revision == last
     assert cluster.point(at=datetime.fromisoformat(point.notes[0].rpartition("--at ")[2])).base == wiped
-    mark_restored(services, CLUSTER, good)
-    assert cluster.gaps() == ["data_loss"]
-    accept_backup(services, CLUSTER, wiped, accepted_by="anna")
+    accept_backup(services, CLUSTER, wiped, accepted_by="anna", confirmation=CLUSTER)
     assert (cluster.point(newest=True).base, cluster.gaps()) == (wiped, ["data_loss"])
+    mark_restored(services, CLUSTER, good)
+    assert (cluster.point(newest=True).base, cluster.gaps()) == (good, ["data_loss"])
 
 
 def test_after_a_mass_deletion_the_newest_point_is_the_last_good_backup() -> None:

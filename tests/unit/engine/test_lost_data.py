@@ -209,7 +209,7 @@ def test_the_hint_for_wiped_nodes_that_formed_several_clusters_leads_to_the_rest
 
 def test_accepting_the_loss_ends_the_diagnosis(site: Site) -> None:
     site.wipe()
-    assert site.run("retention", "accept", CLUSTER, site.back_up().backup_id or "").code == 0
+    assert site.run("retention", "accept", CLUSTER, site.back_up().backup_id or "", "--confirm", CLUSTER).code == 0
     assert "lost" not in text_of(site.run("status"))
     assert f"holdfast member replace {CLUSTER} n2" in text_of(site.run("member", "status", CLUSTER))
     assert "refused: cluster_healthy" in text_of(site.run("restore", "plan", CLUSTER, site.good))
@@ -218,7 +218,7 @@ def test_accepting_the_loss_ends_the_diagnosis(site: Site) -> None:
 @pytest.mark.parametrize("lost", ["", ".accept"], ids=["the catalogue", "only the marker"])
 def test_an_acceptance_outlives_the_catalogue(site: Site, lost: str) -> None:
     site.wipe()
-    assert site.run("retention", "accept", CLUSTER, site.back_up().backup_id or "").code == 0
+    assert site.run("retention", "accept", CLUSTER, site.back_up().backup_id or "", "--confirm", CLUSTER).code == 0
     site.services.remover.remove([key for key in site.services.bucket.objects if re.search(f"/catalog/.*{lost}", key)])
     if not lost:
         assert "lost" not in text_of(site.run("status"))
@@ -399,7 +399,7 @@ def test_refilling_a_wiped_cluster_does_not_hide_the_loss(site: Site, has_catalo
     assert mentions(text_of(site.run("status")), "new UID", site.restore_command)
     assert "unrecognized" not in text_of(site.run("backup", "list", CLUSTER))
     assert mentions(text_of(site.run("restore", "plan", CLUSTER, "latest")), "no check blocks it", f"from {site.good}")
-    assert site.run("retention", "accept", CLUSTER, refilled.backup_id or "").code == 0
+    assert site.run("retention", "accept", CLUSTER, refilled.backup_id or "", "--confirm", CLUSTER).code == 0
     site.back_up()
     assert site.run("status").code == 0
 

@@ -147,7 +147,7 @@ def test_verify_and_accept_mean_the_newest_backup_and_accepting_makes_it_latest(
     prod = site()
     _, smaller = prod.back_up(), prod.back_up(2)
     assert smaller in prod.run("backup", "verify", CLUSTER, "latest").stdout
-    assert f"{smaller} was accepted" in prod.run("retention", "accept", CLUSTER, "latest").stdout
+    assert f"{smaller} was accepted" in prod.run("retention", "accept", CLUSTER, "latest", "--confirm", CLUSTER).stdout
     assert (latest(prod.services), prod.doubts()) == (smaller, [[], []])
 
 

@@ -97,7 +97,7 @@ def test_the_loss_is_dated_by_the_last_backup_of_the_old_cluster_and_the_first_o
     assert (loss.after, loss.before, loss.last_good) == (hour(2), hour(3), GOOD[0].backup_id)
     finding = loss_finding(loss)
     assert mentions(finding.text, "02:00:00Z", "03:00:00Z", "900", "9000", "250", "1000")
-    assert finding.hint.endswith(f"holdfast retention accept prod {later[-1][0].backup_id}")
+    assert finding.hint.endswith(f"holdfast retention accept prod {later[-1][0].backup_id} --confirm prod")
 
 
 def test_a_healthy_cluster_needs_no_backup_read_and_a_wiped_one_only_a_few() -> None:

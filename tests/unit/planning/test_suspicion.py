@@ -81,29 +81,29 @@ def test_stable_cluster_has_no_findings() -> None:
 
 def test_losing_more_than_half_of_the_keys_pauses_retention() -> None:
     assert codes(*week(), entry(7, 500)) == [("refuse", "backup_keys_fell")]
-    assert codes(*week(), entry(7, 502)) == []
+    assert codes(*week(), entry(7, 503)) == []
 
 
 def test_a_database_without_a_key_pauses_retention() -> None:
     (finding,) = suspicions([*week(), entry(7, 0)])
     assert (finding.level, finding.code) == ("refuse", "backup_empty")
     assert entry(7).backup_id in finding.text
-    assert finding.hint.endswith(f"holdfast retention accept prod {entry(7).backup_id}")
+    assert finding.hint.endswith(f"holdfast retention accept prod {entry(7).backup_id} --confirm prod")
 
 
 def test_a_database_that_shrank_to_less_than_half_pauses_retention() -> None:
-    assert codes(*week(), entry(7, size=4_900_000)) == [("refuse", "backup_size_fell")]
-    assert codes(*week(), entry(7, size=5_100_000)) == []
+    assert codes(*week(), entry(7, 800, size=4_900_000)) == [("refuse", "backup_size_fell")]
+    assert codes(*week(), entry(7, 800, size=5_100_000)) == []
 
 
 def test_drops_in_keys_and_size_are_both_reported() -> None:
     assert [code for _, code in codes(*week(), entry(7, 10, 100_000))] == ["backup_keys_fell", "backup_size_fell"]
 
 
-def test_defragmented_size_becomes_normal_after_four_backups() -> None:
+def test_a_defragmentation_raises_no_alarm() -> None:
     small = [entry(7 + day, size=1_000_000) for day in range(5)]
     reported = [codes(*week(), *small[: count + 1]) for count in range(5)]
-    assert reported == [[("refuse", "backup_size_fell")]] * 4 + [[]]
+    assert reported == [[]] * 5
 
 
 def test_lost_keys_are_reported_regardless_of_later_backups() -> None:
@@ -131,8 +131,8 @@ def test_gradual_shrinking_has_no_findings() -> None:
     assert codes(*[entry(day, 100_000 * 95**day // 100**day) for day in range(60)]) == []
 
 
-def test_one_outlier_in_the_baseline_changes_nothing() -> None:
-    assert codes(*week(), entry(7, 100_000, 900_000_000), entry(8)) == []
+def test_a_fall_from_the_previous_backup_counts_although_the_size_is_usual() -> None:
+    assert codes(*week(), entry(7, 100_000, 900_000_000), entry(8)) == [("refuse", "backup_keys_fell")]
 
 
 def test_only_verified_backups_are_compared() -> None:

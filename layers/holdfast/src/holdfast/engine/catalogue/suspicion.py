@@ -115,7 +115,7 @@ def accept_backup(
     loss = next((each.loss for each in ranked if each.backup_id == backup and each.entry.is_witness), None)
     if loss and loss.is_wipe and confirmation != cluster_id:
         raise _unconfirmed_wipe(cluster_id, backup, loss)
-    if loss and not loss.is_wipe:
+    if loss and loss.is_fall:
         services.writer.put(accepted_fall_key(cluster_id, backup, loss.keys_before), b"", content_type="text/plain")
     acceptance = Acceptance(
         cluster_id=cluster_id, backup_id=backup, accepted_by=accepted_by, accepted_at=services.clock()

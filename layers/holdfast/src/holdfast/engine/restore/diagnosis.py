@@ -5,11 +5,26 @@ from collections.abc import Sequence
 from holdfast.engine.catalogue.data_loss import find_data_loss
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError
+from holdfast.models.backup import BackupEntry
 from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import LogRange
 from holdfast.models.data_loss import LostData
-from holdfast.planning.lifecycle.data_loss import Sample, with_last_point
+from holdfast.planning.lifecycle.data_loss import Sample, reaches_beyond, with_last_point
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.storage.base import ObjectReader
+
+
+def newer_log_end(services: Services, spec: ClusterSpec, latest: BackupEntry) -> LogRange | None:
+    """Return the range that ends at `--at latest`, if that point has writes which the backup `latest` lacks."""
+    if spec.continuous is None:
+        return None
+    from holdfast.engine.continuous.points import timeline_to_latest  # imported late, because it loads cryptography
+
+    try:
+        ranges = timeline_to_latest(services, spec.id).ranges
+    except HoldfastError:  # the backup can be restored without the log, and its plan reports this error
+        return None
+    return ranges[-1] if ranges and reaches_beyond(ranges[-1], latest.backup_id, latest.revision) else None
 
 
 def diagnose_cluster(

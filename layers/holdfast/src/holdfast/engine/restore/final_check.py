@@ -15,11 +15,21 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.gate import GatePoll
 from holdfast.models.restore import ChangePending, PhaseState, RestorePlan, StepRecord
 from holdfast.models.run import Pending
+from holdfast.planning.restores.gate import rewinds_data
 from holdfast.planning.restores.restored_data import judge_restored_data, serving_members, unconfirmed_facts
 from holdfast.transports.base import Transport
 
 # The name of the check, in the run's progress and in its journal.
 FINAL_CHECK = "final-check"
+
+
+def has_final_check(plan: RestorePlan) -> bool:
+    """Return whether the run ends with the check. As at the gate, a plan without assumptions predates it."""
+    return rewinds_data(plan) and plan.assumes is not None and not _is_restored_by_vendor(plan)
+
+
+def _is_restored_by_vendor(plan: RestorePlan) -> bool:
+    return plan.rancher is not None or distribution_of(plan.driver).backs_up_externally
 
 
 def poll_final_check(
@@ -62,8 +72,10 @@ def poll_final_check(
     return None, None
 
 
-def final_check_warnings(records: Sequence[StepRecord]) -> tuple[str, ...]:
+def final_check_warnings(plan: RestorePlan | None, records: Sequence[StepRecord]) -> tuple[str, ...]:
     """Return what the last check could not compare. `records` are oldest first."""
+    if plan and rewinds_data(plan) and _is_restored_by_vendor(plan):
+        return ("the vendor's tool reported success; Holdfast could not compare the cluster's identity and revision",)
     reports = [record.report for record in records if record.step == FINAL_CHECK]
     return tuple(reports[-1].get("warnings", ())) if reports else ()
 

@@ -10,7 +10,7 @@ from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
-from holdfast.engine.restore.diagnosis import diagnose_cluster
+from holdfast.engine.restore.diagnosis import diagnose_cluster, newer_log_end
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Manifest
@@ -22,6 +22,7 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.lifecycle.falls import candidate_findings
+from holdfast.planning.lifecycle.standing import choose_latest
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
@@ -151,7 +152,9 @@ def with_diagnosis(services: Services, spec: ClusterSpec, observed: ObservedClus
     now = services.clock()
     ranked = read_standings(services.reader, spec.id, now, drills=False)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
-    return replace(observed, lost_data=loss, candidates=candidate_findings(ranked, now))
+    latest = None if observed.voters().has_quorum else choose_latest(ranked).chosen
+    has_newer_log = bool(latest and newer_log_end(services, spec, latest.entry))
+    return replace(observed, lost_data=loss, has_newer_log=has_newer_log, candidates=candidate_findings(ranked, now))
 
 
 def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:

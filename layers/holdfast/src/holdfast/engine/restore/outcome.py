@@ -175,7 +175,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *backup_warnings,
             *_round_warnings(services, run, plan),
             *_step_warnings(services, run, plan),
-            *final_check_warnings(records),
+            *final_check_warnings(plan, records),
             *manual_tasks,
         ),
         followed_by=follow_up,

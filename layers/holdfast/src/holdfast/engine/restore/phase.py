@@ -13,7 +13,7 @@ from functools import partial
 from holdfast.engine.nodes.observe import node_transport
 from holdfast.engine.object_restore.steps import ObjectSteps
 from holdfast.engine.restore.approval import accept_approval, require_new_approval
-from holdfast.engine.restore.final_check import poll_final_check
+from holdfast.engine.restore.final_check import has_final_check, poll_final_check
 from holdfast.engine.restore.gate import Gate, admit_batch
 from holdfast.engine.restore.journal import ALL_NODES, Journal
 from holdfast.engine.restore.rancher_steps import RancherSteps
@@ -49,7 +49,6 @@ from holdfast.models.restore import (
 )
 from holdfast.models.run import ErrorInfo, Progress, RunRecord
 from holdfast.planning.restores.agreement import check_agreement
-from holdfast.planning.restores.gate import rewinds_data
 from holdfast.planning.restores.lost_nodes import unreachable_nodes
 from holdfast.planning.restores.restore_advice import STEP_LABEL
 from holdfast.state.failures import LeaseHeldError
@@ -121,7 +120,7 @@ def advance(services: Services, state: PhaseState, *, run_ahead: bool = False) -
             if pending is None:
                 phase.run_ahead(ahead)
             failed_rollbacks, gate_poll = phase.failed_rollbacks, gate.poll
-            if pending is None and state.phase == "Finished" and rewinds_data(plan):
+            if pending is None and state.phase == "Finished" and has_final_check(plan):
                 pending, gate_poll = poll_final_check(services, transport, spec, state, plan, journal)
     after = _with_node_progress(progress, pending)
     if pending and after != before and (after.said or after.away or before.away or gate_poll or state.gate):

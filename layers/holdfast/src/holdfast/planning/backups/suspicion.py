@@ -67,13 +67,15 @@ class DataLoss:
     """Why a backup appears to follow a loss of data.
 
     `last_good` is the backup just before the loss, and `first` the first one that shows it. `keys_before` is the number
-    of lasting keys with which the backup was compared.
+    of lasting keys with which the backup was compared. A loss is neither a wipe nor a fall if an earlier release
+    recorded too little to tell them apart.
     """
 
     findings: tuple[Finding, ...]
     last_good: str
     first: BackupEntry | None = None
     is_wipe: bool = False
+    is_fall: bool = False
     keys_before: int = 0
     reason: str = ""
 
@@ -227,7 +229,7 @@ def _judge(entry: BackupEntry, ancestry: _Ancestry) -> tuple[_Comparison, _Ances
     """Compare a backup with its ancestry. Also return the ancestry of the backup after it."""
     comparison = _compare(entry, ancestry) if ancestry.baseline else _Comparison(entry)
     loss, falls = comparison.loss, ancestry.accepted_falls
-    fell_from = loss.keys_before if loss and not loss.is_wipe else 0
+    fell_from = loss.keys_before if loss and loss.is_fall else 0
     if entry.accepted:
         if keys_before := entry.fell_from or fell_from:
             falls = [*falls, _AcceptedFall(keys_before, entry)]
@@ -246,7 +248,16 @@ def _compare(entry: BackupEntry, ancestry: _Ancestry) -> _Comparison:
     is_wipe, earlier = _is_wipe(entry, ancestry), ancestry.loss
     findings = tuple(_finding(entry, each, is_wipe=is_wipe) for each in anomalies)
     keys_before = _key_counts(entry, baseline).before
-    loss = DataLoss(findings, ancestry.previous.backup_id, entry, is_wipe, keys_before, anomalies[0].text)
+    is_fall = not is_wipe and (entry.identity != "" or entry.lasting_keys is not None)
+    loss = DataLoss(
+        findings,
+        ancestry.previous.backup_id,
+        entry,
+        is_wipe=is_wipe,
+        is_fall=is_fall,
+        keys_before=keys_before,
+        reason=anomalies[0].text,
+    )
     if earlier and earlier.is_wipe and not is_wipe:  # a manual restore has brought back the old identity
         loss = replace(loss, last_good=earlier.last_good)
     elif earlier and earlier.is_wipe == is_wipe and (is_wipe or not _anomalies(entry, [ancestry.previous])):
@@ -369,7 +380,9 @@ def _check_key_count(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _An
 
 
 def _check_size(entry: BackupEntry, baseline: Sequence[BackupEntry]) -> _Anomaly | None:
-    """A database that shrank but kept its keys was defragmented, which is routine."""
+    """The file includes Events and free pages, so its size counts only if the lasting keys are unknown or fell."""
+    if entry.lasting_keys is not None and not _check_key_count(entry, baseline):
+        return None
     usual = int(median(each.raw_size for each in baseline))
     if entry.raw_size >= min(usual, baseline[-1].raw_size) * MIN_SIZE_RATIO or _kept_its_keys(entry, baseline):
         return None

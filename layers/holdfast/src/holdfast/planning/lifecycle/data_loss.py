@@ -99,7 +99,7 @@ def diagnose(ranked: Sequence[Standing], samples: Mapping[str, Sample], live: Sa
         return None
     # If no backup shows the wipe yet, a recent fall still holds `latest` back.
     fallen = (each for each in ranked if each.backup_id == last_old.backup_id and each.is_usable)
-    latest = next((each for each in fallen if each.loss and not each.loss.is_wipe), latest)
+    latest = next((each for each in fallen if each.loss and each.loss.is_fall), latest)
     cluster_id = latest.entry.cluster_id
     return LostData(
         cluster_id=cluster_id,
@@ -126,11 +126,17 @@ def with_last_point(loss: LostData, timeline: Timeline, *, is_latest: bool = Tru
     return loss.model_copy(update={"after": after, "has_point": True, "command": command})
 
 
-def _continues(found: LogRange, loss: LostData) -> bool:
-    if base := next((base for base in found.bases if base.backup_id == loss.last_good), None):
+def reaches_beyond(found: LogRange, backup: str, revision: int) -> bool:
+    """Return whether a range of the log ends with a later state than a backup's."""
+    if base := next((base for base in found.bases if base.backup_id == backup), None):
         return found.last_revision > base.revision
-    # An emergency backup is no base.
-    return found.start <= parse_backup_id(loss.last_good)[0] < found.end <= loss.before
+    return found.end > parse_backup_id(backup)[0] and found.last_revision != revision
+
+
+def _continues(found: LogRange, loss: LostData) -> bool:
+    is_base = any(base.backup_id == loss.last_good for base in found.bases)  # an emergency backup is never a base
+    is_within = found.start <= parse_backup_id(loss.last_good)[0] and found.end <= loss.before
+    return (is_base or is_within) and reaches_beyond(found, loss.last_good, 0)
 
 
 def describe_loss(loss: LostData) -> str:

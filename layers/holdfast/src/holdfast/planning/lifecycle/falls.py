@@ -68,7 +68,7 @@ def kept_for_falls(ranked: Sequence[Standing], kept: Collection[str]) -> dict[st
     needed = {}
     for each in takewhile(lambda each: not each.entry.accepted, history):
         loss = each.loss
-        if not loss or loss.is_wipe or not loss.first:
+        if not (loss and loss.is_fall and loss.first):
             continue
         if history[0].entry.taken_at - loss.first.taken_at <= timedelta(days=KEPT_DAYS):
             needed[loss.last_good] = f"the last backup before the cluster shrank, kept for {KEPT_DAYS} days"
@@ -85,7 +85,7 @@ def _history(ranked: Sequence[Standing]) -> list[Standing]:
 
 def _open_fall(ranked: Sequence[Standing]) -> _Fall | None:
     """Return the fall that the newest backup shows. After a wipe, that is the newest backup before the wipe."""
-    history = [each for each in _history(ranked) if not (each.loss and each.loss.is_wipe)]
+    history = [each for each in _history(ranked) if each.loss is None or each.loss.is_fall]
     if not history or (loss := history[0].loss) is None:
         return None
     before = next((each.entry for each in history[1:] if each.backup_id <= loss.last_good), None)

@@ -125,7 +125,7 @@ def _settled_falls(losses: Mapping[str, DataLoss], now: datetime) -> set[str]:
     return {
         backup
         for backup, loss in losses.items()
-        if not loss.is_wipe and loss.first and loss.noticed_at and (loss.noticed_at <= until or loss.first.next_restore)
+        if loss.is_fall and loss.first and loss.noticed_at and (loss.noticed_at <= until or loss.first.next_restore)
     }
 
 

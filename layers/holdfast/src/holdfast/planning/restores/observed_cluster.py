@@ -74,6 +74,7 @@ class ObservedCluster:
     highest_revision: int = 0  # in that history and in the newest backups
     reported: tuple[NodeSurvey, ...] = ()  # the original `surveys`, if hosts without etcd got the backup's layout
     candidates: tuple[Finding, ...] = ()  # the backups on both sides of an unaccepted fall in size
+    has_newer_log: bool = False  # there is no quorum, and the continuous log reaches beyond `latest`
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:

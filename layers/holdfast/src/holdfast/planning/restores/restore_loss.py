@@ -6,7 +6,7 @@ from holdfast.models.backup import Manifest
 from holdfast.models.continuous import Timeline
 from holdfast.models.data_loss import LostData
 from holdfast.models.plan import Finding, info
-from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.lifecycle.data_loss import reaches_beyond
 from holdfast.planning.restores.lost_data import predates_loss
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
@@ -59,7 +59,7 @@ def newer_in_log(timeline: Timeline, manifest: Manifest) -> Iterator[Finding]:
     if not timeline.ranges:
         return
     newest = timeline.ranges[-1]
-    if newest.end > parse_backup_id(manifest.backup_id)[0] and newest.last_revision != manifest.database.revision:
+    if reaches_beyond(newest, manifest.backup_id, manifest.database.revision):
         yield info(
             NEWER_IN_LOG,
             f"the continuous log has newer writes, up to {moment(newest.end)} (revision {newest.last_revision})",

@@ -1,0 +1,184 @@
+"""Holdfast recommends the newest state that the user wants, and a restore has a verified backup on both sides."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
+from builders.messages import mentions
+from holdfast.engine.catalogue.suspicion import mark_restored
+
+HEALTHY = ("--allow", "cluster_healthy")
+SHORT = {"keep_last": 1, "keep_at_least": 1}
+
+
+@pytest.fixture
+def life(tmp_path: Path) -> Iterator[ClusterLife]:
+    with cluster_life(tmp_path, retention=SHORT) as made:
+        yield made
+
+
+def shrink(life: ClusterLife, count: int = 100) -> tuple[str, str]:
+    """Create and delete a large namespace. Return the backups before and after its deletion."""
+    keys = life.create("configmaps/large", count)
+    before = life.back_up()
+    life.delete(keys)
+    return before, life.back_up()
+
+
+def test_expiring_events_neither_raise_the_alarm_nor_hide_a_deletion(life: ClusterLife) -> None:
+    events, orders = life.create("events/default", 300), life.create("configmaps/orders", 100)
+    life.back_up()
+    life.delete(events)
+    assert (life.back_up(), life.has_alarm()) == (life.latest(), False)
+    life.delete(orders)
+    life.create("events/default", 300)
+    life.back_up()
+    assert life.has_alarm()
+
+
+def test_a_fall_holds_latest_back_for_a_day_and_both_candidates_are_shown(life: ClusterLife) -> None:
+    before, _ = shrink(life)
+    for hours, is_held in ((23, True), (2, False)):
+        life.wait(hours=hours)
+        newest = life.backups()[0]["backup_id"]
+        latest = before if is_held else newest
+        assert (life.latest(), life.has_alarm()) == (latest, True)
+        assert f'"latest" is {latest}' in life.text("status", CLUSTER)
+        commands = (f"old: holdfast restore run {CLUSTER} {each}" for each in (before, newest))
+        assert mentions(life.text("restore", "plan", CLUSTER, "latest"), *commands)
+
+
+def test_a_second_fall_holds_latest_back_only_to_the_backup_before_it(life: ClusterLife) -> None:
+    shrink(life, 400)
+    life.wait(days=2)
+    before, _ = shrink(life, 80)
+    assert life.latest() == before
+
+
+@pytest.mark.parametrize(("log", "is_backed_up"), [(False, False), (False, True), (True, True)])
+def test_after_a_wipe_the_advice_keeps_the_work_since_a_recent_fall(
+    tmp_path: Path, log: bool, is_backed_up: bool
+) -> None:
+    with cluster_life(tmp_path, log=log) as life:
+        shrink(life)
+        work = life.create("configmaps/work", 3)
+        life.wait(minutes=5)
+        if not log:
+            life.back_up()
+        life.wipe()
+        if is_backed_up:
+            life.back_up()
+        life.follow(life.text("member", "status", CLUSTER))
+        assert (life.has(work), life.latest()) == (True, life.backups()[0]["backup_id"])
+
+
+def test_after_an_outage_the_advice_uses_the_log(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, log=True) as life:
+        life.wait(days=1)
+        work = life.create("configmaps/work", 3)
+        life.wait(minutes=5)
+        life.cluster.hosts["n1"].crashed = True
+        life.follow(life.text("member", "status", CLUSTER))
+        assert life.has(work)
+
+
+def test_the_backup_before_a_fall_stays_although_the_cluster_grows_back(life: ClusterLife) -> None:
+    before, _ = shrink(life)
+    life.create("configmaps/other", 100)
+    life.back_up()
+    assert (life.has_alarm(), before in str(life.backups())) == (False, True)
+
+
+def test_an_accepted_fall_may_recur_after_its_backups_expired_but_a_larger_one_may_not(life: ClusterLife) -> None:
+    before, _ = shrink(life)
+    for _ in range(2):
+        assert life.run("retention", "accept", CLUSTER, "latest").code == 0
+        life.back_up()
+    assert before not in str(life.backups())
+    assert (shrink(life, 110)[1], life.has_alarm()) == (life.latest(), False)
+    assert (shrink(life, 400)[0], life.has_alarm()) == (life.latest(), True)
+
+
+def test_a_wipe_never_becomes_latest_unless_it_is_accepted_with_the_cluster_id(life: ClusterLife) -> None:
+    good = life.back_up()
+    life.wipe()
+    life.wait(days=3)
+    for options in ((), ("--confirm", "prod-2")):
+        assert "cluster_lost_data" in life.run("retention", "accept", CLUSTER, "latest", *options).stderr
+    assert life.latest() == good
+    assert life.run("retention", "accept", CLUSTER, "latest", "--confirm", CLUSTER).code == 0
+    assert life.latest() == life.backups()[0]["backup_id"]
+
+
+@pytest.mark.parametrize("latest", [("latest",), ("--at", "latest")])
+def test_an_undone_mistake_stays_undone_even_if_no_backup_follows(tmp_path: Path, latest: tuple[str, ...]) -> None:
+    with cluster_life(tmp_path, log=True) as life:
+        orders = life.create("configmaps/orders", 5)
+        life.wait(minutes=5)
+        good = life.back_up()
+        life.delete(orders)
+        life.wait(days=1)
+        run = life.request(good, *HEALTHY)
+        life.world.faults.outages.add("snapshot")
+        assert life.approve(run).status == "succeeded"
+        life.cluster.hosts["n1"].crashed = True
+        life.restore(*latest)
+        assert life.has(orders)
+
+
+def test_a_restore_under_a_wrong_clock_undoes_no_later_backup(life: ClusterLife) -> None:
+    services = life.world.services
+    mark_restored(services, CLUSTER, life.back_up(), services.clock() + timedelta(days=365))
+    assert life.back_up() == life.latest()
+
+
+def test_the_outcomes_command_goes_forward_again_for_30_days(life: ClusterLife) -> None:
+    old = life.back_up()
+    work = life.create("configmaps/work", 3)
+    outcome = life.restore(old, *HEALTHY)
+    after, emergency = life.backups()[:2]
+    assert (after["state"], emergency["state"], life.has(work)) == ("verified", "verified", False)
+    life.wait(days=29)
+    life.follow(life.text("restore", "status", outcome.run_id))
+    assert life.has(work)
+    life.wait(days=3)
+    assert emergency["backup_id"] not in str(life.backups())
+
+
+@pytest.mark.parametrize("replacement", ["an empty cluster", "the old data"])
+def test_a_resumed_restore_fails_if_its_data_is_gone_and_its_hint_brings_it_back(
+    life: ClusterLife, replacement: str
+) -> None:
+    orders, host = life.create("configmaps/orders", 5), life.cluster.hosts["n1"]
+    life.back_up()
+    life.delete(orders)
+    old_data = host.data
+    life.world.faults.outages.add("write_watch")
+    run = life.request("latest", *HEALTHY)
+    assert life.approve(run).status == "failed"
+    life.world.faults.stop()
+    if replacement == "the old data":
+        host.data = old_data
+    else:
+        life.wipe()
+    life.run("restore", "resume", run)
+    error = life.outcome(run).error
+    assert error
+    assert "no longer holds the restored data" in error.message
+    life.follow(f"{error.hint} --wait")
+    assert life.has(orders)
+
+
+@pytest.mark.parametrize(("was_down", "override"), [(True, ()), (False, ("--allow", "no_emergency_snapshot"))])
+def test_the_gate_honours_the_approved_overrides(life: ClusterLife, was_down: bool, override: tuple[str, ...]) -> None:
+    host = life.cluster.hosts["n1"]
+    life.back_up()
+    host.crashed = was_down
+    run = life.request("latest", *HEALTHY, *override)
+    life.wait(minutes=6)
+    host.crashed = not was_down
+    outcome = life.approve(run)
+    assert (outcome.status, "later emergency backup" in str(outcome.warnings)) == ("succeeded", True)
