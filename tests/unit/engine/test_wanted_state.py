@@ -144,8 +144,13 @@ def test_the_outcomes_command_goes_forward_again_for_30_days(life: ClusterLife) 
     life.wait(days=29)
     life.follow(life.text("restore", "status", outcome.run_id))
     assert life.has(work)
-    life.wait(days=3)
-    assert emergency["backup_id"] not in str(life.backups())
+
+
+def test_the_emergency_backup_of_a_declined_restore_is_verified_later_and_expires(life: ClusterLife) -> None:
+    life.run("restore", "abort", life.request(life.back_up(), *HEALTHY))
+    for days, states in ((1, ["verified"]), (30, [])):
+        life.wait(days=days)
+        assert [each["state"] for each in life.backups() if each.get("emergency")] == states
 
 
 @pytest.mark.parametrize("replacement", ["an empty cluster", "the old data"])
