@@ -1,17 +1,15 @@
 """Compare: check that the live members, and the continuous log if there is one, hold the same data as the backup."""
 
-from pathlib import Path
-
 from holdfast.engine.continuous.proof import compare_backup
 from holdfast.engine.services import Services
-from holdfast.handler import logger, settings, state, write_metrics
+from holdfast.handler import logger, settings, state, work_dir, write_metrics
 from holdfast.models.comparison import CompareEvent, CompareState
 from holdfast.planning.text.metrics import comparison_metrics
 
 
 @state("Compare", CompareEvent)
 def handler(event: CompareEvent, services: Services) -> CompareState:
-    compared = compare_backup(services, event.state, Path(settings().work_dir))
+    compared = compare_backup(services, event.state, work_dir())
     if compared.comparison and not event.state.comparison:
         logger.info("members compared", extra={"run": compared.run.run_id, "result": compared.comparison.result})
         write_metrics(comparison_metrics(settings().stack_name, compared.comparison, services.clock()))

@@ -1,10 +1,8 @@
 """Snapshot: stream the chosen member's database into the bucket, poll while its node uploads it, or merge a point."""
 
-from pathlib import Path
-
 from holdfast.engine.backups import backup
 from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.handler import state, work_dir
 from holdfast.models.base import is_merged
 from holdfast.models.run import BackupState, StateEvent
 
@@ -14,5 +12,5 @@ def handler(event: StateEvent, services: Services) -> BackupState:
     if is_merged(event.state.run.backup_id):
         from holdfast.engine.continuous.merge_phases import merge_snapshot  # other runs need not load the log's code
 
-        return merge_snapshot(services, event.state, Path(settings().work_dir))
+        return merge_snapshot(services, event.state, work_dir())
     return backup.take_snapshot(services, event.state)

@@ -1,13 +1,11 @@
 """Verify: read the whole backup back from the bucket and compare it with its manifest."""
 
-from pathlib import Path
-
 from holdfast.engine.backups.verification import verify
 from holdfast.engine.services import Services
-from holdfast.handler import settings, state
+from holdfast.handler import state, work_dir
 from holdfast.models.run import PhaseEvent, Verification
 
 
 @state("Verify", PhaseEvent)
 def handler(event: PhaseEvent, services: Services) -> Verification:
-    return Verification(verified=verify(services, event.run, Path(settings().work_dir)) is not None)
+    return Verification(verified=verify(services, event.run, work_dir()) is not None)

@@ -5,11 +5,11 @@ from pathlib import Path
 
 from holdfast.engine.drills.execution import handle_event
 from holdfast.engine.services import Services
-from holdfast.handler import parse, settings, state
+from holdfast.handler import parse, state, work_dir
 from holdfast.models.drill import DrillEvent, DrillRecord, DrillRequest
 
 
 @state("Drill", DrillEvent)
 def handler(event: DrillEvent, services: Services) -> DrillRecord:
     search_path = tuple(map(Path, os.get_exec_path()))
-    return handle_event(services, parse(DrillRequest, event.input), event, Path(settings().work_dir), search_path)
+    return handle_event(services, parse(DrillRequest, event.input), event, work_dir(), search_path)

@@ -6,10 +6,13 @@ Step Functions matches errors by class name, so each error is re-raised as its f
 
 import json
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from difflib import get_close_matches
 from functools import cache, wraps
-from typing import Any
+from pathlib import Path
+from typing import Any, NamedTuple
 
 from aws_lambda_powertools import Logger, Metrics
 from aws_lambda_powertools.metrics import MetricUnit
@@ -35,18 +38,27 @@ type Work[E: BaseModel] = Callable[[E, Services], BaseModel | None]
 type Handler = Callable[[dict[str, Any], LambdaContext], Any]
 
 
+class _Caller(NamedTuple):
+    services: Services
+    work_dir: Path
+
+
+_caller: ContextVar[_Caller | None] = ContextVar("caller", default=None)
+logger.addFilter(lambda _record: _caller.get() is None)
+
+
 class RunEnded(Exception):  # noqa: N818 - the raising function itself has not failed
     """Raised to mark the execution as failed, after the run's failure has been reported."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__(outcome.run_id)
-        self._outcome = outcome
+        self.outcome = outcome
 
     def as_error(self) -> Exception:
         """Return an exception named after the outcome's code, since Step Functions displays the class name."""
-        error = self._outcome.error
+        error = self.outcome.error
         if error is None:
-            return PermanentError("unclassified", f"{self._outcome.run_id} ended without an error")
+            return PermanentError("unclassified", f"{self.outcome.run_id} ended without an error")
         error_class: type[Exception] = type(error.code, (Exception,), {})
         return error_class(f"{error.message}. {error.hint}")
 
@@ -62,6 +74,27 @@ def services() -> AwsServices:
     return AwsServices(settings())
 
 
+@contextmanager
+def in_process(services: Services, work_dir: Path) -> Iterator[None]:
+    """Let this thread call handlers outside Lambda: with these services, and without writing logs or metrics."""
+    token = _caller.set(_Caller(services, work_dir))
+    try:
+        yield
+    finally:
+        _caller.reset(token)
+
+
+def work_dir() -> Path:
+    """Return the directory for a function's temporary files."""
+    caller = _caller.get()
+    return caller.work_dir if caller else Path(settings().work_dir)
+
+
+def _current_services() -> Services:
+    caller = _caller.get()
+    return caller.services if caller else services()
+
+
 def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], Handler]:
     """Turn `work(event, services)` into a Lambda handler that parses its event as `event_type`.
 
@@ -69,12 +102,10 @@ def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], 
     """
 
     def decorate(work: Work[E]) -> Handler:
-        @logger.inject_lambda_context(clear_state=True)
-        @metrics.log_metrics
         @wraps(work)
         def handle(event: dict[str, Any], _context: LambdaContext) -> Any:
             try:
-                result = work(parse(event_type, event), services())
+                result = work(parse(event_type, event), _current_services())
             except RunEnded as ended:
                 raise ended.as_error() from None
             except Exception as error:
@@ -83,19 +114,31 @@ def state[E: BaseModel](phase: str, event_type: type[E]) -> Callable[[Work[E]], 
                 logger.exception(
                     classified.message, extra={"code": classified.code, "family": classified.family, "phase": phase}
                 )
-                metrics.add_metric(name=f"{phase}Failed", unit=MetricUnit.Count, value=1)
+                _count(f"{phase}Failed")
                 raise for_step_functions(classified, phase) from None
-            metrics.add_metric(name=f"{phase}Done", unit=MetricUnit.Count, value=1)
+            _count(f"{phase}Done")
             return None if result is None else result.model_dump(mode="json")
 
-        handler: Handler = handle
+        in_lambda = logger.inject_lambda_context(metrics.log_metrics(handle), clear_state=True)
+
+        @wraps(work)
+        def handler(event: dict[str, Any], context: LambdaContext) -> Any:
+            return handle(event, context) if _caller.get() else in_lambda(event, context)
+
         return handler
 
     return decorate
 
 
+def _count(name: str) -> None:
+    if not _caller.get():
+        metrics.add_metric(name=name, unit=MetricUnit.Count, value=1)
+
+
 def write_metrics(documents: Iterable[Mapping[str, Any]]) -> None:
     """Emit metrics as log lines (planning/text/metrics.py). This needs no API call or permission and never blocks."""
+    if _caller.get():
+        return
     for document in documents:
         print(json.dumps(document), flush=True)  # noqa: T201 - standard output is the function's log
 
@@ -148,7 +191,7 @@ def _explained(error: HoldfastError) -> HoldfastError:
         return error
     from holdfast.engine.registry.lookup import explain_error  # imported late, to keep cold starts short
 
-    return explain_error(services(), error)
+    return explain_error(_current_services(), error)
 
 
 def for_step_functions(error: HoldfastError, phase: str) -> HoldfastError:
