@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from builders.continuous_log import CLUSTER, LoggedCluster
-from builders.log_proofs import compare
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from holdfast.engine.backups.readback import database_in
@@ -39,9 +38,7 @@ class CapturedCluster(LoggedCluster):
         return capture_once(self.services, CLUSTER, start_backup=False)
 
     def proved_backup(self) -> str:
-        backup = self.backup()
-        compare(self, backup, self.poll)
-        return backup
+        return self.backup(self.poll)
 
     def hours(self, count: int) -> None:
         """Write, capture and roll up once an hour."""

@@ -1,10 +1,11 @@
 """A cluster with continuous backup in memory: a model of its etcd, and the log and backups taken from it."""
 
 import io
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from builders.machine import BackupMachine
+from builders.machine import BackupMachine, fail_compare
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
 from holdfast.engine.continuous.log import store_segment
@@ -54,11 +55,18 @@ class LoggedCluster:
         write_snapshot(file, sorted(kept, reverse=True), revision=revision)
         return file.getvalue()
 
-    def backup(self) -> str:
-        """Take a backup through the state machine, and return its id."""
+    def backup(self, capture: Callable[[timedelta], object] | None = None) -> str:
+        """Take a backup through the state machine, and return its id.
+
+        Every wait calls `capture`, so that Compare can prove the log. Without it, Compare fails instead of waiting.
+        """
+        if capture:
+            machine = BackupMachine(self.services, on_wait=lambda seconds: capture(timedelta(seconds=seconds)))
+        else:
+            machine = BackupMachine(self.services, on_phase=fail_compare)
         self.services.member.snapshot_file = self.snapshot()
         self.services.clock.advance(timedelta(seconds=1))
-        outcome = BackupMachine(self.services).execute(CLUSTER, self.services.clock())
+        outcome = machine.execute(CLUSTER, self.services.clock())
         assert outcome.status == "succeeded", outcome
         assert outcome.backup_id is not None
         return outcome.backup_id

@@ -14,10 +14,9 @@ from builders.bolt_writer import etcd_database, put, with_checksum
 from builders.etcd_facts import etcd_facts, status
 from builders.machine import BackupMachine
 from builders.object_backups import config_map
-from builders.services import START, MemoryServices, services_with
+from builders.services import START, HealthyEtcd, MemoryServices, services_with
 from builders.single_backup import CLUSTER, only_backup, rewrite_manifest
 from holdfast.engine.drills.drill import Runner, run_drill
-from holdfast.etcd.memory import FakeEtcdCluster
 from holdfast.local.etcd_binaries import etcd_binary, etcd_version
 from holdfast.models.drill import DrillRecord, DrillRequest
 from holdfast.planning.drills.record_key import new_drill_id
@@ -57,7 +56,7 @@ def drill_scene(work_dir: Path, snapshot: bytes | None = None, version: str = ""
     """Return a verified backup of `snapshot`, taken from an etcd of `version` (default: the local one)."""
     services = services_with()
     facts = etcd_facts(*(status(number, version=version or etcd_version()) for number in (1, 2, 3)))
-    services.member = FakeEtcdCluster(facts_result=facts, snapshot_file=snapshot or _config_maps())
+    services.member = HealthyEtcd(facts_result=facts, snapshot_file=snapshot or _config_maps())
     assert BackupMachine(services).execute(CLUSTER, START).status == "succeeded"
     runner = Runner(name="test", work_dir=work_dir, search_path=(etcd_binary("etcd").parent,), timeout_s=300)
     return DrillScene(services, only_backup(services), runner)

@@ -40,9 +40,7 @@ def compare(cluster: LoggedCluster, backup: str, on_wait: Callable[[timedelta], 
 
 def proved_backup(cluster: LoggedCluster) -> LogProof:
     """Take a backup, compare it with the log, and return the stored proof."""
-    backup = cluster.backup()
-    compare(cluster, backup)
-    return stored_proof(cluster, backup)
+    return stored_proof(cluster, cluster.backup(cluster.capture))
 
 
 def stored_proof(cluster: LoggedCluster, backup: str) -> LogProof:

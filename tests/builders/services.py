@@ -1,10 +1,11 @@
 """`Services` built from the shipped doubles, with one small cluster whose etcd double serves a real database."""
 
+import io
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
+from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import cast
 
@@ -13,6 +14,7 @@ from builders.etcd_facts import etcd_facts
 from builders.specs import cluster_spec
 from holdfast.chat.base import Chat
 from holdfast.credentials.memory import MemoryCredentials, MemoryDataKeys
+from holdfast.engine.backups.inspect import inspect_stream
 from holdfast.engine.catalogue.retention import apply_on_request
 from holdfast.engine.evidence.issue import handle_event
 from holdfast.etcd.base import EtcdCluster
@@ -23,6 +25,7 @@ from holdfast.local.pki import issue_ca
 from holdfast.models.cluster import ClusterSpec, EtcdTransport, KubernetesTransport, NodeTransport
 from holdfast.models.credentials import EtcdTls, KubernetesAccess
 from holdfast.models.eks import EksCluster
+from holdfast.models.etcd import HashKV
 from holdfast.models.evidence import EvidenceEvent, InstallationFacts
 from holdfast.models.node import EtcdLayout
 from holdfast.models.own_snapshots import OwnSnapshotsSpec
@@ -77,6 +80,19 @@ def small_snapshot() -> bytes:
     return with_checksum(etcd_database(records))
 
 
+class HealthyEtcd(FakeEtcdCluster):
+    """A cluster whose members hold the same data as its snapshot."""
+
+    def hash_kv(self, endpoint: str, revision: int) -> HashKV:
+        self.hash = _hash_of(self.snapshot_file) or self.hash
+        return super().hash_kv(endpoint, revision)
+
+
+@lru_cache(maxsize=4)
+def _hash_of(snapshot: bytes) -> HashKV | None:
+    return inspect_stream(io.BytesIO(snapshot)).hash_kv
+
+
 @dataclass
 class MemoryServices:
     """Tests inspect `bucket`. The engine uses `store` if it is set, typically to a FaultyBucket around `bucket`."""
@@ -108,7 +124,7 @@ class MemoryServices:
     data_keys: MemoryDataKeys = field(default_factory=MemoryDataKeys)
     chat_client: Chat | None = None
     member: FakeEtcdCluster = field(
-        default_factory=lambda: FakeEtcdCluster(facts_result=etcd_facts(), snapshot_file=small_snapshot())
+        default_factory=lambda: HealthyEtcd(facts_result=etcd_facts(), snapshot_file=small_snapshot())
     )
 
     audit_trail: MemoryBucket = field(default_factory=MemoryBucket)

@@ -134,9 +134,10 @@ def kill_at(phase: str) -> Callable[[str], None]:
     return kill
 
 
-@pytest.mark.parametrize("phase", PHASES[1:])
+@pytest.mark.parametrize("phase", [each for each in PHASES[1:] if each != "Secrets"])
 def test_killed_run_blocks_others_until_its_lease_expires_and_is_then_cleaned_up(phase: str) -> None:
-    services = services_with()
+    """Only a backup through nodes has the state Secrets: see test_backup_through_node_doubles.py."""
+    services = services_with(cluster_spec(lock={"mode": "governance", "days": 1}) if phase == "Lock" else None)
     with pytest.raises(Killed):
         BackupMachine(services, on_phase=kill_at(phase)).execute(CLUSTER, START)
     services.bucket.start_upload(f"{CLUSTER}/20261120T154300Z-r-000000/{SNAPSHOT}").part(1, b"half")

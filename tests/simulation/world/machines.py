@@ -7,22 +7,20 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from builders.asl import Interpreter, Json, StatesError, definition, new_execution
+from builders.lambdas import report_end
 from builders.machine import BackupMachine
-from builders.restore_machine import ChangeMachine, Killed, Stopped, _CaughtError
-from holdfast.engine import outcome as backup_outcome
-from holdfast.engine.continuous.proof import compare_backup
+from builders.restore_machine import ChangeMachine, Killed, Stopped
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError, TransientError
+from holdfast.errors import HoldfastError, PermanentError
 from holdfast.models.base import Model
-from holdfast.models.comparison import CompareState
-from holdfast.models.fleet import FleetRequest
-from holdfast.models.restore import ChangeRequest, ChangeRun, ExecutionContext
-from holdfast.models.run import BackupRequest, CaughtError, Outcome, StatusChangeEvent
+from holdfast.models.restore import ChangeRequest, ChangeRun
+from holdfast.models.run import BackupRequest, Outcome
 
 if TYPE_CHECKING:
     from simulation.world.world import World
 
-_APPROVAL_TIMEOUT_S = 24 * 3600
+_APPROVAL_TIMEOUT_S = definition("restore")["States"]["Approval"]["TimeoutSeconds"]
 # After this many waits, an execution polls only once a minute, so that a long timeout is cheap to simulate.
 _PROMPT_WAITS = 25
 # Lambda retries an event twice.
@@ -39,22 +37,24 @@ class Machines:
         self.failing_state = ""
 
     def start_backup(self, name: str, payload: str) -> None:
-        self._world.scheduler.spawn(partial(self._back_up, name, BackupRequest.model_validate_json(payload)))
+        def work() -> None:
+            self._back_up(name, BackupRequest.model_validate_json(payload))
+
+        self._world.scheduler.spawn(work)
 
     def start_fleet(self, name: str, payload: str) -> None:
-        request, fleets = FleetRequest.model_validate_json(payload), self._world.services.fleets
-
         def work() -> None:
-            for cluster in request.clusters:
-                self._back_up(f"{cluster}-{request.suffix}", BackupRequest(cluster=cluster, kind=request.kind))
-            fleets.finish(name)
+            execution = new_execution("fleet", name, self._world.clock(), json.loads(payload))
+            output = _Fleet(self._back_up).interpret(definition("fleet"), execution, execution["Input"])
+            self._world.services.fleets.finish(name, output=json.dumps(output))
 
         self._world.scheduler.spawn(work)
 
     def start_change(self, name: str, payload: str) -> None:
         self._world.scheduler.spawn(_Change(self._world, name, ChangeRequest.model_validate_json(payload)).run)
 
-    def _back_up(self, name: str, request: BackupRequest) -> None:
+    def _back_up(self, name: str, request: BackupRequest) -> str:
+        """Run a backup, and return the execution's error, if any."""
         world, services = self._world, self._world.services
         machine = _Backup(services, on_wait=_waiter(world), on_phase=self._enter, repeat=self.repeats_states)
         machine.input, machine.world = request.model_dump(exclude_unset=True), world
@@ -67,16 +67,15 @@ class Machines:
         world.observe("backup starts", request=request, run=name)
         try:
             result: Model | None = machine.output(request.cluster, started_at, name)
-        except (HoldfastError, Killed):  # the Failed state failed too
-            detail = {"executionArn": name, "name": name, "status": "FAILED", "input": request.model_dump_json()}
-            detail["startDate"] = str(int(started_at.timestamp() * 1000))
-            event = StatusChangeEvent.model_validate({"source": "aws.states", "detail": detail})
-            result = deliver(lambda: backup_outcome.stop(services, event))
+        except StatesError as failure:  # the Failed state failed too
+            execution = new_execution("backup", name, started_at, request.model_dump(mode="json"))
+            result = deliver(partial(report_end, services, "${BackupStoppedFunction}", execution, failure))
         error = "States.TaskFailed" if result is None else getattr(getattr(result, "error", None), "code", "")
         if name in services.executions.payloads:
             services.executions.finish(name, error=error, output=result.model_dump_json() if result else "")
         if isinstance(result, Outcome):
             world.run_ended(result, had_faults=world.faults.struck > struck)
+        return error
 
     def _enter(self, state: str) -> None:
         if state == self.failing_state:
@@ -88,17 +87,9 @@ class Machines:
 def deliver[T](function: Callable[[], T]) -> T | None:
     """Invoke a function with an event, as Lambda does. Return None if every attempt fails."""
     for _ in range(_DELIVERIES):
-        with suppress(HoldfastError, Killed):
+        with suppress(HoldfastError, Killed, StatesError):
             return function()
     return None
-
-
-def _invoke[T](function: Callable[[], T]) -> T:
-    """Step Functions retries a function that was killed like one that raised a transient error."""
-    try:
-        return function()
-    except Killed:
-        raise TransientError("function_failed", "the function was killed") from None
 
 
 def _waiter(world: "World") -> Callable[[int], None]:
@@ -106,30 +97,29 @@ def _waiter(world: "World") -> Callable[[int], None]:
     return lambda seconds: world.scheduler.wait(seconds if next(waits, None) is not None else max(seconds, 60))
 
 
+class _Fleet(Interpreter):
+    def __init__(self, back_up: Callable[[str, BackupRequest], str]) -> None:
+        self._back_up = back_up
+
+    def _run_nested(self, _machine: str, execution: Json) -> None:
+        if error := self._back_up(execution["Name"], BackupRequest.model_validate(execution["Input"])):
+            raise StatesError(error)
+
+
 class _Backup(BackupMachine):
+    """Tells the world when a backup reads or proves the log."""
+
     world: "World"
 
-    def _phase(self, phase: str, request: BackupRequest, name: str, started_at: datetime) -> Any:
-        if phase == "Finished" and self.world.setup.log and self._verified() and not request.verify:
-            with suppress(HoldfastError):  # the machine continues to Finished
-                self._compare()
-        is_merging = phase == "Snapshot" and request.target
-        with self.world.logs.reading(self.world.clusters[request.cluster]) if is_merging else nullcontext():
-            return _invoke(partial(super()._phase, phase, request, name, started_at))
-
-    def _compare(self) -> None:
-        """Run the Compare state, which proves the log."""
-        assert self.state
-        world, state = self.world, CompareState.model_validate_json(self.state.model_dump_json())
-        while True:
-            with world.logs.reading(world.clusters[state.run.cluster_id]):
-                state = _invoke(partial(compare_backup, self.services, state, world.folder))
-            if not state.pending:
-                break
-            self._wait(state.pending.wait_s)
-        if state.proof:
-            world.count(f"log {state.proof.result}")
-            world.tell(f"the log before {state.proof.backup_id} is {state.proof.result} {state.proof.reason}")
+    def _invoke(self, state: str, function: str, event: Json) -> Any:
+        world = self.world
+        reads_log = state == "Compare" or (state == "Snapshot" and self.input.get("target"))
+        with world.logs.reading(world.clusters[str(self.input["cluster"])]) if reads_log else nullcontext():
+            result = super()._invoke(state, function, event)
+        if state == "Compare" and not result["pending"] and (proof := result.get("proof")):
+            world.count(f"log {proof['result']}")
+            world.tell(f"the log before {proof['backup_id']} is {proof['result']} {proof['reason']}")
+        return result
 
 
 class _Change(ChangeMachine):
@@ -143,13 +133,8 @@ class _Change(ChangeMachine):
 
     def run(self) -> None:
         world, struck = self._world, self._world.faults.struck
-        self._executions.answers.pop(f"token-of-{self._run_id}", None)
         self._restore.begin(world.clusters[self._request.cluster].etcd)
-        try:
-            result: Outcome | None = self.execute(self._name, self._request)
-        except _CaughtError:  # the Failed or Ended state failed too
-            context = {"Name": self._name, "StartTime": world.now, "Input": self._request.model_dump(mode="json")}
-            result = self._stopped(ExecutionContext.model_validate(context))
+        result: Outcome | None = self.execute(self._name, self._request)
         if not self._is_stopped():
             error = "States.TaskFailed" if result is None else result.error.code if result.error else ""
             self._executions.finish(self._name, error=error)
@@ -168,25 +153,21 @@ class _Change(ChangeMachine):
         self._restore.proceed(self._world.clusters[run.cluster_id].etcd)
         if self._is_stopped():
             raise Stopped
-        if token not in answers:
-            raise _CaughtError(CaughtError(Error="States.Timeout", Cause=json.dumps({})))
 
-    def _call_with_retries[M: Model](self, name: str, work: Callable[[], M]) -> M:
+    def _invoke(self, state: str, function: str, event: Json) -> Any:
         if self._is_stopped():
             delay = timedelta(seconds=self._world.machines.stop_event_delay_s)
             self._stop_event_at = self._stop_event_at or self._world.now + delay
-            if name != "Phase" or self._world.now >= self._stop_event_at:
+            if state != "Work" or self._world.now >= self._stop_event_at:
                 raise Stopped
-        return super()._call_with_retries(name, partial(_invoke, work))
+        return super()._invoke(state, function, event)
 
-    def _phase(self, *arguments: Any) -> None:
+    def _run_nested(self, machine: str, execution: Json) -> Any:
         if self._is_stopped():
             raise Stopped
-        super()._phase(*arguments)
+        return super()._run_nested(machine, execution)
 
-    def _stopped(self, execution: ExecutionContext) -> Any:
+    def _stopped(self, execution: Json, error: StatesError | None = None) -> Any:
         if self._stop_event_at and self._stop_event_at > self._world.now:
             self._world.scheduler.wait((self._stop_event_at - self._world.now).total_seconds())
-        with suppress(AssertionError):  # the builder expects an outcome, but a late event has none
-            return deliver(partial(super()._stopped, execution))
-        return None
+        return deliver(partial(report_end, self.services, "${RestoreStoppedFunction}", execution, error))

@@ -147,11 +147,13 @@ def test_when_a_gate_is_written(has_started: bool | None, waited_s: int, others_
 
 def test_a_plan_of_an_earlier_release_runs_without_rounds() -> None:
     class EarlierPlanner(ChangeMachine):
-        def _await_approval(self, run: ChangeRun) -> Any:
-            plan = load_plan(self.services, run)
-            earlier = plan.model_copy(update={"steps": tuple(each for each in plan.steps if each != CONVERGE)})
-            put_with_hash(self.services, run, "plan.json", earlier.model_dump_json().encode())
-            return super()._await_approval(run)
+        def _enter(self, state: str, data: Any) -> None:
+            super()._enter(state, data)
+            if state == "Approval":
+                run = ChangeRun.model_validate(data["run"])
+                plan = load_plan(self.services, run)
+                earlier = plan.model_copy(update={"steps": tuple(each for each in plan.steps if each != CONVERGE)})
+                put_with_hash(self.services, run, "plan.json", earlier.model_dump_json().encode())
 
     scene = scene_with(stored_object("v1", "ResourceQuota", "ration"), stored_object("v1", "Secret", "code"))
     reject(scene, "Secret", WEBHOOK_DOWN, polls=1)

@@ -1,6 +1,7 @@
 """A point of the continuous log becomes a backup once, and is restored like any other."""
 
 import json
+from collections.abc import Callable
 from datetime import UTC, timedelta
 from pathlib import Path
 
@@ -8,13 +9,13 @@ import pytest
 
 from builders.command_line import holdfast
 from builders.continuous_log import CLUSTER, LoggedCluster, logged_cluster
-from builders.fake_node_backups import attach_transport, with_advancing_clock
+from builders.fake_node_backups import attach_transport
 from builders.fake_node_restores import RestorableNodes
 from builders.fake_nodes import nodes_spec
 from builders.http_api import HttpApi
 from builders.live_cluster import live_cluster
 from builders.log_proofs import lose_last_write, proved_backup
-from builders.machine import BackupMachine, run_merges
+from builders.machine import run_merges
 from builders.messages import mentions
 from builders.object_restores import stored_object
 from builders.restore_machine import ChangeMachine
@@ -59,12 +60,9 @@ KEY = "/registry/configmaps/default/late"
 class _ClusterWithNodes(LoggedCluster):
     nodes: RestorableNodes
 
-    def backup(self) -> str:
+    def backup(self, capture: Callable[[timedelta], object] | None = None) -> str:
         self.nodes.snapshot_file = self.snapshot()
-        self.services.clock.advance(timedelta(seconds=1))
-        outcome = with_advancing_clock(BackupMachine(self.services)).execute(CLUSTER, self.services.clock())
-        assert outcome.backup_id, outcome.error
-        return outcome.backup_id
+        return super().backup(capture)
 
 
 def cluster_with_nodes() -> _ClusterWithNodes:
