@@ -129,6 +129,17 @@ def test_an_undone_mistake_stays_undone_even_if_no_backup_follows(tmp_path: Path
         assert life.has(orders)
 
 
+def test_a_restore_of_a_smaller_state_counts_although_the_catalogue_is_lost(life: ClusterLife) -> None:
+    small, services = life.back_up(), life.world.services
+    run = life.request(small, *HEALTHY)
+    life.create("configmaps/mistake", 100)
+    life.wait(minutes=10)
+    life.approve(run)
+    newest = life.backups()[0]["backup_id"]
+    services.remover.remove([each.key for each in services.reader.list(f"{CLUSTER}/catalog/")])
+    assert life.latest() == newest
+
+
 def test_a_restore_under_a_wrong_clock_undoes_no_later_backup(life: ClusterLife) -> None:
     services = life.world.services
     mark_restored(services, CLUSTER, life.back_up(), services.clock() + timedelta(days=365))

@@ -85,7 +85,7 @@ class DataLoss:
 
     @property
     def noticed_at(self) -> datetime | None:
-        return self.first and (self.first.uploaded_at or self.first.taken_at)
+        return (self.first.uploaded_at or self.first.taken_at) if self.first else None
 
 
 class _Anomaly(NamedTuple):

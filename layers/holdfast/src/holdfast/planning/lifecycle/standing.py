@@ -16,6 +16,8 @@ from holdfast.planning.backups.suspicion import KEYS_KEPT_RATIO, DataLoss, data_
 
 # An accidental mass deletion is noticed within a day. After that, the work since the fall is worth more.
 FALL_HOLD = timedelta(hours=24)
+# No cluster writes this many revisions between two backups, but a restore skips more.
+_RESTORE_JUMP = 500_000_000
 # The doubts that make `latest` pass a backup over. With any other doubt, it is still the best state to return to.
 _UNUSABLE: tuple[DoubtCode, ...] = ("damaged", "not_verified")
 _MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss", "undone")
@@ -108,7 +110,7 @@ def standings(
         return ()
     losses = data_losses(entries)
     dated = [each for each in entries if each.backup_id not in future_dated] or entries
-    settled = _settled_falls(losses, now or max(each.taken_at for each in dated))
+    settled = _settled_falls(entries, losses, now or max(each.taken_at for each in dated))
 
     def standing(entry: BackupEntry) -> Standing:
         backup, loss = entry.backup_id, losses.get(entry.backup_id)
@@ -118,15 +120,20 @@ def standings(
     return tuple(map(standing, sorted(entries, key=lambda entry: entry.backup_id, reverse=True)))
 
 
-def _settled_falls(losses: Mapping[str, DataLoss], now: datetime) -> set[str]:
+def _settled_falls(entries: Sequence[BackupEntry], losses: Mapping[str, DataLoss], now: datetime) -> set[str]:
     """Return the backups whose fall no longer holds `latest` back: it is old, or a wipe or a restore followed it."""
     wipes = (each.noticed_at for each in losses.values() if each.is_wipe and each.first and not each.first.imported_at)
     until = max([now - FALL_HOLD, *filter(None, wipes)])
-    return {
-        backup
-        for backup, loss in losses.items()
-        if loss.is_fall and loss.first and loss.noticed_at and (loss.noticed_at <= until or loss.first.next_restore)
-    }
+    revisions = {each.backup_id: each.revision for each in entries}
+
+    def is_settled(loss: DataLoss) -> bool:
+        if not (loss.is_fall and loss.first and loss.noticed_at):
+            return False
+        # The revision shows a restore even if the catalogue has lost its marker, or the restore was manual.
+        is_restored = 0 < revisions[loss.last_good] <= loss.first.revision - _RESTORE_JUMP
+        return loss.noticed_at <= until or is_restored or loss.first.next_restore != ""
+
+    return {backup for backup, loss in losses.items() if is_settled(loss)}
 
 
 def _doubts(
