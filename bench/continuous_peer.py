@@ -23,7 +23,7 @@ from bench.fill import fill
 from bench.problem import BenchError
 from bench.stores import Target, store, with_bucket
 from bench.worker import CLUSTER, BenchServices, Job, make_job
-from builders.machine import BackupMachine
+from builders.machine import BackupMachine, fail_compare
 from holdfast.engine.backups.download import download
 from holdfast.engine.continuous.capture import capture_once
 from holdfast.engine.continuous.rollup import roll_up
@@ -141,7 +141,7 @@ def _take_base(job: Job) -> None:
     spec = services.clusters.get(CLUSTER)
     services.clusters.put(spec.model_copy(update={"continuous": ContinuousSpec()}), replace=True)
     _capture()
-    _run(BackupMachine(services))
+    _run(BackupMachine(services, on_phase=fail_compare))
 
 
 def _capture() -> None:

@@ -16,7 +16,6 @@ from typing import Any
 
 import pytest
 
-from builders.log_proofs import first_state, poll
 from builders.machine import BackupMachine
 from builders.services import MemoryServices, services_with
 from builders.specs import cluster_spec
@@ -32,7 +31,9 @@ from holdfast.etcd.revisions import MAX_POLL_BYTES, Revisions, WatchResponse
 from holdfast.etcd.watch_messages import gateway_responses
 from holdfast.local.etcd_cluster import LocalEtcd
 from holdfast.models.continuous import CaptureState
+from holdfast.models.log_status import LogProof
 from holdfast.planning.continuous.keys import parse_timeline_id
+from holdfast.planning.continuous.proof import proof_key
 from holdfast.tls import load_key_pair
 
 CLUSTER = "prod-1"
@@ -121,12 +122,8 @@ def test_real_snapshots_prove_the_captured_log(etcd: LocalEtcd) -> None:
 
     def prove() -> str:
         services.clock.advance(timedelta(seconds=1))
-        backup = str(BackupMachine(services).execute(CLUSTER, services.clock()).backup_id)
-        state = poll(services, first_state(services, backup))
-        scene.capture()
-        proof = poll(services, state).proof
-        assert proof
-        return proof.result
+        outcome = BackupMachine(services, on_wait=lambda _: scene.capture()).execute(CLUSTER, services.clock())
+        return LogProof.model_validate_json(services.bucket.read(proof_key(CLUSTER, str(outcome.backup_id)))).result
 
     assert prove() == "first"
     writer.put_many([(b"/proof/a", b"1"), (b"/proof/b", b""), (b"/proof/gone", b"1")])
