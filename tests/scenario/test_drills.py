@@ -256,6 +256,7 @@ def test_versions_that_the_cluster_lacks_fail(work: Path) -> None:
     scene.add_bundle(KEYS)
     check = scene.run().checks[-1]
     assert (check.name, check.status, check.found[:19]) == ("values", "failed", "2 unreadable values")
+    assert check.cause == "unknown_version"
 
 
 def test_versions_that_the_cluster_may_have_pass_and_doubtful_ones_are_counted(work: Path) -> None:

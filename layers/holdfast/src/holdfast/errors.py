@@ -15,15 +15,20 @@ from typing import ClassVar
 
 
 class HoldfastError(Exception):
-    """The base error. `code` is stable snake_case, `message` says what happened, and `hint` says what to do."""
+    """The base error. `code` is stable snake_case, `message` says what happened, and `hint` says what to do.
+
+    `step` is the restore step, and `key` the stored object, that the message names. Most errors set neither.
+    """
 
     family: ClassVar[str] = "permanent"
 
-    def __init__(self, code: str, message: str, *, hint: str = "") -> None:
+    def __init__(self, code: str, message: str, *, hint: str = "", step: str = "", key: str = "") -> None:
         super().__init__(f"{code}: {message}")
         self.code = code
         self.message = message
         self.hint = hint
+        self.step = step
+        self.key = key
 
 
 class TransientError(HoldfastError):

@@ -199,5 +199,7 @@ def for_step_functions(error: HoldfastError, phase: str) -> HoldfastError:
     family = next(each for each in FAMILIES if isinstance(error, each))
     wrapped = family(error.code, error.message, hint=error.hint)
     details = {"code": error.code, "message": error.message[:2000], "hint": error.hint, "phase": phase}
+    if error.step:
+        details["step"] = error.step
     wrapped.args = (json.dumps(details, ensure_ascii=False),)
     return wrapped

@@ -28,7 +28,7 @@ DoubtCode = Literal[
     "undone",
 ]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
-# The start of a manifest's warning about a node whose upload failed. It is stored and read back, so it cannot change.
+# The start of a manifest's warning about a node whose upload failed. Older manifests have no other record of it.
 NO_BUNDLE = "no secrets bundle for "
 
 
@@ -122,12 +122,15 @@ class Manifest(StoredModel):
     imported: bool = Field(default=False, exclude_if=lambda value: not value)
     # A restore or a replacement took it before changing the cluster. Releases up to 0.3.0 did not record this.
     emergency: bool = Field(default=False, exclude_if=lambda value: not value)
+    failed_bundle_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
 
     @property
     def nodes_without_bundle(self) -> tuple[str, ...]:
-        """The nodes that failed to upload their secrets bundle. Every release has recorded them in `warnings`."""
+        """The nodes that failed to upload their secrets bundle. Earlier releases recorded them only in `warnings`."""
         failures = (each.removeprefix(NO_BUNDLE) for each in self.warnings if each.startswith(NO_BUNDLE))
-        return tuple(each.partition(": ")[0] for each in failures)
+        warned_of = (each.partition(": ")[0] for each in failures)
+        # A run that continued across an update of Holdfast may have recorded some nodes in each way.
+        return tuple(dict.fromkeys((*warned_of, *self.failed_bundle_nodes)))
 
 
 class DamageReport(StoredModel):

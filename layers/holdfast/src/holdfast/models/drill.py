@@ -75,6 +75,8 @@ class DrillCheck(StoredModel):
     status: Literal["passed", "failed", "skipped"]
     expected: SafeText = ""
     found: SafeText = ""
+    # Why it failed, where that changes the advice: "no_space", "no_objects" or "unknown_version".
+    cause: str = Field(default="", exclude_if=lambda value: not value)
 
 
 class DrillStep(StoredModel):

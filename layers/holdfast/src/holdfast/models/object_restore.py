@@ -167,6 +167,9 @@ class RestoredObject(ObjectEntry):
     not_ready: SafeText = _omitted("")  # why, according to Kubernetes
     waits_for: SafeText = _omitted("")  # why the object, or its owners and field managers, are postponed
     linked: bool = _omitted(default=False)  # it was done when it was written, so no later step has to amend it
+    # What another attempt could add, such as "owners". Earlier releases had this and the next only in `reason`.
+    unfinished_parts: tuple[str, ...] = _omitted(())
+    has_expired: bool = _omitted(default=False)  # a Job that ended, and that Kubernetes removed after its TTL
 
     @property
     def written(self) -> bool:

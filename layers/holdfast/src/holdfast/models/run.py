@@ -142,10 +142,11 @@ class ErrorInfo(StoredModel):
     family: str
     message: str
     hint: str = ""
+    step: str = Field(default="", exclude_if=lambda value: not value)  # the restore step that the message names
 
     @classmethod
     def of(cls, error: HoldfastError) -> Self:
-        return cls(code=error.code, family=error.family, message=error.message, hint=error.hint)
+        return cls(code=error.code, family=error.family, message=error.message, hint=error.hint, step=error.step)
 
     @property
     def display_code(self) -> str:
@@ -173,6 +174,7 @@ class BackupState(Model):
     # A snapshot attempt overlapped a rollout, so the cluster's version may have changed.
     rolled_out: bool = False
     bundles: tuple[SecretsBundle, ...] = ()
+    failed_bundle_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     lock: LockSpec | None = None  # from the cluster's spec at the start of the run
     plan_sha256: Sha256Hex | None = None  # of the stored plan; None before there is one
     notes: tuple[str, ...] = ()  # stored as warnings in the manifest

@@ -298,6 +298,7 @@ def put_manifest(
         snapshot=snapshot,
         database=database,
         bundles=state.bundles,
+        failed_bundle_nodes=state.failed_bundle_nodes,
         warnings=(*warnings, *state.notes, *((_POSSIBLY_DIRTY_WARNING,) if state.possibly_dirty else ())),
         plan_sha256=plan_sha256,
         possibly_dirty=state.possibly_dirty,

@@ -67,6 +67,7 @@ def bundle_secrets(
     if (plan.pair or driver.bundle_needed) and plan.member.node in errors:
         raise errors[plan.member.node]
     notes += [f"{NO_BUNDLE}{node}: {error.code}: {error.message}" for node, error in sorted(errors.items())]
+    state = state.model_copy(update={"failed_bundle_nodes": (*state.failed_bundle_nodes, *sorted(errors))})
     if waiting:
         wait = next_wait((now - pending.since).total_seconds())
         changes = {"steps": tuple(waiting), "wait_s": wait, "bundles": tuple(bundles), "notes": tuple(notes)}

@@ -304,7 +304,7 @@ class AuthenticLog(Log):
                 self._vouch(file, low, high)
             # The chain does not cover times and leases, so removing a signature must not go unnoticed.
             if file.kind == "rollup" and not self.is_signed(file):
-                self._refuse_unsigned(low, f"{file.key} has no signature")
+                self._refuse_unsigned(low, f"{file.key} has no signature", file.key)
         return chosen
 
     def _frames_with(self, opened: OpenLogFile, wanted: Callable[[bytes], bool] | None) -> set[int] | None:
@@ -330,7 +330,7 @@ class AuthenticLog(Log):
             except DamagedError as error:
                 if each == file:
                     raise
-                self._refuse_unsigned(after, error.message)
+                self._refuse_unsigned(after, error.message, each.key)
                 break
             _check_link(link, first, low, each)
             if is_anchor:
@@ -350,9 +350,9 @@ class AuthenticLog(Log):
         ends = [self._read(piece)[1:] for piece in _pieces(self.open(file), after, last)]
         return ends[0][0], ends[-1][1]
 
-    def _refuse_unsigned(self, after: int, reason: str) -> None:
+    def _refuse_unsigned(self, after: int, reason: str, key: str = "") -> None:
         if self._signing.is_required and not self._allow_unsigned:
-            raise _unsigned(self._cluster_id, after, reason)
+            raise _unsigned(self._cluster_id, after, reason, key)
 
 
 def read_state(services: Services, cluster_id: str) -> tuple[CaptureState | None, PermanentError | None]:
@@ -377,11 +377,12 @@ def open_log(services: Services, cluster_id: str, timeline: str, allow: Collecti
     )
 
 
-def _unsigned(cluster_id: str, after: int, reason: str) -> RefusedError:
+def _unsigned(cluster_id: str, after: int, reason: str, key: str = "") -> RefusedError:
     return RefusedError(
         "log_unsigned",
         f"the revisions of {cluster_id} after {after} cannot be authenticated: {reason}",
         hint="Use an earlier point. If you know the cause, such as a lost table, pass --allow log_unsigned.",
+        key=key,
     )
 
 

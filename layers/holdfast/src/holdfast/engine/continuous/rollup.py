@@ -200,7 +200,7 @@ class _Run:
 
 def _named_rollups(files: Sequence[LogFile], error: HoldfastError) -> list[LogFile]:
     """Return the roll-ups that an error names. Rolling up segments also reads their neighbours in the chain."""
-    return [file for file in files if file.kind == "rollup" and file.key in error.message]
+    return [file for file in files if file.kind == "rollup" and file.key == error.key]
 
 
 def _headers(log: AuthenticLog, segments: Sequence[LogFile]) -> list[LogHeader]:

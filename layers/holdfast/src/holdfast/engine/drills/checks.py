@@ -29,7 +29,9 @@ def check_data(etcd: RestoredEtcd, database: DatabaseSummary, bump: int) -> Iter
     revision, current = database.head.revision + bump, etcd.revision()
     expected_hash = hash_after_restore(database, bump)
     actual_hash = etcd.hash_kv(revision) if expected_hash and current >= revision else None
-    yield compare("health", "no alarms", ", ".join(etcd.alarms()) or "no alarms")
+    alarms = etcd.alarms()
+    health = compare("health", "no alarms", ", ".join(alarms) or "no alarms")
+    yield health.model_copy(update={"cause": "no_space"}) if "NOSPACE" in alarms else health
     if 0 <= current - revision <= database.leases:
         notes = [f"the backup's {database.head.revision}, bumped as in a real restore"] * bool(bump)
         notes += ["leases expired"] * (current > revision)

@@ -66,7 +66,10 @@ class DrillProgress:
     def finish(self, error: ErrorInfo | None) -> DrillRecord:
         if error:
             record = self.record
-            hint = next_step(error, record.cluster_id, record.drill_id, record.backup_id, target=record.target)
+            failed = next((each for each in record.checks if each.status == "failed"), None)
+            hint = next_step(
+                error, record.cluster_id, record.drill_id, record.backup_id, target=record.target, check=failed
+            )
             error = error.model_copy(update={"hint": hint})
         self.update(result=result_of(error), error=error, finished_at=self._clock())
         return self.record

@@ -28,16 +28,22 @@ class Problems:
 
     count: int = 0
     examples: list[str] = field(default_factory=list)
+    cause: str = ""  # the first that an example has; see DrillCheck
 
-    def add(self, key: ParsedKey, problem: str) -> None:
+    def add(self, key: ParsedKey, problem: str, cause: str = "") -> None:
         self.count += 1
         # The name of an old OAuth token is the token itself.
         name = "NAME" if key.resource.endswith("tokens") else "/".join(filter(None, (key.namespace, key.name)))
         if len(self.examples) < _MAX_NAMED:
             self.examples.append(f"{kind_of(key.resource)} {name[:100]}: {problem}")
+            self.cause = self.cause or cause
 
     def __str__(self) -> str:
         return f"{plural(self.count, 'unreadable value')}: {'; '.join(self.examples)}"
+
+
+def _failed_check(found: str, cause: str) -> DrillCheck:
+    return DrillCheck(name="values", status="failed", expected="well-formed objects", found=found, cause=cause)
 
 
 class ValueScan:
@@ -68,10 +74,10 @@ class ValueScan:
     def check(self, *, may_be_empty: bool = True) -> DrillCheck:
         """Return the check `values`, which also states what was not checked."""
         if self.malformed.count:
-            return DrillCheck(name="values", status="failed", expected="well-formed objects", found=str(self.malformed))
+            return _failed_check(str(self.malformed), self.malformed.cause)
         if not (may_be_empty or self.usage or self.undecrypted or self.undecryptable.count):
             found = f"no Kubernetes object among {plural(self.foreign, 'key')}"
-            return DrillCheck(name="values", status="failed", expected="well-formed objects", found=found)
+            return _failed_check(found, "no_objects")
         gaps = (
             (self.unknown_version, "in an API version that could not be checked"),
             (self.outlined, "of unknown kinds checked in outline only"),
@@ -109,7 +115,8 @@ class ValueScan:
             return
         is_readable = self._versions.is_readable(prefix, parsed.resource, checked.group, checked.version)
         if is_readable is False:
-            self.malformed.add(parsed, f"it is stored as version {checked.version[:63]}, which the cluster lacks")
+            problem = f"it is stored as version {checked.version[:63]}, which the cluster lacks"
+            self.malformed.add(parsed, problem, "unknown_version")
         elif not checked.is_complete:
             self.outlined += 1
         elif is_readable:

@@ -35,8 +35,8 @@ from holdfast.engine.object_restore.saved import file_name, save_copies, select_
 from holdfast.engine.object_restore.selection import Selection, select
 from holdfast.engine.object_restore.writer import (
     DIFFERS,
-    ENDED_AND_REMOVED,
     LiveWriter,
+    is_gone,
     is_unfinished,
     postponed,
     result_of,
@@ -516,13 +516,12 @@ class ObjectSteps:
         elif (item.action, item.state) == ("keep", "present") and candidate.encryption and self._plan.request.decrypt:
             result = writer.compare_decrypted(candidate, item)
         result = result or _unwritten_result(item)
-        is_gone = result.result == "failed" or ENDED_AND_REMOVED in result.reason
         if item.was_ready is None and candidate.encryption and result.written and self._plan.request.ready_timeout_s:
             # Only now is it known whether an encrypted custom resource has a Ready condition.
             return (
                 readiness.judge(item.model_copy(update={"was_ready": True}), result) if was_ready(candidate) else result
             )
-        return readiness.judge(item, result) if self._is_checked(position) and not is_gone else result
+        return readiness.judge(item, result) if self._is_checked(position) and not is_gone(result) else result
 
     def _is_checked(self, position: int) -> bool:
         """Return whether the object's readiness is checked."""

@@ -57,7 +57,8 @@ _MISSING = {
 ENDED_AND_REMOVED = "has ended and was removed; its result is unknown"
 DIFFERS = "differs from the backup"
 _CHANGED = "has changed since the plan was made"
-# The notes from linking an object and all later ones, which the next attempt replaces.
+# The notes from linking an object and all later ones, which the next attempt replaces. In the journal of
+# an earlier release, they also stand in for `unfinished_parts`.
 _LINK_NOTES = re.compile(r"(^|; )(without its (owner|field managers|current revision)|not compared).*")
 
 
@@ -73,12 +74,18 @@ def postponed(item: PlannedObject, awaited: str) -> RestoredObject:
 
 def unlinked(written: RestoredObject, awaited: str) -> RestoredObject:
     """Return the result of an object whose owners and field managers are postponed."""
-    return _with_wait(_without_link_notes(written), "without its owners and field managers", awaited)
+    lacking = _lacking(_without_link_notes(written), "owners", "field managers")
+    return _with_wait(lacking, "without its owners and field managers", awaited)
 
 
 def is_unfinished(result: RestoredObject) -> bool:
     """Return whether a written object still lacks something that linking it again could add."""
-    return result.written and bool(_LINK_NOTES.search(result.reason))
+    return result.written and bool(result.unfinished_parts or _LINK_NOTES.search(result.reason))
+
+
+def is_gone(result: RestoredObject) -> bool:
+    """Return whether there is no restored object whose readiness could be checked."""
+    return result.result == "failed" or result.has_expired or ENDED_AND_REMOVED in result.reason
 
 
 class LiveWriter:
@@ -213,7 +220,7 @@ class LiveWriter:
         if adopted and (obstacle := DependentClaims(self.lookup.neighbours).adoption_obstacle(adopted)):
             return _without(created, "owners", obstacle.reason)
         if notes:
-            created = _with_note(created, f"without its owner {join_first(notes, 3)}")
+            created = _with_note(_lacking(created, "owners"), f"without its owner {join_first(notes, 3)}")
 
         def add_references(live: Object) -> Object | None:
             current = {each["uid"]: each for each in entries(live, "metadata", "ownerReferences")}
@@ -262,7 +269,8 @@ class LiveWriter:
     def compare(self, candidate: Candidate, item: PlannedObject, written: RestoredObject) -> RestoredObject:
         """Read a written object back, and report whether it has since been deleted or changed by the cluster."""
         return _unless_webhook_fails(
-            lambda: self._compare(candidate, item, written), partial(_with_wait, written, "not compared")
+            lambda: self._compare(candidate, item, written),
+            lambda awaited: _with_wait(_lacking(written, "comparison"), "not compared", awaited),
         )
 
     def compare_decrypted(self, candidate: Candidate, item: PlannedObject) -> RestoredObject:
@@ -289,7 +297,7 @@ class LiveWriter:
         resource, live = self.lookup.resource(candidate), self.lookup.current(candidate)
         if resource is None or live is None or live["metadata"].get("deletionTimestamp"):
             if candidate.spec.get("ttlSecondsAfterFinished") is not None:
-                return _with_note(written, ENDED_AND_REMOVED)
+                return _with_note(written, ENDED_AND_REMOVED).model_copy(update={"has_expired": True})
             return result_of(item, "failed", "was deleted again after it was restored", "object_changed")
         if item.action != "rebind" and (
             paths := deviations(self._safe(candidate, item, resource, live).manifest, live)
@@ -493,9 +501,16 @@ def _unless_webhook_fails(
 
 
 def _without(written: RestoredObject, part: str, rejection: str) -> RestoredObject:
+    if not rejection:
+        return written
+    written = _lacking(written, part)
     if awaited := awaited_in(rejection):
         return _with_wait(written, f"without its {part}", awaited)
-    return _with_note(written, f"without its {part}: {rejection}") if rejection else written
+    return _with_note(written, f"without its {part}: {rejection}")
+
+
+def _lacking(written: RestoredObject, *parts: str) -> RestoredObject:
+    return written.model_copy(update={"unfinished_parts": tuple(sorted({*written.unfinished_parts, *parts}))})
 
 
 def _with_wait(written: RestoredObject, note: str, awaited: str) -> RestoredObject:
@@ -503,7 +518,8 @@ def _with_wait(written: RestoredObject, note: str, awaited: str) -> RestoredObje
 
 
 def _without_link_notes(written: RestoredObject) -> RestoredObject:
-    return written.model_copy(update={"reason": _LINK_NOTES.sub("", written.reason), "waits_for": ""})
+    reason = _LINK_NOTES.sub("", written.reason)
+    return written.model_copy(update={"reason": reason, "waits_for": "", "unfinished_parts": ()})
 
 
 def _with_note(result: RestoredObject, *notes: str) -> RestoredObject:

@@ -264,4 +264,4 @@ def step_error(step: RestoreStep, failed: list[NodeFailure], label: str) -> Hold
     others = ", ".join(each.node for each in failed[1:])
     text = f"{label} {step.name}: {first.error.message}" + (f"; it failed on {others} too" if others else "")
     family = type(first.error) if isinstance(first.error, PermanentError) else PermanentError
-    return family(first.error.code, text, hint=first.error.hint)
+    return family(first.error.code, text, hint=first.error.hint, step=step.name)

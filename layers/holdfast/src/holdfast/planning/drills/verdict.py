@@ -1,6 +1,5 @@
 """Derive a drill's result and next step from its checks and errors."""
 
-import re
 from collections.abc import Mapping
 
 from holdfast.errors import DamagedError
@@ -14,23 +13,22 @@ from holdfast.planning.text.name_lists import join_first
 # refuse the backup.
 _UNUSABLE = ("manifest_signature_invalid", "backup_of_other_cluster", "backup_plan_changed", "server_token_missing")
 _OUT_OF_RESOURCES = ("drill_too_large", "drill_disk_full", "drill_killed", "drill_timeout")
-# Failed checks whose cause lies in the cluster, so that a new backup alone would fail too.
-_ADVICE = (
-    (
-        "check health .*NOSPACE",
-        "Free up space in etcd and run `etcdctl alarm disarm`, which a cluster restored from this backup also needs.",
+_DELETE_KEYS = "If the cluster cannot list these objects either, delete their keys with etcdctl."
+# Failed checks whose cause lies in the cluster, so that a new backup alone would fail too. By name and cause.
+_ADVICE = {
+    ("health", "no_space"): (
+        "Free up space in etcd and run `etcdctl alarm disarm`, which a cluster restored from this backup also needs."
     ),
-    ("check decryption ", "Add the key to the cluster's EncryptionConfiguration, or replace the objects that need it."),
-    (
-        "check values .*found no Kubernetes object",
-        "Check that the cluster file names the right etcd. For an etcd without Kubernetes, set `driver: other`.",
+    ("decryption", ""): "Add the key to the cluster's EncryptionConfiguration, or replace the objects that need it.",
+    ("values", "no_objects"): (
+        "Check that the cluster file names the right etcd. For an etcd without Kubernetes, set `driver: other`."
     ),
-    (
-        "check values .*is stored as version",
-        "Add that version to the CustomResourceDefinition, if there is one, or delete the key with etcdctl.",
+    ("values", "unknown_version"): (
+        "Add that version to the CustomResourceDefinition, if there is one, or delete the key with etcdctl."
     ),
-    ("check (values|lists) ", "If the cluster cannot list these objects either, delete their keys with etcdctl."),
-)
+    ("values", ""): _DELETE_KEYS,
+    ("lists", ""): _DELETE_KEYS,
+}
 
 
 def compare(name: str, expected: object, actual: object) -> DrillCheck:
@@ -61,9 +59,15 @@ def result_of(error: ErrorInfo | None) -> DrillResult:
 
 
 def next_step(
-    error: ErrorInfo, cluster_id: str, drill_id: str, backup_id: str | None, *, target: RecoveryTarget | None = None
+    error: ErrorInfo,
+    cluster_id: str,
+    drill_id: str,
+    backup_id: str | None,
+    *,
+    target: RecoveryTarget | None = None,
+    check: DrillCheck | None = None,
 ) -> str:
-    """Return the hint for the error that ended a drill."""
+    """Return the hint for the error that ended a drill. `check` is the check that failed, if any."""
     rerun = f"holdfast drill run {cluster_id} {target_options(target) if target else backup_id or 'latest'}"
     if error.code in _OUT_OF_RESOURCES:
         return f"Run the drill on a Linux machine with more disk, memory or time: {rerun} --here"
@@ -74,10 +78,8 @@ def next_step(
             f"To see whether the backups are affected too: holdfast drill run {cluster_id} --wait. "
             f"Then take a new one, and test a later point: holdfast backup run {cluster_id} --wait"
         )
-    if error.code == "drill_check_failed":
-        for pattern, advice in _ADVICE:
-            if re.match(pattern, error.message):
-                return f"{advice} Then take a new backup: holdfast backup run {cluster_id} --wait"
+    if error.code == "drill_check_failed" and check and (advice := _ADVICE.get((check.name, check.cause))):
+        return f"{advice} Then take a new backup: holdfast backup run {cluster_id} --wait"
     if error.family == DamagedError.family:
         return (
             f"Take a new backup and test it: holdfast backup run {cluster_id} --wait && holdfast drill run {cluster_id}"

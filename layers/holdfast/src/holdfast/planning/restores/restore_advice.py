@@ -9,8 +9,10 @@ from holdfast.planning.object_restore.summary import cli_arguments
 from holdfast.planning.restores.rancher_plan import RANCHER_FAILED, rancher_arguments
 from holdfast.planning.text.failure import AWS_ERRORS, error_of, phase_of
 
-# How an error message refers to a step. The engine writes it, and `with_step` recognizes it.
+# How an error message refers to a step.
 STEP_LABEL = "the step"
+# How an error of an earlier release, which has no `step`, begins if it names one.
+_FORMER_STEP_PREFIXES = ("the step ", "rolling back the step ")
 PLAN_OUTDATED = "plan_outdated"
 _DECLINED = "Holdfast.Declined"
 _ANOTHER_RUN_BY_JOB: dict[Change, str] = {"replace-member": "another replacement"}
@@ -48,9 +50,9 @@ def failed_phase(caught: CaughtError) -> str:
 
 def with_step(error: ErrorInfo, step: str) -> ErrorInfo:
     """Add the current step to an error that names none, as happens when an execution is stopped."""
-    if not step or STEP_LABEL in error.message:
+    if not step or error.step or error.message.startswith(_FORMER_STEP_PREFIXES):
         return error
-    return error.model_copy(update={"message": f"{error.message}, at {STEP_LABEL} {step}"})
+    return error.model_copy(update={"message": f"{error.message}, at {STEP_LABEL} {step}", "step": step})
 
 
 def with_advice(

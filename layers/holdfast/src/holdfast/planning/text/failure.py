@@ -54,6 +54,7 @@ def error_of(name: str, cause: str) -> ErrorInfo:
             family=_FAMILIES.get(name, PermanentError.family),
             message=str(fields["message"]),
             hint=str(fields.get("hint", "")),
+            step=str(fields.get("step", "")),
         )
     if name in AWS_ERRORS:
         code, text, hint = AWS_ERRORS[name]
