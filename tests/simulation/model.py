@@ -4,14 +4,16 @@ The model shares no code with Holdfast. It is told what the world and the operat
 """
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import Any, Literal
 
 import zstandard
 
 from simulation.log_model import LONG_AGO, Capture, LogModel
+from simulation.retention_model import Rule
 from simulation.world.etcd import Etcd, Value, read_snapshot, resource_of
 
 type Schedule = Literal["own", "paused", "none", "group"]
@@ -21,6 +23,10 @@ type Fingerprint = frozenset[tuple[str, Value]]
 SNAPSHOT, MANIFEST, VERIFIED, DAMAGED = "snapshot.db.zst", "manifest.json", "verified.json", "damaged.json"
 # The manual allows clocks to differ by this much.
 CLOCK_SKEW = timedelta(minutes=15)
+# For so long, a fall in size may keep `latest` at the backup before it.
+HOLD_BACK = timedelta(hours=24)
+_IDENTITY = "/registry/namespaces/kube-system"
+_EXPIRING = ("events", "leases")
 
 
 def decompress(body: bytes) -> bytes:
@@ -31,22 +37,36 @@ def decompress(body: bytes) -> bytes:
         return b""
 
 
+def count_lasting(keys: Iterable[str]) -> int:
+    return sum(resource_of(key) not in _EXPIRING for key in keys)
+
+
 @dataclass(frozen=True, eq=False)
 class Write:
     at: datetime
+    is_mistake: bool = False
 
 
 @dataclass(frozen=True)
 class State:
-    """The data at one moment. `writes` led to it, and `loss` numbers the last loss of data among them (0: none)."""
+    """The data at one moment. `writes` led to it, and `loss` numbers the last wipe or mass deletion (0: none)."""
 
     keys: Fingerprint
     writes: tuple[Write, ...] = ()
     loss: int = 0
 
-    @property
+    @cached_property
     def has_secrets(self) -> bool:
         return any("/secrets/" in key for key, _ in self.keys)
+
+    @cached_property
+    def identity(self) -> Value | None:
+        """The namespace kube-system, which each installation writes once."""
+        return dict(self.keys).get(_IDENTITY)
+
+    def includes(self, other: "State") -> bool:
+        """Return whether this is the other state, or has developed from it."""
+        return self.identity == other.identity and self.writes[: len(other.writes)] == other.writes
 
 
 @dataclass(eq=False)
@@ -72,8 +92,9 @@ class Backup:
     is_emergency: bool = False
     lost_entry: bool = False  # with the catalogue
     is_copied: bool = False  # to a new stack, which loses the time of its upload
+    situation: int = 0  # how often the cluster's data had been replaced when it was sealed
 
-    @property
+    @cached_property
     def taken_at(self) -> datetime:
         return datetime.fromisoformat(self.id[:16])
 
@@ -91,6 +112,32 @@ class Backup:
         """The keys of its state, without the kinds that it lacks."""
         return [key for key, _ in (self.state.keys if self.state else ()) if resource_of(key) not in self.gaps]
 
+    @cached_property
+    def size(self) -> int:
+        return count_lasting(self.listed_keys)
+
+    @property
+    def has_secrets(self) -> bool:
+        return self.state is not None and self.state.has_secrets and "secrets" not in self.gaps
+
+    @property
+    def identity(self) -> Value | None:
+        return self.state.identity if self.state else None
+
+    @property
+    def revision(self) -> int:
+        return read_snapshot(decompress(self.body))[1]
+
+    @property
+    def true_time(self) -> datetime:
+        return self.sealed_at if self.is_misdated else self.taken_at
+
+    def has_fallen_from(self, earlier: "Backup") -> bool:
+        return 2 * self.size < earlier.size or earlier.has_secrets > self.has_secrets
+
+    def includes(self, other: "Backup") -> bool:
+        return bool(self.state and other.state and self.state.includes(other.state))
+
     @property
     def failed_drill(self) -> bool:
         return self.drill is not None and self.drill[1] == "failed"
@@ -98,6 +145,20 @@ class Backup:
     @property
     def is_misdated(self) -> bool:
         return self.taken_at > self.sealed_at + CLOCK_SKEW
+
+
+@dataclass(frozen=True)
+class Fall:
+    """The backups on both sides of a mass deletion."""
+
+    before: Backup
+    after: Backup
+
+    @property
+    def is_mistake(self) -> bool:
+        assert self.before.state
+        assert self.after.state
+        return any(each.is_mistake for each in self.after.state.writes[len(self.before.state.writes) :])
 
 
 @dataclass
@@ -108,6 +169,8 @@ class File:
     schedule: Schedule = "own"
     in_group: bool = False
     continuous: Continuous = "on"  # only in a story with a log
+    rule: Rule = "last"  # what `keep` counts
+    at_least: int = 1
 
 
 @dataclass
@@ -129,6 +192,12 @@ class Restore:
     could_check: bool = True
     planned_for: Etcd | None = None
     found: tuple[Etcd, int] | None = None  # the data and its revision when it proceeded
+    events_before: int = 0  # how many of the cluster's events preceded its request
+    emergency_backups: list[str] = field(default_factory=list)
+    is_rolled_back: bool = False
+    approved_at: datetime = LONG_AGO
+    began_at: datetime = LONG_AGO
+    ended_at: datetime = LONG_AGO  # of its last execution
     _began_in: int = 0
     _executions: int = 0
 
@@ -157,9 +226,16 @@ class Restore:
 class ClusterModel:
     """`file` is the operator's cluster file, and `keep` is how many backups Holdfast has promised to keep."""
 
-    def __init__(self, cluster_id: str, *, has_bundles: bool) -> None:
-        self.id, self.has_bundles = cluster_id, has_bundles
+    def __init__(self, cluster_id: str, *, has_bundles: bool, has_uids: bool = True) -> None:
+        self.id, self.has_bundles, self.has_uids = cluster_id, has_bundles, has_uids
         self.file, self.keep = File(keep=1), 1
+        self.promised = self.file  # the file whose `rule` and `at_least` go with `keep`
+        self.events: list[str] = []  # the names of those that may have affected it
+        self.backup_runs: set[str] = set()  # the executions of the backup state machine
+        self.peak = 0  # the most lasting objects that it has had
+        self.mass_deletions = 0
+        self.alarms_raised = 0  # how often the alarm for a suspicious backup has come on
+        self.unfollowed: list[tuple[Restore, int, int]] = []  # new successes, and the events and faults until then
         self.registration: Literal["registered", "removed", "lost", "recovered"] = "removed"
         self.backups: dict[str, Backup] = {}
         self.restores: dict[str, Restore] = {}
@@ -188,6 +264,11 @@ class ClusterModel:
     def situation(self) -> int:
         return len(self.replaced_by)
 
+    @property
+    def datastores(self) -> list[Etcd]:
+        """The data of each situation, from the first."""
+        return [*self._current]
+
     def state_of(self, etcd: Etcd) -> State:
         return self._current[etcd]
 
@@ -199,7 +280,8 @@ class ClusterModel:
         self.restarts_empty |= {self.situation} if self._current else set()
         self._record(etcd, State(frozenset(etcd.keys.items()), loss=self._losses))
 
-    def wrote(self, etcd: Etcd, now: datetime, *, is_loss: bool) -> None:
+    def wrote(self, etcd: Etcd, now: datetime, *, is_loss: bool, is_meant: bool = False) -> None:
+        self.mass_deletions += is_loss
         self._losses += is_loss
         before = self._current[etcd]
         loss = self._losses if is_loss else before.loss
@@ -209,7 +291,9 @@ class ClusterModel:
         )
         if is_loss:
             self.log.broke("data_loss", now)
-        self._record(etcd, State(frozenset(etcd.keys.items()), (*before.writes, Write(now)), loss))
+        self._record(
+            etcd, State(frozenset(etcd.keys.items()), (*before.writes, Write(now, is_loss and not is_meant)), loss)
+        )
 
     def restored(self, etcd: Etcd, now: datetime, run: str = "") -> None:
         if etcd not in self._current:
@@ -248,10 +332,11 @@ class ClusterModel:
         return any(each["settings"] is not None or each["observed"] for each in records)
 
     def restore(self, run: str) -> Restore:
-        return self.restores.setdefault(run, Restore(self, run))
+        return self.restores.setdefault(run, Restore(self, run, events_before=len(self.events)))
 
     def _record(self, etcd: Etcd, state: State) -> None:
         self._current[etcd] = self._states[state.keys] = state
+        self.peak = max(self.peak, count_lasting(etcd.keys))
         self.served(etcd)
 
     # --- Its log ---
@@ -293,9 +378,12 @@ class ClusterModel:
         self.changes += name not in ("runs", "log") and file != ""
         if file == MANIFEST and (name not in self.backups or self.backups[name].is_removed):
             self.backups[name] = backup = self._read_backup(name, now)
+            backup.is_emergency = not (backup.is_imported or backup.kind == "p" or backup.run in self.backup_runs)
+            backup.situation = self.situation
             # The gate's later emergency backup has a run id of its own.
-            is_restoring = any(each.status == "running" and each.is_approved for each in self.restores.values())
-            backup.is_emergency = is_restoring or backup.run in self.restores
+            approved = (each for each in self.restores.values() if each.status == "running" and each.is_approved)
+            if backup.is_emergency and (restore := self.restores.get(backup.run) or next(approved, None)):
+                restore.emergency_backups.append(name)
         elif file == VERIFIED and name in self.backups:
             self.backups[name].verified_at = self.backups[name].verified_at or now
         elif file == DAMAGED and name in self.backups:
@@ -357,85 +445,175 @@ class ClusterModel:
         yield "future", backup.taken_at > now + CLOCK_SKEW
         yield "no-bundle", self.has_bundles and not backup.bundles
         yield "lost-bundle", bool(backup.bundles) and not any(key in self.bundles for key in backup.bundles)
-        yield "emptied", self._is_emptied(backup, now)
+        yield "emptied", self._is_emptied(backup)
+        yield "shrunk", self.fall_before(backup) is not None
+        yield "undone", self._was_discarded(backup)
 
     def possible_doubts(self, backup: Backup, now: datetime) -> set[str]:
         """Return its doubts, and those on which reasonable people could disagree."""
-        loss = backup.state.loss if backup.state else 0
-        accepted = [each for each in self.present() if each.is_accepted and each.id <= backup.id]
-        accepted = [each for each in accepted if each is backup or not each.is_imported]
-        writes = backup.state.writes if backup.state else ()
-        # A restore to an earlier state undoes an acceptance too.
-        # It stays undone if the accepted state comes back manually: to Holdfast, that is another loss.
-        undone_at = max(
-            (at for at, state, _ in self._restored if at <= backup.sealed_at and state.loss != loss), default=LONG_AGO
-        )
-        lasting = (each for each in accepted if each is backup or each.sealed_at >= undone_at)
-        lasting = (each for each in lasting if not self._is_undone(each, backup))
-        ancestors = (each.state for each in lasting if each.state and set(each.state.writes) <= set(writes))
-        is_after_loss = loss and not any(each.loss == loss for each in ancestors)
-        # The cluster from before an accepted rebuild came back, which may be a restore or a stale disk.
-        # The first backup needs no acceptance.
-        first = [each for each in self.own()[-1:] if each.id < backup.id]
-        is_back = any(each.state and each.state.loss > loss for each in (*accepted, *first))
-        # A misdated backup's copy may seem to follow the loss, which looks the same.
-        unplaced = (each.state for each in self.own() if each.is_misdated and each.is_copied and each.state)
-        is_back = is_back or any(each.loss < loss for each in unplaced)
-        is_suspicious = is_after_loss or is_back or self._has_shrunk_manually(backup, accepted)
-        unclear = {"emptied": is_suspicious or "secrets" in backup.gaps, "future": backup.is_misdated}
-        unclear["damaged"] = backup.damaged_at is not None
+        rivals = self._comparable(backup)
+        larger = [each for each in rivals if backup.has_fallen_from(each)]
+        if self.has_uids:
+            looks_wiped = any(each.identity != backup.identity for each in rivals)
+        else:
+            looks_wiped = any(not (backup.has_secrets and backup.includes(each)) for each in larger)
+        unclear = {"emptied": looks_wiped, "shrunk": bool(larger), "future": backup.is_misdated}
+        unclear |= {"damaged": backup.damaged_at is not None, "undone": self._may_be_undone(backup)}
         doubts = self.doubts(backup, now) | {name for name, holds in unclear.items() if holds}
         return doubts | ({"no-bundle", "lost-bundle"} if doubts & {"no-bundle", "lost-bundle"} else set())
 
-    def _is_undone(self, earlier: Backup, backup: Backup) -> bool:
-        """Return whether, between two backups, Holdfast restored one that precedes both, and did not undo that."""
-        until = backup.sealed_at
-        for at, _, name in reversed(self._restored):
-            if earlier.sealed_at <= at <= until:
-                if name < earlier.id:
-                    return True
-                until = min(at, self.backups[name].taken_at)
-        return False
-
-    def _has_shrunk_manually(self, backup: Backup, accepted: list[Backup]) -> bool:
-        """Return whether a manual restore has left far less than an earlier backup has. That looks like a loss."""
-        state = backup.state
-        since = max((each.sealed_at for each in accepted if not each.is_misdated), default=LONG_AGO)
-        at = max((each for each in self._restored_manually if since < each <= backup.sealed_at), default=LONG_AGO)
-        earlier = (each.state for each in self.own() if each.state and each.sealed_at <= at)
-        return state is not None and any(
-            2 * len(state.keys) < len(each.keys) or each.has_secrets > state.has_secrets for each in earlier
-        )
-
-    def _is_emptied(self, backup: Backup, now: datetime) -> bool:
-        """Return whether it has lost its Secrets or most of its keys, compared with each backup from before the loss.
-
-        Holdfast may or may not be able to tell the true order of backups with wrong dates, so both orders must agree.
-        """
-        if backup.state is None or not backup.state.loss:
-            return False
-        # An import is the cluster's own history only once it has been restored.
+    def _history(self) -> list[Backup]:
+        """Return every verified backup that it has had, oldest first. An import counts once it has been restored."""
         restored = {name for _, _, name in self._restored}
-        by_id = [each for each in self.present() if each is backup or not each.is_imported or each.id in restored]
-        by_time = sorted(by_id, key=lambda each: each.sealed_at if each.is_misdated else each.taken_at, reverse=True)
-        return all(self._has_less_than(backup, backup.state, order, now) for order in (by_id, by_time))
+        verified = (each for each in self.backups.values() if each.verified_at and each.kind != "p")
+        own = (each for each in verified if not each.is_imported or each.id in restored)
+        return sorted(own, key=lambda each: (each.true_time, each.id))
 
-    def _has_less_than(self, backup: Backup, state: State, newest_first: list[Backup], now: datetime) -> bool:
-        """An accepted backup is the new normal. A damaged one proves no loss, but its figures count as usual."""
-        before, is_past = [], False
-        for each in newest_first:
-            is_earlier = each.state and (each.state.loss < state.loss or each.is_accepted) and each.taken_at <= now
-            if is_past and is_earlier and not (each.is_accepted and self._is_undone(each, backup)):
-                before += [each] if each.verified_at else []
-            is_past |= each is backup
-            if each.is_accepted:
+    def _before(self, backup: Backup) -> list[Backup]:
+        """Return the history before a backup, newest first."""
+        return [each for each in self._history() if (each.true_time, each.id) < (backup.true_time, backup.id)][::-1]
+
+    def _comparable(self, backup: Backup) -> list[Backup]:
+        """Return the backups with which this one may be compared: those back to an acceptance that still holds."""
+        if backup.is_accepted and not backup.damaged_at:
+            return []
+        found, before = [], self._before(backup)
+        lasting = [each for each in before if not (each.damaged_at or self._may_be_undone(each))]
+        has_ancestor = any(not (each.is_removed or each.is_imported) for each in lasting)
+        for each in before:
+            if has_ancestor and each.situation < backup.situation and self._is_undone(each, backup):
+                continue
+            found.append(each)
+            if each.is_accepted and each in lasting and not each.is_imported:
                 break
-        keys = [each.listed_keys for each in before]
-        lost_secrets = not state.has_secrets and all("secrets" in map(resource_of, each) for each in keys)
-        is_proved = any(
-            self.looks_intact(each) and self._has_manifest(each) and not each.is_imported for each in before
+        # A misdated backup loses its place in the order when it is copied, or when its entry is rebuilt.
+        unplaced = [each for each in self.own() if each.is_misdated and (each.is_copied or each.lost_entry)]
+        return self._history() if backup in unplaced else [*found, *unplaced]
+
+    def restores_after(self, backup: Backup) -> list[tuple[Restore, State, str]]:
+        """Return each later restore by Holdfast, with the state and the id of what it restored."""
+        runs = [(number, self.restores[run]) for number, run in enumerate(self.replaced_by) if run]
+        pairs = zip(runs, self._restored, strict=True)
+        return [(run, state, name) for (number, run), (_, state, name) in pairs if number >= backup.situation]
+
+    def _was_discarded(self, backup: Backup) -> bool:
+        """Return whether a restore has succeeded in going back before this backup, and none has come forward again."""
+        restores = self.restores_after(backup)
+        if backup.state is None or backup.is_imported or any(each.includes(backup.state) for _, each, _ in restores):
+            return False
+        return any(
+            run.status == "succeeded" and name[:16] < f"{backup.true_time:%Y%m%dT%H%M%SZ}" for run, _, name in restores
         )
-        return is_proved and (lost_secrets or all(2 * len(state.keys) < len(each) - 1 for each in keys))
+
+    def _may_be_undone(self, backup: Backup) -> bool:
+        """A backup after the restored one may count as undone even if it has the same data."""
+        restores = self.restores_after(backup)
+        if restores and restores[-1][2] == backup.id and restores[-1][0].status == "succeeded":
+            return False
+        # A restore that is resumed undoes what was backed up after its swap too.
+        is_overtaken = any(
+            each.id in self.replaced_by and each.began_at <= backup.sealed_at <= each.ended_at
+            for each in self.restores.values()
+        )
+        return is_overtaken or any(name < backup.id for _, _, name in restores)
+
+    def _is_undone(self, earlier: Backup, backup: Backup) -> bool:
+        """Return whether a restore between two backups has discarded the earlier one, and the later one stands."""
+        return self._was_discarded(earlier) and not self._may_be_undone(backup)
+
+    def _witnesses(self, backup: Backup) -> list[Backup]:
+        """Return the stored history before a backup, newest first, unless a wrong date makes the order unclear."""
+        if backup.is_accepted or not backup.verified_at or backup.state is None or not backup.state.loss:
+            return []
+        present = self.present()
+        if any(each.is_misdated and (each.is_copied or each.lost_entry) for each in present):
+            return []
+        stored = (each for each in self._before(backup) if each in present)
+        return [each for each in stored if not self._is_undone(each, backup)]
+
+    def _is_proof(self, backup: Backup) -> bool:
+        return self.looks_intact(backup) and self._has_manifest(backup) and not backup.is_imported
+
+    def _is_emptied(self, backup: Backup) -> bool:
+        """Return whether it follows a wipe that no one has accepted, and an earlier backup shows that."""
+        witnesses = self._witnesses(backup)
+        if not witnesses or any(each.is_accepted and each.identity == backup.identity for each in self.present()):
+            return False
+        if any(each.is_imported and each.identity == backup.identity for each in self._history()):
+            return False
+        normal = next((each for each in witnesses if each.is_accepted), witnesses[-1])
+        old = [each for each in witnesses if each.identity == normal.identity]
+        if normal.identity == backup.identity or not any(map(self._is_proof, old)):
+            return False
+        # Data that takes the place of an empty cluster is no loss.
+        if self.has_uids:
+            return old[0].has_secrets or not backup.has_secrets
+        return old[0] is witnesses[0] and old[0].has_secrets > backup.has_secrets and 2 * backup.size < old[0].size
+
+    def fall_before(self, backup: Backup) -> Fall | None:
+        """Return the mass deletion that this backup still shows, unless it or one like it has been accepted."""
+        since = [backup]
+        for each in self._witnesses(backup):
+            if not (since[-1].includes(each) and self._is_proof(each)):
+                return None
+            if all(later.has_fallen_from(each) for later in since):
+                is_known = any(
+                    self._may_repeat(Fall(each, later), known) for later in since for known in self._history()
+                )
+                is_aside = self._may_be_undone(each) and each.situation < backup.situation
+                return None if is_known or is_aside else Fall(each, since[-1])
+            if each.is_accepted:
+                return None
+            since.append(each)
+        return None
+
+    def _may_repeat(self, fall: Fall, known: Backup) -> bool:
+        """Return whether an acceptance may cover a fall: it came later, or was of a fall of about this size."""
+        if not known.is_accepted:
+            return False
+        lost = [each.size - known.size for each in self._before(known) if known.has_fallen_from(each)]
+        is_alike = fall.after.size >= 0.7 * known.size and any(
+            fall.before.size - fall.after.size <= 1.6 * each for each in lost
+        )
+        return is_alike or known.true_time >= fall.after.true_time
+
+    def may_be_held_back(self, backup: Backup, now: datetime) -> bool:
+        """Return whether a backup has first shown a fall within the last day, and this one shows it too."""
+        if any(
+            self._is_emptied(each) and self._is_proof(each) and not self._may_be_undone(each)
+            for each in self.own()
+            if each.true_time > backup.true_time
+        ):
+            return False
+        line = (each for each in (backup, *self._before(backup)) if not (each.damaged_at or each.is_imported))
+        old = (each for each in line if now - each.taken_at > HOLD_BACK and not self._may_be_undone(each))
+        settled = next(old, None)
+        larger = (each for each in self._comparable(backup) if backup.has_fallen_from(each))
+        return any(
+            settled is None or each.true_time > settled.true_time or not settled.has_fallen_from(each)
+            for each in larger
+        )
+
+    def must_be_held_back(self, backup: Backup, now: datetime) -> bool:
+        """Return whether it shows a deletion by mistake, which is under a day old and the last thing that happened."""
+        fall = self.fall_before(backup)
+        if fall is None or not fall.is_mistake or fall.after.situation != self.situation:
+            return False
+        return now - fall.after.true_time < HOLD_BACK and fall.before in self.wanted(now)
+
+    def wanted(self, now: datetime, *, is_wiped: bool = False) -> list[Backup]:
+        """Return the backups that nothing can keep from being `latest`, newest first."""
+        objections = {"damaged", "unverified", "future", "emptied", "undone"}
+        sound = (each for each in self.present() if not self.possible_doubts(each, now) & objections)
+        return [each for each in sound if is_wiped or not self.may_be_held_back(each, now)]
+
+    def unwanted(self, backup: Backup, now: datetime) -> set[str]:
+        """Return why a backup must not be recommended."""
+        reasons = self.doubts(backup, now) & {"damaged", "emptied", "future", "undone"}
+        return reasons | ({"mistaken"} if self.must_be_held_back(backup, now) else set())
+
+    def newest_verified(self) -> Backup | None:
+        return next((each for each in reversed(self._history()) if not each.is_removed and self._is_proof(each)), None)
 
     def good(self, now: datetime) -> list[Backup]:
         """Return the backups that are good beyond doubt, newest first."""

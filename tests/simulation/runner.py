@@ -14,7 +14,7 @@ from simulation.calm import calm_down
 from simulation.events.commands import apply_file
 from simulation.model import File
 from simulation.story import Setup, Step, Story
-from simulation.tables import EVENTS, EXPECTED, Violation
+from simulation.tables import EVENTS, EXPECTED, HARMLESS, ORDINARY, Violation
 from simulation.world.determinism import deterministic
 from simulation.world.world import World
 
@@ -23,6 +23,7 @@ for _folder in ("events", "rules"):
         import_module(f"simulation.{_folder}.{_module.name}")
 
 STEPS = 60
+_HARMLESS_STEPS = 45
 # Time must pass even in a story that dwells on other things.
 _DAYS_SHARE = 0.12
 _TURNS = (0, 1, 1, 2, 2, 3, 4, 6)
@@ -43,27 +44,35 @@ def run_seed(seed: int) -> Result:
 
     Each story leaves out some topics, dwells on two, and has its own weights. A story in which few kinds of things
     happen often gets further than one in which everything happens rarely (swarm testing). With a negative seed, the
-    clusters have continuous backup.
+    clusters have continuous backup. Every fourth seed is an ordinary life without faults, which ends in emergencies.
     """
     rng = random.Random(seed)
-    clusters, hosts, keep = rng.choice(_FLEETS), rng.choice((1, 1, 1, 3)), rng.choice((1, 1, 2, 3))
+    clusters, hosts, keep = rng.choice(_FLEETS), rng.choice((1, 1, 3)), rng.choice((1, 1, 2, 3))
     bumps, slow, group = (rng.random() < chance for chance in (0.9, 0.4, 0.5))
     setup = Setup(clusters, hosts, keep, bumps, slow, group and len(clusters) > 1, log=seed < 0, uids=seed % 5 != 0)
     topics, share = sorted({each.topic for each in EVENTS.values()} - {"always"}), rng.choice((0.2, 0.5, 0.8))
     log_topics = [each for each in topics if each.startswith("log")]
     topics = [each for each in topics if each not in log_topics]
     emphasis = {topic: 1 for topic in topics if rng.random() < share} | {"always": 1}
-    emphasis |= dict.fromkeys(rng.sample(topics, 2), 3) | ({"restores": 2} if rng.random() < 0.4 else {})
+    emphasis |= dict.fromkeys(rng.sample(topics, 2), 3) | (
+        {"restores": 2, "emergencies": 2} if rng.random() < 0.4 else {}
+    )
     if setup.log:
         emphasis |= {topic: rng.choice((2, 5)) for topic in log_topics if rng.random() < 0.6} | {"log": 2}
+    is_ordinary = seed % 4 == 2
+    if is_ordinary:
+        emphasis = {"always": 1, "life": 2, "log": 1, "upkeep": 1, "emergencies": 5}
     events = [each for _, each in sorted(EVENTS.items()) if each.topic in emphasis]
     weights = {each.name: each.weight * emphasis[each.topic] * rng.choice((0.5, 1, 1, 2)) for each in events}
     interrupts = rng.choice((0.2, 0.6))
 
     def invent(world: World) -> Iterator[Step]:
-        for _ in range(STEPS):
+        for number in range(STEPS):
             cluster = world.clusters[rng.choice(setup.clusters)]
             possible = [each for each in events if each.when(world, cluster)]
+            if is_ordinary:
+                allowed = HARMLESS if number < _HARMLESS_STEPS else ORDINARY
+                possible = [each for each in possible if each.name in allowed]
             possible = [EVENTS["days-pass"]] if rng.random() < _DAYS_SHARE / (1 + 2 * setup.log) else possible
             (event,) = rng.choices(possible, [weights[each.name] for each in possible])
             arguments = {name: rng.choice(values) for name, values in event.choices.items()}
@@ -110,6 +119,8 @@ def _take(world: World, step: Step) -> bool:
     world.logs.catch_up()
     world.tell(f"--- {step}")
     world.count(step.event)
+    for model in world.model.clusters.values():
+        model.events.append(step.event)
     event.action(world, cluster, **step.arguments)
     world.scheduler.settle(step.turns)
     world.observe("step")

@@ -55,6 +55,12 @@ COMMANDS: dict[str, Callable[..., Any]] = {}
 RULES: defaultdict[str, list[Rule]] = defaultdict(list)
 # What must occur in a long run besides the events: faults that strike, and results that show that the work gets done.
 EXPECTED: set[str] = set()
+# The events of a harmless history.
+HARMLESS = {"write", "refill", "days-pass", "minutes-pass", "back-up", "hold", "verify", "apply-retention", "audit"}
+HARMLESS |= {"grow", "retire-workloads", "events-pile-up", "events-expire", "shrink-nightly", "accept-meant-fall"}
+HARMLESS |= {"upgrade", "replace-member", "retain-by", "log-runs", "busy-spell", "back-up-after-write"}
+# With these too, a cluster can lose its data, but nothing stands in the way of a restore.
+ORDINARY = HARMLESS | {"recover-as-advised", "wipe", "etcd-crashes", "mass-deletion", "repair"}
 
 
 def event[F: Action](

@@ -1,4 +1,4 @@
-"""The simulation's share of `make test`: fixed seeds, and the stories of faults that it once found."""
+"""The simulation's share of `make test`: fixed seeds, written lives, and the stories of faults that it once found."""
 
 import ast
 from collections import Counter
@@ -7,18 +7,57 @@ from pathlib import Path
 
 import pytest
 
-from simulation.runner import never_occurred, replay, run_seed
+from simulation.runner import Result, never_occurred, replay, run_seed
 from simulation.shrink import shrink
 from simulation.story import Story
-from simulation.tables import RULES, Rule, Violations
+from simulation.tables import EVENTS, RULES, Rule, Violations
 from simulation.world.world import World
 
 FOLDER = Path(__file__).parent
+# Each group has to reach the rarer restores.
+_SEEDS = ((-3, -1, 1, 3, 5, 7), (-2, 0, 2, 4, 6, 8))
+_TWO_BACKUPS = ("setup prod-1 keep=2", "days-pass prod-1 days=2")
 
 
-@pytest.mark.parametrize("seed", range(-3, 9))
-def test_no_sequence_of_events_breaks_a_rule(seed: int) -> None:
-    assert not run_seed(seed).violations, f"to shrink its story: make simulate SEED={seed}"
+def _assert_no_violations(result: Result, hint: str = "") -> None:
+    names = ", ".join(each.name for each in result.violations)
+    assert not names, "\n".join([f"breaks {names}", *([hint] if hint else result.log)])
+
+
+def _play(*lines: str) -> Result:
+    story = Story.parse("\n".join(lines))
+    result = replay(story)
+    _assert_no_violations(result)
+    assert result.story == story, "some steps were not possible"
+    return result
+
+
+@pytest.mark.parametrize("path", sorted((FOLDER / "lives").glob("*.story")), ids=lambda path: path.stem)
+def test_a_life_that_puts_a_promise_to_the_test_breaks_no_rule(path: Path) -> None:
+    _play(path.read_text())
+
+
+@pytest.mark.parametrize("allow", ["none", "healthy", "unsaved"])
+@pytest.mark.parametrize("meanwhile", dict.fromkeys(EVENTS["approve-late"].choices["meanwhile"]))
+def test_nothing_that_precedes_a_late_approval_breaks_a_rule(meanwhile: str, allow: str) -> None:
+    _play(*_TWO_BACKUPS, f"approve-late prod-1 meanwhile={meanwhile} minutes=20 allow={allow}")
+
+
+@pytest.mark.parametrize("meanwhile", EVENTS["resume-late"].choices["meanwhile"])
+@pytest.mark.parametrize("script", EVENTS["resume-late"].choices["script"])
+def test_nothing_that_precedes_a_resume_breaks_a_rule(script: str, meanwhile: str) -> None:
+    _play(*_TWO_BACKUPS, f"resume-late prod-1 script={script} meanwhile={meanwhile}")
+
+
+@pytest.mark.parametrize("seeds", _SEEDS, ids=lambda seeds: ",".join(map(str, seeds)))
+def test_no_sequence_of_events_breaks_a_rule(seeds: tuple[int, ...]) -> None:
+    counts: Counter[str] = Counter()
+    for seed in seeds:
+        result = run_seed(seed)
+        _assert_no_violations(result, f"to shrink its story: make simulate SEED={seed}")
+        counts += result.counts
+    assert counts["restore after a late approval"], "choose other seeds"
+    assert counts["restore of 3 nodes"], "choose other seeds"
 
 
 def test_every_event_and_fault_occurs() -> None:
@@ -26,17 +65,14 @@ def test_every_event_and_fault_occurs() -> None:
     counts: Counter[str] = Counter()
     for path in sorted(FOLDER.glob("*tour.story")):
         result = replay(Story.parse(path.read_text()))
-        assert not result.violations, "\n".join(result.log)
+        _assert_no_violations(result)
         counts += result.counts
     assert never_occurred(counts) == []
 
 
 @pytest.mark.parametrize("path", sorted((FOLDER / "stories").glob("*.story")), ids=lambda path: path.stem)
 def test_a_story_that_once_broke_a_rule_no_longer_does(path: Path) -> None:
-    story = Story.parse(path.read_text())
-    result = replay(story)
-    assert result.story == story, "some steps were not possible"
-    assert not result.violations, "\n".join(result.log)
+    _play(path.read_text())
 
 
 @pytest.fixture
@@ -63,10 +99,15 @@ def test_a_failure_shrinks_to_a_short_story_that_replays_the_same_way(no_removal
     assert replay(Story.parse(str(short.story)), no_removals_allowed).log == short.log
 
 
-@pytest.mark.parametrize("file", ["model.py", "log_model.py", "world/etcd.py"])
+@pytest.mark.parametrize("file", ["model.py", "log_model.py", "retention_model.py", "world/etcd.py"])
 def test_the_model_shares_no_code_with_holdfast(file: str) -> None:
     nodes = [*ast.walk(ast.parse((FOLDER / file).read_text()))]
     modules = {node.module or "" for node in nodes if isinstance(node, ast.ImportFrom)}
     modules |= {name.name for node in nodes if isinstance(node, ast.Import) for name in node.names}
     ours = {each for each in modules if each.startswith(("holdfast", "builders", "simulation"))}
-    assert ours <= {"simulation.log_model", "simulation.world.etcd", "builders.bolt_writer"}
+    assert ours <= {
+        "simulation.log_model",
+        "simulation.retention_model",
+        "simulation.world.etcd",
+        "builders.bolt_writer",
+    }

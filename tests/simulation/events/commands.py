@@ -2,11 +2,12 @@
 
 import json
 from dataclasses import replace
-from typing import Any
+from typing import Any, get_args
 
 from builders.fake_nodes import nodes_spec
 from simulation.log_model import WINDOW
 from simulation.model import Backup, ClusterModel, File, Restore
+from simulation.retention_model import Rule
 from simulation.tables import command
 from simulation.world.cluster import Cluster
 from simulation.world.log import NODE_ENDPOINT
@@ -41,6 +42,7 @@ def _mark_backup(world: World, words: Words) -> Reply:
     if (backup := _backup_of(world, words)) and words[1] == "verify":
         backup.is_damage_known |= backup.damaged_at is not None and reply.error.get("family") == "damaged"
     elif backup and words[1] == "accept":
+        world.observe("acceptance", model=world.model.clusters[words[2]], backup=backup, words=words, reply=reply)
         backup.is_accepted |= not reply.code
     elif backup and not reply.code:
         backup.is_held = words[1] == "hold"
@@ -74,6 +76,7 @@ def apply_file(world: World, cluster: Cluster, file: File) -> Reply:
         model.store_failed_at_apply = _store_failures(world) > failures
         model.applying(file, world.now)
         model.file, model.keep, model.registration = file, file.keep, "registered"
+        model.promised = file
         model.schedules.add(file.schedule)
     return reply
 
@@ -85,7 +88,11 @@ def _store_failures(world: World) -> int:
 def _spec(cluster: Cluster, file: File) -> dict[str, Any]:
     spec: dict[str, Any] = {"id": cluster.id, "driver": "kubernetes" if cluster.access == "api" else "kubeadm"}
     spec["transport"] = {"kind": cluster.access, "credentials": f"holdfast/simulation/{cluster.access}"}
-    spec["retention"] = {"keep_last": file.keep, "keep_at_least": 1, "unverified_days": UNVERIFIED_DAYS}
+    spec["retention"] = {
+        f"keep_{file.rule}": file.keep,
+        "keep_at_least": file.at_least,
+        "unverified_days": UNVERIFIED_DAYS,
+    }
     if cluster.access == "ssh":
         nodes = nodes_spec(count=len(cluster.hosts)).transport.model_dump(mode="json", exclude_unset=True)
         spec["transport"] = nodes | spec["transport"]
@@ -133,7 +140,10 @@ def note_recovery(world: World, model: ClusterModel) -> None:
             model.registration = "recovered"
             model.log.paused_or_resumed(world.now)
             if world.faults.struck:
-                model.keep = min(model.keep, shown.value["cluster"]["retention"]["keep_last"])
+                retention = shown.value["cluster"]["retention"]
+                rule = next(each for each in get_args(Rule.__value__) if retention.get(f"keep_{each}"))
+                model.keep = retention[f"keep_{rule}"]
+                model.promised = File(model.keep, rule=rule, at_least=retention["keep_at_least"])
 
 
 def _restore_of(world: World, words: Words) -> Restore | None:
@@ -147,6 +157,7 @@ def _approve(world: World, words: Words) -> Reply:
     if restore is None or restore.status != "waiting":
         return world.terminal.type("restore", "status", *words[2:3])
     shown = world.terminal.observe("restore", "status", restore.id).value.get("status", {})
+    restore.approved_at = world.now
     restore.is_approved, restore.told = True, shown.get("plan") or restore.told
     return world.terminal.type(*words[:3], "--confirm", restore.cluster.id)
 

@@ -70,7 +70,10 @@ def hold(world: World, cluster: Cluster, age: int) -> None:
 
 @event("upkeep", 1.5, has_backups, age=(0, 0, 0, 1))
 def accept(world: World, cluster: Cluster, age: int) -> None:
-    world.terminal.run("retention", "accept", cluster.id, backup_at(cluster, age).id)
+    """Accept a backup, and confirm that if Holdfast asks for it."""
+    words = ("retention", "accept", cluster.id, backup_at(cluster, age).id)
+    if world.terminal.run(*words).error.get("code") == "cluster_lost_data":
+        world.terminal.run(*words, "--confirm", cluster.id)
 
 
 @event("upkeep", 1, has_backups, age=AGES)

@@ -31,7 +31,15 @@ def _missing(world: World, model: ClusterModel) -> Iterator[tuple[str, str]]:
     if due and world.model.is_scheduled(model.id) and not any(each >= due[-1] for each in times):
         yield "missed-backup", f"there is no verified backup since {due[-1]:%m-%d %H:%M}"
     if verified and not any(each.is_misdated for each in model.present()):
-        doubts = model.doubts(verified[0], world.now) & {"emptied", "failed-drill", "no-bundle", "lost-bundle"}
+        doubts = model.doubts(verified[0], world.now) & {
+            "emptied",
+            "shrunk",
+            "failed-drill",
+            "no-bundle",
+            "lost-bundle",
+        }
+        if "undone" in model.possible_doubts(verified[0], world.now):  # the loss has been dealt with
+            doubts -= {"emptied", "shrunk"}
         if verified[0].is_emergency:  # it promises only the database
             doubts.discard("no-bundle")
         if verified[0].is_marked_damaged:  # it can no longer be restored, with or without its bundles

@@ -1,5 +1,6 @@
 """Rule 2: whatever `latest`, `status` or `backup list` calls good can be restored, and is a state that existed."""
 
+from holdfast.engine.catalogue.standing import find_latest
 from holdfast.models.run import Outcome
 from simulation.model import Backup, ClusterModel
 from simulation.tables import Violations, rule
@@ -24,41 +25,58 @@ def the_list_is_true(world: World, model: ClusterModel) -> Violations:
 def the_status_is_true(world: World, model: ClusterModel) -> Violations:
     for status in world.terminal.observe("status", model.id).value.get("clusters", ()):
         name = (status["last_good"] or {}).get("backup_id") if status["suspicious"] else status["backup_id"]
-        if name and (wrong := _unfit(world, model, model.backups[name]) - {"future"}):
+        if name and (wrong := _unfit(world, model, model.backups[name]) - {"future", "undone"}):
             yield f"status-offers-{min(wrong)}", f"status calls {name} good, but it is {sorted(wrong)}"
 
 
 @rule(2, "backups changed")
 def latest_is_the_newest_good_backup(world: World, model: ClusterModel) -> Violations:
-    if not model.has_bundles:
+    """A plan is expensive, so one is made only where it has to warn."""
+    if model.registration in ("lost", "removed"):
         return
+    with world.faults.suspended():
+        chosen = find_latest(world.services.reader, model.id, world.now).chosen
+    wanted = model.wanted(world.now)
+    if chosen is None:
+        if wanted and not model.lost_catalogue:
+            yield "latest-is-missing", f"{model.id} has no latest, although {wanted[0].id} is good"
+        return
+    latest = model.backups[chosen.backup_id]
+    if wanted and latest.id < wanted[0].id and not latest.includes(wanted[0]) and not model.lost_catalogue:
+        yield "latest-is-outdated", f"latest is {latest.id}, although {wanted[0].id} is good"
+    if model.has_bundles and _unfit(world, model, latest):
+        yield from _check_plan(world, model, has_choice=bool(wanted))
+
+
+def _check_plan(world: World, model: ClusterModel, *, has_choice: bool) -> Violations:
     plan = world.terminal.observe("restore", "plan", model.id, "latest").value.get("plan")
     if plan is None:
         return
-    latest, good = model.backups[plan["backup_id"]], model.good(world.now)
+    latest = model.backups[plan["backup_id"]]
     warnings = [each for each in plan["findings"] if each["level"] != "info" and latest.id in each["text"]]
     is_refused = any(each["level"] == "refuse" for each in warnings)
-    if (wrong := _unfit(world, model, latest)) and not (is_refused or (warnings and not good)):
+    if (wrong := _unfit(world, model, latest)) and not (is_refused or (warnings and not has_choice)):
         yield f"latest-is-{min(wrong)}", f"the plan for latest restores {latest.id}, which is {sorted(wrong)}"
-    if good and latest.id < good[0].id and not model.lost_catalogue:
-        yield "latest-is-outdated", f"the plan for latest restores {latest.id}, although {good[0].id} is good"
 
 
 def _unfit(world: World, model: ClusterModel, backup: Backup) -> set[str]:
-    return model.doubts(backup, world.now) & {"damaged", "emptied", "future"}
+    return model.unwanted(backup, world.now)
 
 
-@rule(2, "run ended")
+@rule(11, "run ended")
 def a_restore_brings_back_the_backup(world: World, outcome: Outcome, had_faults: bool) -> Violations:
     if outcome.job != "restore" or outcome.status != "succeeded":
         return
     cluster = world.clusters[outcome.cluster_id]
     model, etcd = cluster.model, cluster.etcd
     expected, restore = model.backups[str(outcome.backup_id)].state, model.restores[outcome.run_id]
-    if etcd is None or model.replaced_by[-1] != restore.id:
-        return  # something else has happened to the cluster since
-    if expected is None or model.state_of(etcd).writes[: len(expected.writes)] != expected.writes:
+    if etcd is None:
+        yield "succeeded-without-etcd", f"{restore.id} succeeded, but etcd has no quorum"
+        return
+    if expected is None or not model.state_of(etcd).includes(expected):
         yield "restored-other-data", f"{restore.id} succeeded, but the cluster does not have {outcome.backup_id}"
+    if restore.id not in model.replaced_by:
+        yield "restored-nothing", f"{restore.id} succeeded without replacing any data"
     needed = {each.data.split(b":")[4].decode() for key, each in etcd.keys.items() if "/secrets/" in key}
     missing = needed - set(cluster.hosts["n1"].encryption_keys)
     if missing and "encryption_key_missing" not in str(restore.told.get("findings")):

@@ -112,9 +112,12 @@ def _check_latest(world: World, model: ClusterModel, ranges: list[Json]) -> Viol
     except HoldfastError as error:
         yield f"latest-point-{error.code}", f"{model.id} has ranges, but --at latest fails: {error.message}"
         return
-    good = [each for each in bases if not model.possible_doubts(each, world.now)]
-    if good and "emptied" in model.doubts(model.backups[point.base], world.now):
-        yield "latest-point-is-emptied", f"--at latest builds on {point.base}, although {good[-1].id} is good"
+    wanted = model.wanted(world.now)
+    good = [each for each in bases if each in wanted]
+    if good and (wrong := model.unwanted(model.backups[point.base], world.now) - {"damaged"}):
+        yield f"latest-point-is-{min(wrong)}", f"--at latest builds on {point.base}, although {good[-1].id} is good"
+    if any(model.replaced_by[bases[-1].situation :]):  # a restore may have undone the end of the log: see rule 9
+        return
     if bases[-1] in good and (point.timeline, point.revision) != (ranges[-1]["timeline"], ranges[-1]["last_revision"]):
         yield "latest-point-is-outdated", f"--at latest is revision {point.revision}, although {bases[-1].id} is good"
 

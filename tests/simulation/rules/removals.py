@@ -1,17 +1,22 @@
 """Rule 1: Holdfast never removes the last good backup, or the keys that it needs."""
 
 from collections.abc import Sequence
-from itertools import permutations
+from itertools import pairwise, permutations
 
 from holdfast.models.plan import Finding
 from holdfast.models.run import Outcome
+from simulation.events.commands import UNVERIFIED_DAYS
 from simulation.model import Backup, ClusterModel
+from simulation.retention_model import is_kept
 from simulation.tables import Violations, rule
 from simulation.world.world import DAY, World
 
 # The default `keep` of a log that is turned off, and a day for the newest backup's age.
 _LOG_KEPT = 8 * DAY
 _LOSSES = {"damaged", "lost-bundle"}
+_FALLS = {"emptied", "shrunk"}
+# How long a backup is kept for the sake of writes that the cluster has lost.
+_SAFETY_PERIOD = 30 * DAY
 
 
 @rule(1, "removal")
@@ -21,22 +26,79 @@ def only_better_backups_displace(world: World, model: ClusterModel, backup: Back
     Retention lists the objects of only `keep_at_least` backups. Damage to the others counts once a check has been due.
     """
     doubts = model.possible_doubts(backup, world.now)
+    if doubts & _FALLS:  # Holdfast has one doubt for a wipe and a recent fall
+        doubts |= _FALLS
     if backup.is_held:
         yield "held", f"{backup.id} is removed although it is held"
     if backup.is_imported and not backup.damaged_at and world.now - backup.sealed_at < 6.9 * DAY:
         yield "just-imported", f"{backup.id} is removed within a week of its import"
-    if doubts & {"damaged", "unverified"} or backup.kind == "p":
+    if doubts & {"damaged", "unverified"} or backup.kind == "p" or backup.is_emergency:
         return
     rivals = model.present() if backup.is_imported else model.own()
-    newer = [each for each in rivals if each.id > backup.id and each.kind == backup.kind]
+    newer = [each for each in rivals if each.id > backup.id and each.kind == backup.kind and not each.is_emergency]
     worse = {each.id: extra for each in newer if (extra := model.doubts(each, world.now) - doubts)}
     if len(worse) < len(newer):
         unseen = [each.id for each in newer if not (each.is_damage_known or each.is_marked_damaged)]
         worse = {name: extra for name, extra in worse.items() if not (extra <= _LOSSES and name in unseen)}
-    if len(newer) < model.keep:
-        yield "too-few-left", f"{backup.id} is removed, which leaves {len(newer)} of the promised {model.keep}"
-    elif len(newer) - len(worse) < model.keep:
+    if _is_promised(model, backup, newer):
+        yield "too-few-left", f"{backup.id} is removed despite keep_{model.promised.rule}: {model.keep}"
+    elif _is_promised(model, backup, [each for each in newer if each.id not in worse]):
         yield f"displaced-by-{min(set().union(*worse.values()))}", f"{backup.id} is removed in favour of {worse}"
+
+
+def _is_promised(model: ClusterModel, backup: Backup, newer: Sequence[Backup]) -> bool:
+    times = [each.taken_at for each in newer]
+    return is_kept(backup.taken_at, times, model.promised.rule, model.keep, model.promised.at_least)
+
+
+@rule(4, "removal")
+def discarded_writes_stay_saved(world: World, model: ClusterModel, backup: Backup) -> Violations:
+    if backup.is_emergency and not backup.damaged_at and world.now - backup.taken_at < _SAFETY_PERIOD:
+        yield "emergency-backup-removed", f"{backup.id} is removed within 30 days"
+
+
+@rule(1, "removal")
+def unverified_backups_can_be_inspected(world: World, model: ClusterModel, backup: Backup) -> Violations:
+    is_waiting = not (backup.verified_at or backup.damaged_at or backup.is_misdated or backup.kind == "p")
+    if is_waiting and world.now - backup.taken_at < UNVERIFIED_DAYS * DAY:
+        yield "unverified-too-soon", f"{backup.id} is removed within {UNVERIFIED_DAYS} days"
+
+
+@rule(1, "removal")
+def the_backup_before_a_loss_stays(world: World, model: ClusterModel, backup: Backup) -> Violations:
+    """It stays for 30 days after a mass deletion or a manual rewind, unless that is accepted or undone."""
+    later = [each for each in model.own() if each.id > backup.id and each.verified_at]
+    if not later or backup.kind == "p" or backup.is_imported or model.possible_doubts(backup, world.now):
+        return
+    after = later[-1]
+    if any(each.is_accepted for each in later) or model.possible_doubts(after, world.now) - {"shrunk"}:
+        return
+    fall = model.fall_before(after)
+    is_rewound = model.has_uids and after.identity == backup.identity and after.revision < backup.revision
+    is_lost = (fall and fall.before is backup) or (
+        is_rewound and backup.situation < after.situation and not model.restores_after(backup)
+    )
+    if is_lost and world.now - after.taken_at < _SAFETY_PERIOD:
+        yield "last-before-a-loss", f"{backup.id} is removed, although {after.id} has lost its data"
+
+
+@rule(1, "removal")
+def a_suspected_loss_keeps_the_backups(world: World, model: ClusterModel, backup: Backup) -> Violations:
+    if backup.verified_at and not backup.damaged_at and backup.kind != "p" and _suspects_a_loss(world, model):
+        yield "removal-while-paused", f"{backup.id} is removed although the newest backup shows a loss"
+
+
+@rule(1, "roll-up removal")
+def a_suspected_loss_keeps_the_log(world: World, model: ClusterModel, key: str) -> Violations:
+    if _suspects_a_loss(world, model):
+        yield "log-trimmed-while-paused", f"{key} is removed although the newest backup shows a loss"
+
+
+def _suspects_a_loss(world: World, model: ClusterModel) -> bool:
+    newest = model.newest_verified()
+    if newest is None or "undone" in model.possible_doubts(newest, world.now):
+        return False
+    return bool(model.doubts(newest, world.now) & _FALLS)
 
 
 @rule(1, "removal")
@@ -77,26 +139,54 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
         return
     if any(each.is_imported and each.id == outcome.backup_id for each in model.backups.values()):  # nor does an import
         return
-    if any(each.status != "succeeded" for each in model.restores.values()):  # it may still need its backup
+    current = model.backups.get(str(outcome.backup_id))
+    if current is None or model.lost_catalogue or any(each.failed_drill for each in model.backups.values()):
         return
-    tested = sorted((each for each in model.backups.values() if each.drill), key=lambda each: each.id)
-    has_lost = any((each.state and each.state.loss) or each.gaps for each in model.backups.values())
-    if has_lost or model.situation > 1 or not world.model.is_pristine or any(each.failed_drill for each in tested):
-        return
+    newest = [each for each in model.own() if each.id >= current.id]
+    if any(model.possible_doubts(each, world.now) & _FALLS for each in newest) or current.is_misdated:
+        return  # retention is paused
     if any(one.taken_at < other.taken_at < one.started_at for one, other in permutations(model.backups.values(), 2)):
         return  # an adopted snapshot is dated before a backup whose data is older, which looks like lost writes
     # A backup that lacks the bundle of one of its nodes displaces none that has them all.
     most = max((len(each.bundles) for each in model.own()), default=0)
     whole = [each for each in model.good(world.now) if len(each.bundles) == most and not each.is_imported]
+    for each in (
+        each for each in model.own() if each.is_emergency and not (each.is_held or each.is_accepted or each.drill)
+    ):
+        if (
+            len([newer for newer in whole if newer.taken_at - each.taken_at > _SAFETY_PERIOD])
+            >= model.promised.at_least
+        ):
+            yield "emergency-backup-never-expires", f"{each.id} is kept for more than 30 days"
     for kind in "rm":
-        good = [each for each in whole if each.kind == kind]
-        for each in good[model.file.keep :]:
+        good = [each for each in whole if each.kind == kind and not each.is_emergency]
+        for index, each in enumerate(good):
+            # After a gap, ages count from the oldest of the backups that are always kept.
+            skipped = model.promised.at_least - 1 if model.promised.rule == "days" else 0
+            if _is_promised(model, each, good[skipped:index]) or _is_still_needed(model, each, whole[0]):
+                continue
             if model.log.polls and not any(
                 each.id < newer.id and whole[0].taken_at - newer.taken_at > _LOG_KEPT for newer in good
             ):
                 continue  # it may be a base: the log's window ends at the newest good backup
             if not (each.is_held or each.is_accepted or each.drill or each.id == outcome.backup_id):
-                yield "never-expires", f"{each.id} is kept although {model.file.keep} newer ones are good"
+                yield "never-expires", f"{each.id} is kept although {index} newer ones are good"
+
+
+def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> bool:
+    """Return whether a restore may need it, or it marks where the cluster shrank or its data was replaced."""
+    unfinished = (each for each in model.restores.values() if each.status != "succeeded")
+    if any(each.status != "failed" or newest.taken_at - each.ended_at < 4 * DAY for each in unfinished):
+        return True
+    line = [each for each in model.present() if each.verified_at and not each.damaged_at]
+    index = line.index(backup)
+    return any(
+        newer.situation != older.situation
+        or newer.size < older.size
+        or newer.is_emergency
+        or newer.has_fallen_from(older)
+        for newer, older in pairwise(line[max(index - 1, 0) : index + 2])
+    )
 
 
 @rule(1, "recovery")

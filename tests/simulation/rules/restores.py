@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 
 from holdfast.models.run import BackupRequest
 from holdfast.planning.continuous.capturing import due_run_id
+from holdfast.state.failures import LeaseHeldError
 from simulation.model import Restore
 from simulation.tables import Violations, rule
 from simulation.world.cluster import Cluster
@@ -27,6 +28,18 @@ def the_present_situation_is_approved(world: World, cluster: Cluster, run: str, 
         yield "after-another-restore", f"{run} runs {script}, but was planned before {other_runs[0]} replaced the data"
     elif "" in since and restore.could_check and not (_is_still_lost(restore) or _has_only_moved_on(restore)):
         yield "after-data-was-replaced", f"{run} runs {script}, but was planned before the data was replaced"
+
+
+@rule(3, "destructive step")
+def the_run_has_the_cluster_to_itself(world: World, cluster: Cluster, run: str, script: str) -> Violations:
+    """Without the lease, a backup, retention or a second restore could work on the cluster at the same time."""
+    try:
+        with world.faults.suspended():
+            world.services.leases.acquire(cluster.id, "rival", now=world.now, expires_at=world.now)
+    except LeaseHeldError as error:
+        if error.owner == run:
+            return
+    yield "without-the-lease", f"{run} runs {script} without the cluster's lease"
 
 
 def _has_only_moved_on(restore: Restore) -> bool:

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Literal
 from uuid import UUID
 
-from simulation.model import ClusterModel
+from simulation.model import ClusterModel, count_lasting
 from simulation.story import Setup
 from simulation.world.etcd import Etcd, resource_of
 
@@ -19,6 +19,7 @@ PODS = (ETCD, API, "kube-controller-manager", "kube-scheduler")
 # A cluster in normal use has this many objects, besides those of a new installation.
 USUAL_OBJECTS = 36
 _KINDS = {"namespaces": "Namespace", "configmaps": "ConfigMap", "secrets": "Secret", "carts": "Cart", "events": "Event"}
+_KINDS |= {"leases": "Lease"}
 _INSTALLED = ("namespaces/kube-system", "namespaces/default", "configmaps/kube-system/kubeadm-config")
 
 
@@ -109,7 +110,9 @@ class Cluster:
         for host in self.hosts.values():
             host.encryption_keys = names
 
-    def write(self, puts: Iterable[str] = (), deletions: Iterable[str] = (), *, is_loss: bool = False) -> None:
+    def write(
+        self, puts: Iterable[str] = (), deletions: Iterable[str] = (), *, is_loss: bool = False, is_meant: bool = False
+    ) -> None:
         etcd, now = self.etcd, self._clock()
         assert etcd
         before = etcd.revision
@@ -118,7 +121,7 @@ class Cluster:
         for key in puts:
             etcd.write(key, self._value(key), now)
         if etcd.revision > before:
-            self.model.wrote(etcd, now, is_loss=is_loss)
+            self.model.wrote(etcd, now, is_loss=is_loss, is_meant=is_meant)
 
     def churn(self) -> None:
         """Update one object, and replace another with a new one of its kind."""
@@ -130,9 +133,23 @@ class Cluster:
         resources = ("secrets", "configmaps", "carts" if self.access == "api" else "configmaps")
         self.write([self._new_name(resources[number % 3]) for number in range(objects - len(self.objects))])
 
-    def _new_name(self, resource: str) -> str:
+    def keys_in(self, namespace: str) -> list[str]:
+        assert self.etcd
+        return [key for key in self.etcd.keys if f"/{namespace}/" in key]
+
+    def create(self, resource: str, namespace: str, count: int) -> None:
+        self.write([self._new_name(resource, namespace) for _ in range(count)])
+
+    def delete_on_purpose(self, keys: list[str]) -> None:
+        """It is a mass deletion if it leaves less than half of the most lasting objects that the cluster has had."""
+        assert self.etcd
+        lost = count_lasting(keys)
+        is_loss = lost > 0 and 2 * (count_lasting(self.etcd.keys) - lost) < self.model.peak
+        self.write(deletions=keys, is_loss=is_loss, is_meant=True)
+
+    def _new_name(self, resource: str, namespace: str = "shop") -> str:
         self._serial += 1
-        return f"/registry/{resource}/shop/item-{self._serial}"
+        return f"/registry/{resource}/{namespace}/item-{self._serial}"
 
     def _value(self, key: str) -> bytes:
         self._serial += 1

@@ -56,6 +56,7 @@ class Etcd:
     bumped_to: int = 0
     history: list[Change] = field(default_factory=list)
     compacted_to: int = 0
+    replaced: list[str] = field(default_factory=list)  # a member gets a new id each time
 
     def __post_init__(self) -> None:
         self._first_keys = dict(self.keys)
@@ -72,7 +73,7 @@ class Etcd:
         return self.started_at > 1
 
     def member_id(self, name: str) -> int:
-        return _id_of(self.token, name)
+        return _id_of(self.token, name + "+" * self.replaced.count(name))
 
     def write(self, key: str, data: bytes | None, at: datetime) -> None:
         self.revision += 1

@@ -74,8 +74,15 @@ class Nodes(MemoryTransport):
         self._services, self._notify, self._must_fail = services, notify, must_fail
         self._polls = _SLOW_POLLS if slow else _POLLS
         self._version = "3.5.16" if bumps else "3.5.1"
+        self._upgrades = 0
         self._rebuilt: dict[str, Etcd] = {}
         self._surveys: dict[str, dict[str, str]] = {}
+
+    def upgrade(self) -> None:
+        """Install the next patch releases. An etcd that cannot raise its revision stays as it is."""
+        self._upgrades += 1
+        self._version = f"3.5.{16 + self._upgrades}" if self.bumps else self._version
+        self._surveys.clear()
 
     def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:
         self.polls = self._polls.get(script_name(command), 0)
@@ -104,7 +111,8 @@ class Nodes(MemoryTransport):
 
     def _survey(self, host: Host, _: Values) -> CommandResult:
         if host.name not in self._surveys:
-            captured = FakeNodes(self._services(), replacements={"3.4.23": self._version})
+            versions = {"3.4.23": self._version, "v1.20.2": f"v1.20.{2 + self._upgrades}"}
+            captured = FakeNodes(self._services(), replacements=versions)
             output = captured.program(host.name, Command("", {"tool_names": ""}))
             self._surveys[host.name] = dict(sections(host.name, SURVEY, output))
         absent = [*_SLOW_SECTIONS] if host.runs(ETCD) else [*_SLOW_SECTIONS, "etcd 0"]
@@ -221,6 +229,7 @@ class Nodes(MemoryTransport):
 
     def _forget_new(self, host: Host, values: Values) -> Report:
         folder = _folder(host, values)
+        self.cluster.model.restore(_run_of(values)).is_rolled_back = True
         folder.snapshot, folder.new, folder.bundle_keys = b"", None, None
         return {"removed": True}
 
@@ -298,6 +307,30 @@ class Nodes(MemoryTransport):
 
     def _report(self, script: str, values: Values) -> None:
         self._notify("destructive step", cluster=self.cluster, run=_run_of(values), script=script)
+
+    # --- Member replacements ---
+
+    def _remove_member(self, host: Host, _: Values) -> Report:
+        self._ready_etcd(host, {})
+        return {"removed": True}
+
+    def _put_aside(self, host: Host, values: Values) -> Report:
+        self._report("put_aside", values)
+        host.data = None
+        return {"kept": f"{values['keep']}/old/member"}
+
+    def _add_learner(self, host: Host, values: Values) -> Report:
+        etcd = self._ready_etcd(host, {})
+        etcd.replaced.append(values["name"])
+        return {"member_id": f"{etcd.member_id(values['name']):x}"}
+
+    def _join_files(self, host: Host, _: Values) -> Report:
+        host.data, host.crashed = self.cluster.etcd, False
+        return {"changed": True}
+
+    def _promote(self, host: Host, _: Values) -> Report:
+        self._ready_etcd(host, {})
+        return {"promoted": True}
 
 
 def _range(etcd: Etcd, prefix: str, header: Report) -> str:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 type Words = tuple[str, ...]
 
 # A command in a hint: its lower-case words, ids and options, up to the first punctuation or conjunction.
-_HINT = re.compile(r"holdfast((?: (?!(?:and|or|to|if|then|with|for|lists|shows|brings)\b)[\w-]+)+)")
+_HINT = re.compile(r"holdfast((?: (?!(?:and|or|to|if|then|with|for|lists|shows|brings)\b)[\w-]+(?:[:.]\d[\w-]*)*)+)")
 _OVERRIDE = re.compile(r"--allow (\w+)")
 _MAX_HINTS = 6
 
@@ -89,6 +89,13 @@ class Terminal:
         reply = Reply(result.code, value, result.error if has_error else {}, result.stdout + result.stderr)
         world.observe("command", words=words, reply=reply)
         return reply
+
+
+def recommended_restores(output: object) -> list[Words]:
+    """Return the restores that a command's output recommends, in its order."""
+    hints = (tuple(each.split()) for text in _hint_texts(output) for each in _HINT.findall(text))
+    restores = (tuple(word for word in each if word != "--wait") for each in hints if each[:2] == ("restore", "run"))
+    return [*dict.fromkeys(restores)]
 
 
 def _command_of(words: Words) -> str | None:

@@ -44,7 +44,12 @@ class World:
         self.violations: list[Violation] = []
         self.clock = VirtualClock(START)
         self.scheduler, self.faults, self.machines = Scheduler(self.clock), Faults(self.count), Machines(self)
-        self.model = Model({name: ClusterModel(name, has_bundles=ACCESS[name] == "ssh") for name in setup.clusters})
+        self.model = Model(
+            {
+                name: ClusterModel(name, has_bundles=ACCESS[name] == "ssh", has_uids=setup.uids)
+                for name in setup.clusters
+            }
+        )
         self.clusters = {
             name: Cluster(model, ACCESS[name], setup, lambda: self.now) for name, model in self.model.clusters.items()
         }
@@ -109,12 +114,17 @@ class World:
                 self.tell(f"Holdfast removes {key}")
                 self.observe("removal", model=model, backup=backup)
                 backup.is_removed = True
+            elif model and key.endswith(".rollup"):
+                self.observe("roll-up removal", model=model, key=key)
 
     def run_ended(self, outcome: Outcome, *, had_faults: bool) -> None:
         self.count(f"{outcome.job} {outcome.status}")
         error = f": {outcome.error.code}: {outcome.error.message}" if outcome.error else ""
         self.tell(f"{outcome.job} {outcome.run_id} {outcome.status}{error}")
         self.terminal.read_hints(outcome.error.hint if outcome.error else "")
+        model = self.model.clusters.get(outcome.cluster_id)
+        if model and (restore := model.restores.get(outcome.run_id)):
+            restore.began_at, restore.ended_at = outcome.started_at, self.now
         self.logs.catch_up()
         self.observe("run ended", outcome=outcome, had_faults=had_faults)
 
@@ -147,6 +157,7 @@ class World:
         services, struck = self.services, self.faults.struck
         deliver(lambda: reconcile(services, InstallationFacts()))
         report = deliver(lambda: check_freshness(services, copies=True, record=True))
+        before = self.alarms
         self.alarms = {name: set() if report else {"CheckFreshnessFailed"} for name in self.clusters}
         if report:
             for each in report.clusters:
@@ -154,6 +165,8 @@ class World:
                 self.alarms[each.cluster_id] = {name for name in _ALARM_METRICS if metrics[name]}
             self.terminal.read_hints(report.model_dump(mode="json"))
             deliver(lambda: report_changes(services, report))
+        for name, model in self.model.clusters.items():
+            model.alarms_raised += "SuspiciousBackups" in self.alarms[name] - before.get(name, set())
         if alarms := {name: sorted(each) for name, each in self.alarms.items() if each}:
             self.tell(f"alarms: {alarms}")
         if self.faults.struck == struck:  # otherwise the next check, minutes later, would make up for it

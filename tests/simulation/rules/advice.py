@@ -1,0 +1,100 @@
+"""Rule 9: after an outage or a wipe, the recommended command restores the newest wanted state that is stored."""
+
+from datetime import datetime
+
+from holdfast.engine.catalogue.standing import find_latest
+from holdfast.engine.continuous.points import resolve_point
+from holdfast.errors import HoldfastError
+from holdfast.models.continuous import RecoveryTarget
+from simulation.model import Backup, ClusterModel, State
+from simulation.tables import EXPECTED, ORDINARY, Violations, rule
+from simulation.world.cluster import Cluster
+from simulation.world.terminal import Reply, Words, recommended_restores
+from simulation.world.world import World
+
+EXPECTED |= {"advice after an outage", "advice after a wipe"}
+
+
+@rule(9, "step")
+def the_advice_loses_nothing(world: World) -> Violations:
+    cluster = world.reached_by("ssh")
+    model, etcd = cluster.model, cluster.etcd
+    is_changing = world.scheduler.is_busy or any(host.aside for host in cluster.hosts.values())
+    if is_changing or model.lost_catalogue or (etcd and model.situation not in model.restarts_empty):
+        return
+    wanted = model.wanted(world.now, is_wiped=etcd is not None and model.has_uids)
+    if not wanted or (etcd and model.state_of(etcd).identity == wanted[0].identity):
+        return
+    newest = _newest_stored(world, model, wanted[0])
+    members = world.terminal.observe("member", "status", cluster.id).value
+    statuses = world.terminal.observe("status", cluster.id).value.get("clusters", ())
+    for words in recommended_restores([members, *(each.get("lost_data") for each in statuses)]):
+        world.count("advice after a wipe" if etcd else "advice after an outage")
+        subject = f"`holdfast {' '.join(words)}` is recommended, but"
+        try:
+            backup, state = _resolve(world, model, words[3:])
+        except HoldfastError as error:
+            if not model.log.unseen_damage:
+                yield "advice-is-refused", f"{subject} {error.message}"
+            continue
+        if wrong := model.unwanted(backup, world.now) - {"damaged"}:  # rule 2 checks that its plan is refused
+            yield f"advice-is-{min(wrong)}", f"{subject} {backup.id} is {sorted(wrong)}"
+        elif state and not state.includes(newest) and (backup.id <= wanted[0].id or newest.includes(state)):
+            cause = "wipe" if etcd else "outage"
+            yield f"advice-after-{cause}-loses-writes", f"{subject} {wanted[0].id} or its log has later writes"
+        elif state and _has_undone_writes(model, backup, state):
+            yield "advice-has-undone-writes", f"{subject} a restore has undone that point"
+
+
+def _resolve(world: World, model: ClusterModel, source: Words) -> tuple[Backup, State | None]:
+    """Return the backup that a restore would start from, and the state that it would bring back."""
+    name = source[0]
+    with world.faults.suspended():
+        if name == "--at":
+            is_latest = source[1] == "latest"
+            target = RecoveryTarget(newest=True) if is_latest else RecoveryTarget(at=datetime.fromisoformat(source[1]))
+            point = resolve_point(world.services, model.id, target)
+            return model.backups[point.base], _state_at(model, model.backups[point.base], point.revision)
+        if name == "latest" and (chosen := find_latest(world.services.reader, model.id, world.now).chosen):
+            name = chosen.backup_id
+    return model.backups[name], model.backups[name].state
+
+
+def _state_at(model: ClusterModel, base: Backup, revision: int) -> State | None:
+    """Return what the data in a backup had become at a later revision."""
+    etcd = model.datastores[base.situation - 1]
+    state = model.find_state(etcd.keys_at(revision)) if revision <= etcd.revision else None
+    return state if state and base.state and state.includes(base.state) else None
+
+
+def _newest_stored(world: World, model: ClusterModel, backup: Backup) -> State:
+    """Return the end of the log that continues a backup, if that is wanted too. Rule 8 checks what the log offers."""
+    assert backup.state
+    ranges = world.terminal.observe("timeline", model.id).value.get("ranges", ()) if model.log.polls else ()
+    for each in (each for each in ranges if each["bases"][-1]["backup_id"] == backup.id):
+        end = _state_at(model, backup, each["last_revision"])
+        if end and not any(model.replaced_by[backup.situation :]):
+            return end
+    return backup.state
+
+
+def _has_undone_writes(model: ClusterModel, base: Backup, state: State) -> bool:
+    restored = [each for run, each, _ in model.restores_after(base) if run.status == "succeeded"]
+    return any(state.includes(each) and not each.includes(state) for each in restored[-1:])
+
+
+@rule(9, "advice followed")
+def the_advice_works(world: World, cluster: Cluster, is_restored: bool) -> Violations:
+    model = cluster.model
+    if set(model.events) <= ORDINARY and model.has_uids and model.wanted(world.now) and not is_restored:
+        yield "advice-restores-nothing", f"{model.id} was lost, and no recommended command brought it back"
+
+
+@rule(9, "acceptance")
+def only_a_wipe_needs_confirmation(
+    world: World, model: ClusterModel, backup: Backup, words: Words, reply: Reply
+) -> Violations:
+    if not reply.code and "--confirm" not in words and "emptied" in model.doubts(backup, world.now):
+        yield "wipe-accepted-unconfirmed", f"{backup.id} follows a wipe, but is accepted without a confirmation"
+    if reply.error.get("code") == "cluster_lost_data" and "emptied" not in model.possible_doubts(backup, world.now):
+        yield "acceptance-refused", f"{backup.id} follows no wipe, but: {reply.error['message']}"
