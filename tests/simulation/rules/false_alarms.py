@@ -27,7 +27,7 @@ def only_a_loss_is_suspicious(world: World) -> Violations:
 def a_harmless_history_is_quiet(world: World) -> Violations:
     for model in (each for each in world.model.clusters.values() if set(each.events) <= HARMLESS):
         alarms = world.alarms[model.id]
-        for alarm in sorted(alarms - {_SUSPICIOUS}) if model.present() else ():
+        for alarm in sorted(alarms - {_SUSPICIOUS}) if model.newest_verified() else ():
             yield f"false-{alarm}", f"{model.id} sets it off, although nothing has gone wrong"
         if model.alarms_raised > model.mass_deletions:
             yield "too-many-alarms", f"{model.id} has had {model.alarms_raised} for {model.mass_deletions} deletions"

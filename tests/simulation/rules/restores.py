@@ -26,7 +26,11 @@ def the_present_situation_is_approved(world: World, cluster: Cluster, run: str, 
     since = model.replaced_by[max(restore.situations, default=0) : restore.proceeded_in]
     if other_runs := [each for each in since if each not in ("", run)]:
         yield "after-another-restore", f"{run} runs {script}, but was planned before {other_runs[0]} replaced the data"
-    elif "" in since and restore.could_check and not (_is_still_lost(restore) or _has_only_moved_on(restore)):
+    elif (
+        "" in since
+        and restore.could_check
+        and not (_is_still_lost(restore) or _may_run_again(restore) or _has_only_moved_on(restore))
+    ):
         yield "after-data-was-replaced", f"{run} runs {script}, but was planned before the data was replaced"
 
 
@@ -58,6 +62,12 @@ def _has_only_moved_on(restore: Restore) -> bool:
         return False
     is_same = found.started_at <= revision and found.keys_at(revision) == planned.keys_at(revision)
     return is_same or (found.is_restored and not assumed.get("is_wiped"))
+
+
+def _may_run_again(restore: Restore) -> bool:
+    """Return whether the plan saw no data to compare with, and the approver has allowed a running cluster."""
+    was_down = (restore.told.get("assumes") or {}).get("datastore") is None
+    return was_down and "cluster_healthy" in restore.told.get("allowed", ())
 
 
 def _is_still_lost(restore: Restore) -> bool:
