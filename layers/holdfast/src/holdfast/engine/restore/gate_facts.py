@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from pydantic import ValidationError
 
 from holdfast.distributions.base import Distribution
-from holdfast.engine.catalogue.catalog import find_backup, newest_verified
+from holdfast.engine.catalogue.catalog import find_backup, newest_verified, scan_objects
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.restore.history import read_history
 from holdfast.engine.restore.journal import Journal
@@ -20,9 +20,11 @@ from holdfast.models.gate import Datastore
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Pending, RunRecord
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix, is_restore_key, restore_key
-from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.lifecycle.standing import verified_entries
+from holdfast.planning.naming import backup_prefix, parse_backup_id
 from holdfast.planning.restores.gate import GateFacts, Inspection, Interruption, Stage, datastore_of
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader
 from holdfast.transports.base import Transport
 
@@ -133,9 +135,20 @@ def later_backup(reader: ObjectReader, plan: RestorePlan, journal: Journal) -> s
 
 def _backup_after(reader: ObjectReader, plan: RestorePlan, moment: datetime) -> str | None:
     newest = newest_verified(reader, plan.cluster_id)
-    if newest is None or newest == plan.emergency:
+    if newest is None or newest == plan.emergency or parse_backup_id(newest)[0] <= moment:
         return None
-    return newest if parse_backup_id(newest)[0] > moment else None
+
+    def is_stored_since(backup: str) -> bool:
+        limit = min(moment, parse_backup_id(backup)[0] - CLOCK_SKEW)
+        return all(info.modified > limit for info in reader.list(backup_prefix(plan.cluster_id, backup)))
+
+    if is_stored_since(newest):
+        return newest
+    # A wrong clock has dated it ahead, where it may hide a backup that really is later.
+    later = (
+        each.backup_id for each in verified_entries(scan_objects(reader, plan.cluster_id)) if each.taken_at > moment
+    )
+    return next((each for each in later if each != plan.emergency and is_stored_since(each)), None)
 
 
 def _last_step(plan: RestorePlan, journal: Journal) -> datetime:
