@@ -146,6 +146,11 @@ class Backup:
     def is_misdated(self) -> bool:
         return self.taken_at > self.sealed_at + CLOCK_SKEW
 
+    @property
+    def is_unplaced(self) -> bool:
+        """A misdated backup loses its place in the order when it is copied, or when its entry is rebuilt."""
+        return self.is_misdated and (self.is_copied or self.lost_entry)
+
 
 @dataclass(frozen=True)
 class Fall:
@@ -486,8 +491,7 @@ class ClusterModel:
             found.append(each)
             if each.is_accepted and each in lasting and not each.is_imported:
                 break
-        # A misdated backup loses its place in the order when it is copied, or when its entry is rebuilt.
-        unplaced = [each for each in self.own() if each.is_misdated and (each.is_copied or each.lost_entry)]
+        unplaced = [each for each in self.own() if each.is_unplaced]
         return self._history() if backup in unplaced else [*found, *unplaced]
 
     def restores_after(self, backup: Backup) -> list[tuple[Restore, State, str]]:
@@ -498,6 +502,8 @@ class ClusterModel:
 
     def _was_discarded(self, backup: Backup) -> bool:
         """Return whether a restore has succeeded in going back before this backup, and none has come forward again."""
+        if self.lost_catalogue and backup.lost_entry:  # the catalogue records the restores
+            return False
         restores = self.restores_after(backup)
         if backup.state is None or backup.is_imported or any(each.includes(backup.state) for _, each, _ in restores):
             return False
@@ -526,7 +532,7 @@ class ClusterModel:
         if backup.is_accepted or not backup.verified_at or backup.state is None or not backup.state.loss:
             return []
         present = self.present()
-        if any(each.is_misdated and (each.is_copied or each.lost_entry) for each in present):
+        if any(each.is_unplaced for each in present):
             return []
         stored = (each for each in self._before(backup) if each in present)
         return [each for each in stored if not self._is_undone(each, backup)]

@@ -53,7 +53,8 @@ def run_seed(seed: int) -> Result:
     topics, share = sorted({each.topic for each in EVENTS.values()} - {"always"}), rng.choice((0.2, 0.5, 0.8))
     log_topics = [each for each in topics if each.startswith("log")]
     topics = [each for each in topics if each not in log_topics]
-    emphasis = {topic: 1 for topic in topics if rng.random() < share} | {"always": 1}
+    emphasis: dict[str, float] = {"always": 1, "emergencies": 0.4}
+    emphasis |= {topic: 1 for topic in topics if rng.random() < share}
     emphasis |= dict.fromkeys(rng.sample(topics, 2), 3) | (
         {"restores": 2, "emergencies": 2} if rng.random() < 0.4 else {}
     )
@@ -71,7 +72,7 @@ def run_seed(seed: int) -> Result:
             cluster = world.clusters[rng.choice(setup.clusters)]
             possible = [each for each in events if each.when(world, cluster)]
             if is_ordinary:
-                allowed = HARMLESS if number < _HARMLESS_STEPS else ORDINARY
+                allowed = HARMLESS if number < _HARMLESS_STEPS else ORDINARY | {"approve-late"}
                 possible = [each for each in possible if each.name in allowed]
             possible = [EVENTS["days-pass"]] if rng.random() < _DAYS_SHARE / (1 + 2 * setup.log) else possible
             (event,) = rng.choices(possible, [weights[each.name] for each in possible])

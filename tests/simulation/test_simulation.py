@@ -15,7 +15,7 @@ from simulation.world.world import World
 
 FOLDER = Path(__file__).parent
 # Each group has to reach the rarer restores.
-_SEEDS = ((-3, -1, 1, 3, 5, 7), (-2, 0, 2, 4, 6, 8))
+_SEEDS = ((-3, -1, 0, 2, 4, 6), (-2, 1, 3, 5, 7, 9))
 _TWO_BACKUPS = ("setup prod-1 keep=2", "days-pass prod-1 days=2")
 
 

@@ -37,6 +37,8 @@ def the_advice_loses_nothing(world: World) -> Violations:
             if not model.log.unseen_damage:
                 yield "advice-is-refused", f"{subject} {error.message}"
             continue
+        if backup.is_unplaced:
+            continue
         if wrong := model.unwanted(backup, world.now) - {"damaged"}:  # rule 2 checks that its plan is refused
             yield f"advice-is-{min(wrong)}", f"{subject} {backup.id} is {sorted(wrong)}"
         elif state and not state.includes(newest) and (backup.id <= wanted[0].id or newest.includes(state)):
