@@ -95,7 +95,7 @@ commands-page: setup ## regenerate docs/reference/commands.md from the help (a t
 	$(BIN)/python -m holdfast.cli.usage.reference > docs/reference/commands.md
 
 lint: ## check formatting, lint rules, types, import layers, shell scripts and the template
-	@$(MAKE) $(PARALLEL) lint-quick lint-types lint-template
+	@$(MAKE) $(PARALLEL) lint-quick lint-types lint-template SYSTEM=shellcheck:shellcheck
 
 lint-types: setup
 	$(BIN)/mypy --no-error-summary layers/holdfast/src tests bench functions hatch_build.py
@@ -106,11 +106,15 @@ lint-quick: setup system
 	$(BIN)/lint-imports --no-logo
 	shellcheck .ci/run $$(git ls-files '*.sh')
 
-lint-template: $(SAM)
-	SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) validate --lint
+lint-template: .build/template-linted
 
-check: lint ## lint, then test the template, state machines and roles, and run the quick unit tests (offline after the first run)
-	$(TESTS) -m 'not builds' tests/template $(QUICK)
+# This linter has no cache of its own.
+.build/template-linted: $(SAM) template.yaml $(wildcard statemachine/*)
+	SAM_CLI_TELEMETRY=0 AWS_DEFAULT_REGION=eu-west-1 $(SAM) validate --lint
+	@mkdir -p $(@D) && touch $@
+
+check: lint ## lint, and run the template and unit tests that start no program or server (3 minutes; needs no root)
+	$(TESTS) --quick -rfE -m 'not builds and not exhaustive' tests/template $(QUICK)
 
 format: setup ## format the code and apply ruff's fixes
 	$(BIN)/ruff format .

@@ -13,6 +13,7 @@ from xdist.scheduler import LoadScopeScheduling
 
 from builders.disk_space import FixtureCleanup, StopWhenFull
 from builders.progress import Progress
+from builders.quick_run import QuickRun
 from builders.s3_server import client_of, new_bucket, s3_server
 from holdfast.local.etcd_binaries import ENV_VAR, etcd_binary
 
@@ -81,15 +82,22 @@ def _prefix_of(nodeid: str) -> str:
     return next((prefix for prefix in _GROUP_OF if nodeid.startswith(prefix)), "")
 
 
-def pytest_xdist_auto_num_workers() -> int:
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Use three more processes than cores, if memory allows: tests on nodes spend much of their time waiting."""
+    extra = 0 if config.getoption("quick", default=False) else 3
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    return max(2, min((os.process_cpu_count() or 1) + 3, memory // _MEMORY_PER_PROCESS, _MAX_PROCESSES))
+    return max(2, min((os.process_cpu_count() or 1) + extra, memory // _MEMORY_PER_PROCESS, _MAX_PROCESSES))
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--quick", action="store_true", help="skip the tests that start a program or a server")
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
     plugins = session.config.pluginmanager
     plugins.register(FixtureCleanup())
+    if session.config.getoption("quick", default=False):
+        plugins.register(QuickRun())
     if not hasattr(session.config, "workerinput"):
         plugins.register(StopWhenFull())
     if plugins.has_plugin("dsession") and (terminal := plugins.get_plugin("terminalreporter")):

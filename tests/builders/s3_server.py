@@ -1,5 +1,6 @@
 """An in-process S3 server, and clients for it with short retries."""
 
+import sys
 import uuid
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -22,6 +23,7 @@ SESSION = boto3.Session(aws_access_key_id="test", aws_secret_access_key="test", 
 @contextmanager
 def s3_server() -> Iterator[str]:
     """Yield the URL of a moto server. It accepts any checksum, so tests/interop uses LocalStack to check them."""
+    sys.audit("tests.not_quick")  # see quick_run.py
     server = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)
     server.start()
     try:

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
@@ -32,6 +33,7 @@ TEST_VALUES = {"environment_file": "/nowhere", "retry_pause_s": "0", "renew_paus
 
 def toolbox(folder: Path, shell: Shell, *, without: Iterable[str] = (), stubs: Mapping[str, str] | None = None) -> str:
     """Return a PATH with only these tools. `stubs` maps tool names to sh scripts that replace them."""
+    sys.audit("tests.not_quick")  # see quick_run.py
     folder.mkdir()
     if shell == "busybox" and (stubs or without) and _busybox_ignores_path():
         pytest.skip("this busybox runs its own tools whatever the PATH says (busybox-static does; install busybox)")
