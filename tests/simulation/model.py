@@ -359,7 +359,10 @@ class ClusterModel:
         log = self.log
         if log.promised_since is None and log.captures and not log.reasons(log.captures[-1].at, capture.at):
             sound = (each for each in self.own() if each.verified_at and not each.damaged_at)
-            if any(log.captures[-1].at < each.taken_at <= each.sealed_at < capture.at for each in sound):
+            previous = log.captures[-1].at
+            later = (each for each in sound if previous < each.sealed_at and not each.is_emergency)
+            # An id has its time only to the second.
+            if any(previous.replace(microsecond=0) <= each.taken_at <= each.sealed_at < capture.at for each in later):
                 log.promised_since = capture.at
         log.captures.append(capture)
 

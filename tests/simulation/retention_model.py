@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from itertools import pairwise
 from typing import Literal
 
 type Rule = Literal["last", "days", "hourly", "daily", "weekly", "monthly"]
@@ -16,6 +17,9 @@ def is_kept(taken_at: datetime, newer: Sequence[datetime], rule: Rule, keep: int
     if rule == "last":
         return len(newer) < keep
     if rule == "days":
-        return newer[0] - taken_at <= timedelta(days=keep)
+        # After a longer pause, ages count from before it until there are `at_least` new backups.
+        span = timedelta(days=keep)
+        pauses = [before for after, before in pairwise(newer[:at_least]) if after - before > span]
+        return min(pauses, default=newer[0]) - taken_at <= span
     periods = {each.strftime(_PERIODS[rule]) for each in newer}
     return len(periods) < keep and taken_at.strftime(_PERIODS[rule]) not in periods

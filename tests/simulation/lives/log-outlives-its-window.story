@@ -9,3 +9,4 @@ minutes-pass prod-1 minutes=240
 back-up-after-write prod-1
 days-pass prod-1 days=1
 back-up-after-write prod-1
+days-pass prod-1 days=2

@@ -1,14 +1,16 @@
 """Rule 1: Holdfast never removes the last good backup, or the keys that it needs."""
 
 from collections.abc import Sequence
+from datetime import timedelta
 from itertools import pairwise, permutations
 
 from holdfast.models.plan import Finding
 from holdfast.models.run import Outcome
 from simulation.events.commands import UNVERIFIED_DAYS
-from simulation.model import Backup, ClusterModel
+from simulation.log_model import WINDOW, complete_until
+from simulation.model import DAMAGED, Backup, ClusterModel
 from simulation.retention_model import is_kept
-from simulation.tables import Violations, rule
+from simulation.tables import HARMLESS, Violations, rule
 from simulation.world.world import DAY, World
 
 # The default `keep` of a log that is turned off, and a day for the newest backup's age.
@@ -62,6 +64,9 @@ def unverified_backups_can_be_inspected(world: World, model: ClusterModel, backu
     is_waiting = not (backup.verified_at or backup.damaged_at or backup.is_misdated or backup.kind == "p")
     if is_waiting and world.now - backup.taken_at < UNVERIFIED_DAYS * DAY:
         yield "unverified-too-soon", f"{backup.id} is removed within {UNVERIFIED_DAYS} days"
+    report = model.objects.get(f"{model.id}/{backup.id}/{DAMAGED}")
+    if report and report.body and not backup.is_misdated and world.now - report.modified < UNVERIFIED_DAYS * DAY:
+        yield "damaged-too-soon", f"{backup.id} is removed within {UNVERIFIED_DAYS} days of the report of its damage"
 
 
 @rule(1, "removal")
@@ -158,6 +163,8 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
             >= model.promised.at_least
         ):
             yield "emergency-backup-never-expires", f"{each.id} is kept for more than 30 days"
+    log_kept = _LOG_KEPT if model.file.continuous == "off" else WINDOW + DAY
+    yield from _check_log_expiry(model, whole, log_kept)
     for kind in "rm":
         good = [each for each in whole if each.kind == kind and not each.is_emergency]
         for index, each in enumerate(good):
@@ -166,11 +173,19 @@ def expired_backups_are_removed(world: World, outcome: Outcome, had_faults: bool
             if _is_promised(model, each, good[skipped:index]) or _is_still_needed(model, each, whole[0]):
                 continue
             if model.log.polls and not any(
-                each.id < newer.id and whole[0].taken_at - newer.taken_at > _LOG_KEPT for newer in good
+                each.id < newer.id and whole[0].taken_at - newer.taken_at > log_kept for newer in good
             ):
                 continue  # it may be a base: the log's window ends at the newest good backup
             if not (each.is_held or each.is_accepted or each.drill or each.id == outcome.backup_id):
                 yield "never-expires", f"{each.id} is kept although {index} newer ones are good"
+
+
+def _check_log_expiry(model: ClusterModel, good: Sequence[Backup], kept: timedelta) -> Violations:
+    """With a backup every day, an unbroken log ends soon after its window."""
+    if good and set(model.events) <= HARMLESS:
+        rollups = (key for key in model.objects if key.startswith(f"{model.id}/log/") and key.endswith(".rollup"))
+        for key in (each for each in rollups if good[0].taken_at - complete_until(each) > kept + DAY):
+            yield "log-never-expires", f"{key} is kept although no point in the window needs it"
 
 
 def _is_still_needed(model: ClusterModel, backup: Backup, newest: Backup) -> bool:

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from holdfast.models.run import BackupRequest
 from holdfast.planning.continuous.capturing import due_run_id
 from holdfast.state.failures import LeaseHeldError
-from simulation.model import Restore
+from simulation.model import SNAPSHOT, Backup, Restore
 from simulation.tables import Violations, rule
 from simulation.world.cluster import Cluster
 from simulation.world.etcd import Etcd
@@ -44,6 +44,22 @@ def the_run_has_the_cluster_to_itself(world: World, cluster: Cluster, run: str, 
         if error.owner == run:
             return
     yield "without-the-lease", f"{run} runs {script} without the cluster's lease"
+
+
+@rule(3, "destructive step")
+def the_members_are_as_approved(world: World, cluster: Cluster, run: str, script: str) -> Violations:
+    """A cluster that has recovered by itself, or has other members, is not what the approver was shown."""
+    model, restore = cluster.model, cluster.model.restore(run)
+    if len(restore.steps) > 1 or restore.told.get("job") != "restore" or not restore.found:
+        return
+    etcd, assumed = restore.found[0], restore.told["assumes"]["datastore"]
+    if etcd is not cluster.etcd or model.situation in model.restarts_empty:
+        return
+    if not (assumed and assumed["has_quorum"]) and "cluster_healthy" not in restore.told["allowed"]:
+        yield "stops-a-recovered-cluster", f"{run} runs {script}, but was planned for a cluster without a quorum"
+    members = {f"{etcd.member_id(name):x}" for name in etcd.members}
+    if assumed and set(assumed["members"]) != members:
+        yield "after-members-changed", f"{run} runs {script}, but was planned for other members"
 
 
 def _has_only_moved_on(restore: Restore) -> bool:
@@ -110,7 +126,10 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
     lasting = (each for each in restore.earlier_stops if all(write.at <= each for write in writes))
     cutoff = next(lasting, restore.first_stop_at or world.now) - _LAST_MINUTES
     last = next((each for each in reversed(writes) if each.at < cutoff), None)
-    states = [model.find_state(new.keys), *(each.state for each in model.backups.values() if not each.is_removed)]
+    states = [
+        model.find_state(new.keys),
+        *(each.state for each in model.backups.values() if _saves_writes(restore, each)),
+    ]
     if last is None or any(state and last in state.writes for state in states):
         return
     told = [each for each in restore.told.get("findings", ()) if each["code"] == "no_emergency_snapshot"]
@@ -118,6 +137,16 @@ def discarded_writes_are_saved(world: World, cluster: Cluster, run: str, old: Et
     is_accepted = "no_emergency_snapshot" in restore.told.get("allowed", ())
     if not (is_accepted or was_written_before or (told and not restore.could_check)):
         yield "unsaved-writes", f"{run} discards the writes of {last.at:%m-%d %H:%M}, which are in no backup"
+
+
+def _saves_writes(restore: Restore, backup: Backup) -> bool:
+    """The gate can see whether the run's own emergency backup still has its snapshot."""
+    is_lost = (
+        backup.damaged_at is not None
+        and backup.damaged_at < restore.approved_at
+        and not restore.cluster.read(backup, SNAPSHOT)
+    )
+    return not backup.is_removed and not (is_lost and backup.id in restore.emergency_backups)
 
 
 @rule(5, "swap")
