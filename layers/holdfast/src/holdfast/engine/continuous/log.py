@@ -399,7 +399,9 @@ def _pieces(opened: OpenLogFile, after: int, last: int) -> list[_Piece]:
 
 def _check_link(expected: bytes | None, found: bytes, revision: int, file: LogFile) -> None:
     if expected is not None and found != expected:
-        raise log_damaged(f"{file.key} and the file next to it disagree about the history up to revision {revision}")
+        raise log_damaged(
+            f"{file.key} and the file next to it disagree about the history up to revision {revision}", key=file.key
+        )
 
 
 @contextmanager
@@ -407,4 +409,4 @@ def _naming(file: LogFile) -> Iterator[None]:
     try:
         yield
     except DamagedError as error:
-        raise log_damaged(f"{file.key}: {error.message}") from error
+        raise log_damaged(f"{file.key}: {error.message}", key=file.key) from error

@@ -30,11 +30,12 @@ _FRAME_BYTES = 2 << 20
 _SEGMENT_LEVEL, _ROLLUP_LEVEL = 3, 9
 
 
-def log_damaged(reason: str) -> DamagedError:
+def log_damaged(reason: str, *, key: str = "") -> DamagedError:
     return DamagedError(
         "log_damaged",
         reason,
         hint="Use a point before the damage, or after the next backup. To list the ranges: holdfast timeline CLUSTER",
+        key=key,
     )
 
 
