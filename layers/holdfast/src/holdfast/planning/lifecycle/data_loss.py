@@ -130,7 +130,10 @@ def reaches_beyond(found: LogRange, backup: str, revision: int) -> bool:
     """Return whether a range of the log ends with a later state than a backup's."""
     if base := next((base for base in found.bases if base.backup_id == backup), None):
         return found.last_revision > base.revision
-    return found.end > parse_backup_id(backup)[0] and found.last_revision != revision
+    taken_at = parse_backup_id(backup)[0]
+    if found.start <= taken_at and found.last_revision < revision:  # the snapshot is later than its id says
+        return False
+    return found.end > taken_at and found.last_revision != revision
 
 
 def _continues(found: LogRange, loss: LostData) -> bool:
