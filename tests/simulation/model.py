@@ -464,7 +464,9 @@ class ClusterModel:
         if self.has_uids:
             looks_wiped = any(each.identity != backup.identity for each in rivals)
         else:
-            looks_wiped = any(not (backup.has_secrets and backup.includes(each)) for each in larger)
+            looks_wiped = bool(larger) and not (
+                backup.has_secrets and all(each.situation == backup.situation for each in rivals)
+            )
         unclear = {"emptied": looks_wiped, "shrunk": bool(larger), "future": backup.is_misdated}
         unclear |= {"damaged": backup.damaged_at is not None, "undone": self._may_be_undone(backup)}
         doubts = self.doubts(backup, now) | {name for name, holds in unclear.items() if holds}
@@ -606,7 +608,7 @@ class ClusterModel:
     def must_be_held_back(self, backup: Backup, now: datetime) -> bool:
         """Return whether it shows a deletion by mistake, which is under a day old and the last thing that happened."""
         fall = self.fall_before(backup)
-        if fall is None or not fall.is_mistake or fall.after.situation != self.situation:
+        if fall is None or not fall.is_mistake or fall.before.situation != self.situation:
             return False
         return now - fall.after.true_time < HOLD_BACK and fall.before in self.wanted(now)
 

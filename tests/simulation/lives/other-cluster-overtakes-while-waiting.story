@@ -1,8 +1,8 @@
-# Its revision is higher than planned, so only its id shows the new installation.
+# Its revision is higher than planned, so only its ids show the manual restore.
 setup prod-1
 days-pass prod-1 days=1
 request-restore prod-1 backup=latest mode=etcd allow=healthy
-reinstall prod-1
+restore-manually prod-1 age=0
 grow prod-1 objects=100
 minutes-pass prod-1 minutes=20
 approve prod-1 number=0

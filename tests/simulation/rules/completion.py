@@ -27,7 +27,8 @@ def an_undisturbed_restore_succeeds(world: World, outcome: Outcome, had_faults: 
 
 @rule(11, "resumed without faults")
 def a_resumed_restore_succeeds(world: World, restore: Restore) -> Violations:
-    if restore.status != "succeeded" and _is_owed(world, restore):
+    is_over = restore.is_rolled_back and restore.id not in restore.cluster.replaced_by
+    if restore.status != "succeeded" and not is_over and _is_owed(world, restore):
         yield "restore-cannot-be-resumed", f"{restore.id} was approved, but does not finish after the faults"
 
 
@@ -52,7 +53,7 @@ def _is_owed(world: World, restore: Restore) -> bool:
     for name in events & _OVERRIDES.keys():
         if restore.steps or _OVERRIDES[name] not in restore.told["allowed"]:
             return False
-    return restore.id in model.replaced_by or not (world.now - made_at > DAY or restore.is_rolled_back)
+    return restore.id in model.replaced_by or world.now - made_at <= DAY
 
 
 @rule(11, "run ended")

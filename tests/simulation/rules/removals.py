@@ -1,7 +1,8 @@
 """Rule 1: Holdfast never removes the last good backup, or the keys that it needs."""
 
+import json
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import pairwise, permutations
 
 from holdfast.models.plan import Finding
@@ -64,8 +65,9 @@ def unverified_backups_can_be_inspected(world: World, model: ClusterModel, backu
     is_waiting = not (backup.verified_at or backup.damaged_at or backup.is_misdated or backup.kind == "p")
     if is_waiting and world.now - backup.taken_at < UNVERIFIED_DAYS * DAY:
         yield "unverified-too-soon", f"{backup.id} is removed within {UNVERIFIED_DAYS} days"
-    report = model.objects.get(f"{model.id}/{backup.id}/{DAMAGED}")
-    if report and report.body and not backup.is_misdated and world.now - report.modified < UNVERIFIED_DAYS * DAY:
+    if not (report := model.read(backup, DAMAGED)) or backup.is_misdated:
+        return
+    if world.now - datetime.fromisoformat(json.loads(report)["found_at"]) < UNVERIFIED_DAYS * DAY:
         yield "damaged-too-soon", f"{backup.id} is removed within {UNVERIFIED_DAYS} days of the report of its damage"
 
 
