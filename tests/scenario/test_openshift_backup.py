@@ -126,14 +126,20 @@ def test_failed_run_leaves_nothing_on_the_host(scene: OpenShiftScene, phase: str
 @newest_only
 def test_failed_run_kills_the_running_vendor_script(scene: OpenShiftScene) -> None:
     services = scene.services()
+    is_running = False
 
-    def die(machine: BackupMachine) -> None:
+    def await_script(machine: BackupMachine) -> None:
+        nonlocal is_running
         if machine.state and machine.state.pending and machine.state.pending.stage == "snapshot":
             wait_for(lambda: any("cluster-backup" in line for line in scene.leftovers()), "the running script")
+            is_running = True
+
+    def die(_phase: str) -> None:
+        if is_running:
             raise PermanentError("storage_access_denied", "no more")
 
     with replaced_script(scene.cluster.nodes[0], "sleep 300"):
-        outcome = scene.backup(services, on_wait=die)
+        outcome = scene.backup(services, on_wait=await_script, on_phase=die)
     assert outcome.status == "failed"
     assert_no_backup(scene, services, outcome)
 
