@@ -121,14 +121,16 @@ def fail_compare(phase: str) -> None:
 
 
 def run_merges(services: Services, on_wait: Callable[[int], None] = lambda _seconds: None) -> None:
-    """Run the merges that were started in the in-memory `services.executions`, and store their results there."""
+    """Run the merges and verifications in the in-memory `services.executions`, and store their results there."""
     executions = services.executions
     if not isinstance(executions, MemoryExecutions):
         return
     for name, payload in list(executions.payloads.items()):
         request = BackupRequest.model_validate_json(payload)
-        if request.target and executions.view(name).status == "RUNNING":
-            machine = BackupMachine(services, on_wait=on_wait, target=request.target, allow=request.allow)
+        if (request.target or request.verify) and executions.view(name).status == "RUNNING":
+            machine = BackupMachine(
+                services, on_wait=on_wait, target=request.target, allow=request.allow, verify=request.verify
+            )
             output = machine.output(request.cluster, services.clock(), name)
             error = output.error.code if isinstance(output, Outcome) and output.error else ""
             executions.finish(name, error=error, output="" if error else output.model_dump_json())

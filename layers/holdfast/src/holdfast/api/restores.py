@@ -28,6 +28,7 @@ Overrides = Annotated[tuple[Allowance, ...], Field(max_length=20, description="C
 class RestoreWish(PointFields):
     """A restore request. Set `backup`, a point (`at`, `revision` or `before_deletion`), `quorum` or `objects.undo`.
 
+    With none of these, Holdfast chooses the newest sound data.
     For a cluster that Rancher restores, set `rancher` instead.
     """
 
@@ -108,7 +109,7 @@ def request_for(cluster: str, body: RestoreWish, key: str = "") -> ChangeRequest
             raise InvalidInputError("input_invalid", "`backup` cannot be combined with a point", hint="Omit one.")
         return change_request(**arguments, target=repeated_target(target, body, earlier), mode=body.mode)
     if backup is None:
-        return change_request(**arguments)
+        return change_request(**arguments, mode=body.mode)
     if not id_or_none(backup):
         # A repeated request must select the same backup, even if a newer one exists by then.
         earlier = earlier_input(restore_executions(current_request().services), cluster, key) if key else {}

@@ -217,6 +217,11 @@ class Distribution(ABC):
         values |= {"expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes)}
         return Command(node.program("own_snapshot", "sending"), values, timeout_s=snapshot_timeout_s(expected_bytes))
 
+    def upload_database_file(self, path: str, *, expected_bytes: int, part_bytes: int) -> Command:
+        """Like `snapshot`, but upload a copy of a stopped member's database."""
+        values = {"database_file": path, "expected_bytes": str(expected_bytes), "part_bytes": str(part_bytes)}
+        return Command(node.program("database_file", "sending"), values, timeout_s=snapshot_timeout_s(expected_bytes))
+
     def bundle(self, survey: NodeSurvey) -> Command:
         """Return the bundle command. The caller adds the secret PUT URLs `bundle_url` and `certificates_url`."""
         encryption = survey.apiserver.encryption_config if survey.apiserver else None

@@ -99,6 +99,8 @@ class BackupPlan(Model):
     # Set if `adopted` is a file from the user's disk.
     upload: Upload | None = Field(default=None, exclude_if=lambda value: value is None)
     merge: MergePlan | None = Field(default=None, exclude_if=lambda value: value is None)
+    # Set if the member is down, so that the snapshot is a copy of this file.
+    database_file: NodePath | None = Field(default=None, exclude_if=lambda value: value is None)
     findings: tuple[Finding, ...]
     phases: tuple[Phase, ...]
 
@@ -109,4 +111,4 @@ class BackupPlan(Model):
         The revision of a merged or adopted snapshot may have been compacted, or reused after a restore.
         """
         has_members = self.driver != "kubernetes" and not any(survey.uses_sqlite for survey in self.surveys)
-        return has_members and self.merge is None and self.adopted is None
+        return has_members and self.merge is None and self.adopted is None and self.database_file is None

@@ -44,6 +44,7 @@ from holdfast.models.plan import Finding
 from holdfast.models.rancher_restore import RancherPlan, RancherRequest
 from holdfast.models.restore_options import Allowance as Allowance
 from holdfast.models.restore_options import RestoreMode as RestoreMode
+from holdfast.models.restore_source import NodeCopy, RestoreSource, SourceSearch
 from holdfast.models.run import BackupState, CaughtError, ErrorInfo, ExecutionName, Outcome, Pending
 from holdfast.models.signature import SignatureState
 from holdfast.models.text import SafeText
@@ -54,7 +55,7 @@ ChangePhase = Literal["Shutdown", "Restore", "RestartCluster", "Finished", "Roll
 CHANGE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "Restore", "RestartCluster", "Finished")
 # The phases in which an object restore has nothing to do, because the cluster keeps running.
 CONTROL_PLANE_PHASES: tuple[ChangePhase, ...] = ("Shutdown", "RestartCluster")
-# Each request sets exactly one of these fields.
+# Each request sets at most one of these fields.
 _PURPOSES = ("backup", "target", "rancher", "replace", "quorum", "csrs", "resume", "abort")
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9-]{1,40}$")]
 
@@ -62,7 +63,7 @@ StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z0-9-]{1,40}$")]
 class ChangeRequest(ExecutionInput):
     """The input of the restore state machine. It comes from the CLI or the console.
 
-    Besides `cluster`, it has one of these:
+    With only `cluster`, Holdfast restores the newest sound state that it can find. Otherwise it has one of these:
 
         backup, mode     restore this backup
         backup, objects  restore only these objects, through the Kubernetes API
@@ -101,13 +102,13 @@ class ChangeRequest(ExecutionInput):
     @model_validator(mode="after")
     def _one_purpose(self) -> Self:
         purposes = [name for name in _PURPOSES if getattr(self, name)]
-        if len(purposes) != 1:
-            raise ValueError(f"set exactly one of {', '.join(_PURPOSES)}")
+        if len(purposes) > 1:
+            raise ValueError(f"set at most one of {', '.join(_PURPOSES)}")
         if self.nodes and not self.csrs:
             raise ValueError("`nodes` is only allowed with `csrs`")
         if self.objects and (not self.restores_data or self.mode != "etcd"):
             raise ValueError("`objects` requires `backup` or `target`, and cannot be combined with `mode`")
-        if self.prevent_dangers and (self.objects or not (self.restores_data or self.rancher)):
+        if self.prevent_dangers and (self.objects or not (self.restores_data or self.rancher or self.names_no_source)):
             raise ValueError(
                 "`prevent_dangers` is only allowed when a backup or point of the whole cluster is restored"
             )
@@ -130,6 +131,11 @@ class ChangeRequest(ExecutionInput):
         return bool(self.backup or self.target)
 
     @property
+    def names_no_source(self) -> bool:
+        """Whether the request leaves it to Holdfast what to restore."""
+        return not any(getattr(self, name) for name in _PURPOSES)
+
+    @property
     def task(self) -> ChangeTask:
         """The request as one type per job. Match on this instead of testing the fields."""
         if run_id := self.resume or self.abort:
@@ -142,9 +148,7 @@ class ChangeRequest(ExecutionInput):
             return RestoreQuorum()
         if self.csrs:
             return ApproveCsrs(self.nodes)
-        if not self.restores_data:
-            raise ValueError("the request has no purpose")
-        backup = self.backup or ""  # a target has none until it is merged
+        backup = self.backup or ""  # there is none until the source is chosen, or the target merged
         return RestoreObjects(backup, self.objects) if self.objects else RestoreBackup(backup, self.mode)
 
     @property
@@ -179,6 +183,7 @@ class RestoreFacts(StoredModel):
     # etcd's systemd unit; "" when etcd is a static pod.
     unit: str = Field(default="", pattern=r"^[A-Za-z0-9_.@-]{0,100}$")
     data_exists: bool = False
+    db_size: int = 0  # of the file member/snap/db; 0 if there is none
     data_free: int = 0  # on the file system of the data directory
     # The version of etcdutl or etcdctl, whichever would restore the data. "" when the node has none.
     etcd_tool: str = Field(default="", pattern=r"^[0-9A-Za-z.+-]{0,40}$")
@@ -272,6 +277,7 @@ class RestorePlan(Model):
     rancher: RancherPlan | None = Field(default=None, exclude_if=lambda value: value is None)  # if Rancher restores
     # What the restore undoes. None unless a whole cluster is restored, and in plans of earlier releases.
     undoes: Undoes | None = Field(default=None, exclude_if=lambda value: value is None)
+    source: RestoreSource | None = Field(default=None, exclude_if=lambda value: value is None)  # if Holdfast chose it
     # The UID of kube-system in the backup. "" if it is unknown, and in plans of earlier releases.
     cluster_uid: str = Field(default="", exclude_if=lambda value: not value)
 
@@ -335,6 +341,11 @@ class StartedPoll(Model):
     requested_by: SafeText = Field(default="", exclude_if=lambda value: not value)  # the signer of the request's proof
     # Set after all that, while the plan's preparation is being sent to the nodes in `steps`.
     preparing: ChangeRun | None = Field(default=None, exclude_if=lambda value: value is None)
+    # If the request names no source, the search for one comes first, and later polls carry its result.
+    search: SourceSearch | None = Field(default=None, exclude_if=lambda value: value is None)
+    source: RestoreSource | None = Field(default=None, exclude_if=lambda value: value is None)
+    # In place of `emergency`, if no member responds: the uploads of their database files.
+    copies: tuple[NodeCopy, ...] = Field(default=(), exclude_if=lambda value: not value)
 
     @property
     def pending(self) -> Pending:

@@ -13,6 +13,7 @@ from holdfast.cli.restores.object_view import planned_objects
 from holdfast.cli.restores.verdict import is_in_summary
 from holdfast.models.restore import CHANGE_PHASES
 from holdfast.planning.restores.restore_advice import rerun_command
+from holdfast.planning.restores.source_choice import NEWER_ON_NODES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -87,7 +88,7 @@ def _header(plan: "RestorePlan") -> Iterator[tuple[str, str]]:
 
 
 def describe_plan(plan: "RestorePlan") -> str:
-    origin = f"revision {plan.point.revision}" if plan.point else plan.backup_id
+    origin = f"revision {plan.point.revision}" if plan.point else plan.backup_id or "its nodes' own data"
     if plan.objects and plan.objects.request.undo:
         return f"put back the objects of {plan.cluster_id} that {plan.objects.request.undo} overwrote"
     if plan.objects and (source := plan.objects.request.from_cluster):
@@ -108,6 +109,15 @@ def describe_plan(plan: "RestorePlan") -> str:
 def _emergency_backup_text(plan: "RestorePlan") -> str:
     if plan.job == "approve-csrs":
         return "no backup: etcd's data does not change"
+    if plan.source and plan.source.is_own_data and plan.emergency in (None, plan.backup_id):
+        return "the data to restore is itself saved as an emergency backup"
+    if (
+        plan.emergency is None
+        and any(each.code == NEWER_ON_NODES for each in plan.findings)
+        and plan.assumes
+        and not plan.assumes.datastore
+    ):
+        return "an emergency backup of the newest readable database file"
     if plan.emergency is None:
         missing = any(finding.code == "no_emergency_snapshot" and finding.level != "info" for finding in plan.findings)
         return f"no emergency backup: {'none could be taken' if missing else 'no member responds'}"

@@ -49,11 +49,11 @@ AllowOption = Annotated[
 ]
 OptionalBackup = Annotated[
     str | None,
-    typer.Argument(metavar="BACKUP", help='Backup id or "latest" (the newest good one); omit with --at or --quorum.'),
+    typer.Argument(metavar="BACKUP", help='Backup id or "latest" (default: the newest sound data, wherever it is).'),
 ]
 QuorumOption = Annotated[
     bool,
-    typer.Option("--quorum", help="Restore the quorum from a surviving member, without a backup (OpenShift 4.18+)."),
+    typer.Option("--quorum", help="Restore only the nodes' own data, never a backup."),
 ]
 VerboseOption = Annotated[
     bool, typer.Option("--verbose", "-v", help="Show each step's script, arguments, completion check and timeout.")
@@ -155,7 +155,7 @@ def _restore_request(
 ) -> "ChangeRequest":
     """Build the request.
 
-    Raises InvalidInputError `input_invalid` unless exactly one of BACKUP, a target and --quorum is given.
+    Raises InvalidInputError `input_invalid` if more than one of BACKUP, a target and --quorum is given.
     """
     from holdfast.engine.restore.commands import change_request
     from holdfast.errors import InvalidInputError
@@ -166,13 +166,10 @@ def _restore_request(
         raise InvalidInputError("input_invalid", problem, hint="omit one of them; a point chooses its own backup")
     if target:
         return change_request(**fields, target=target, mode=mode)
-    if (backup is None) != quorum:
-        problem = "--quorum takes no BACKUP" if quorum else "BACKUP is missing"
-        raise InvalidInputError(
-            "input_invalid", problem, hint='pass a backup id or "latest"; with --quorum, omit the backup'
-        )
     if backup is None:
-        return change_request(**fields, quorum=True)
+        return change_request(**fields, quorum=quorum, mode=mode)
+    if quorum:
+        raise InvalidInputError("input_invalid", "--quorum takes no BACKUP", hint="omit one of them")
     return change_request(**fields, backup=resolve_backup(session, cluster, backup, mutating=mutating), mode=mode)
 
 
@@ -200,8 +197,11 @@ def run(
     before_deletion: BeforeDeletionOption = None,
     prevent_dangers: PreventOption = False,
 ) -> None:
-    """Start a restore. Changes nothing until its plan is approved."""
+    """Start a restore. Changes nothing until its plan is approved.
 
+    Without BACKUP or a point, loses as little as possible: restores a surviving member, a stopped member's database
+    file, the continuous log or a backup, and any missing files.
+    """
     session = session_of(context)
     mode = _mode(context, mode, new_hosts=new_hosts)
     target = target_of(context, at, revision, before_deletion)

@@ -11,6 +11,8 @@ from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.falls import RESTORE_CANDIDATE
 from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
+from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
+from holdfast.planning.restores.source_choice import NEWER_ON_NODES
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -32,5 +34,13 @@ def verdict(plan: "RestorePlan") -> "Iterator[RenderableType]":
 
 def is_in_summary(finding: "Finding") -> bool:
     """Return whether the summary already contains the finding."""
-    summarized = (WRITTEN_SINCE, NEWER_IN_LOG, PASSED_OVER, RESTORE_CANDIDATE, CLUSTER_LOST_DATA)
+    summarized = (
+        WRITTEN_SINCE,
+        NEWER_IN_LOG,
+        NEWER_ON_NODES,
+        NODES_LEFT_OUT,
+        PASSED_OVER,
+        RESTORE_CANDIDATE,
+        CLUSTER_LOST_DATA,
+    )
     return finding.level == "refuse" or finding.code in summarized

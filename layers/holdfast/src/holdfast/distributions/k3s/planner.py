@@ -50,6 +50,7 @@ class K3sPlanner(RestoreOnlyPlanner):
     product: str
     unit: str
     modes = ("etcd", "new-hosts")
+    restores_own_data = True
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         """A server issues its own certificates, and `--cluster-reset` forgets the old members and their addresses."""

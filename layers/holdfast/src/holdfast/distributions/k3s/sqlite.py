@@ -54,7 +54,7 @@ def read_facts(node_name: str, result: CommandResult, layout: EtcdLayout) -> Nod
         raise PermanentError(
             "sqlite_backup_failed",
             f"{node_name}: {layout.data_dir}/state.db does not exist",
-            hint="Restore it: holdfast restore plan ID latest",
+            hint="Restore it: holdfast restore plan ID",
         )
     size, error = _number(about["size"]), about.get("error", "")[:300]
     status = MemberStatus(

@@ -40,6 +40,10 @@ _UNSUPPORTED_TOPOLOGY_CODES = ("topology_unsupported", "openshift_topology_unsup
 class OpenShiftPlanner(Planner):
     modes = ("etcd",)  # no "full" mode: the vendor's script already restores the files
 
+    def quorum_survivor(self, observed: ObservedCluster) -> str:
+        host = quorum_host(observed)
+        return host.node if host else ""
+
     def findings(
         self,
         spec: ClusterSpec,

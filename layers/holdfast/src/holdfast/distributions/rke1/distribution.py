@@ -19,7 +19,7 @@ from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EtcdFacts
 from holdfast.models.node import TOOLS, EtcdLayout, NodeSurvey
 from holdfast.models.plan import Finding
-from holdfast.models.restore import RestoreFacts, RestoreStep
+from holdfast.models.restore import RestoreFacts, RestorePlan, RestoreStep
 from holdfast.models.restore_reports import ActiveReport, PutBackReport, ReadyReport, StartedPods, StoppedPods
 from holdfast.planning.etcd_versions import can_bump_revision
 from holdfast.planning.etcdctl import CONTAINER
@@ -85,6 +85,12 @@ class Rke1(Distribution):
 
     def new_host_commands(self, spec: ClusterSpec | None, folder: str) -> tuple[str, ...]:
         return rke_restore_commands(spec, folder)
+
+    def follow_up_actions(self, plan: RestorePlan) -> tuple[str, ...]:
+        return tuple(
+            f"to replace the lost host {each.node}, put a clean host in its place in cluster.yml, and run: rke up"
+            for each in (plan.comparison.of_kind("lost") if plan.comparison else ())
+        )
 
     def restore_facts(self, survey: NodeSurvey) -> Command:
         etcd = survey.etcd

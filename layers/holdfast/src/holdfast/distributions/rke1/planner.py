@@ -34,6 +34,7 @@ _REPLACE_HINT = "Replace the host with rke: edit cluster.yml, then run rke up. S
 class Rke1Planner(RestoreOnlyPlanner):
     driver: MemberRestorer
     modes = ("etcd",)
+    restores_own_data = True
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         del backup, mode
@@ -48,7 +49,7 @@ class Rke1Planner(RestoreOnlyPlanner):
             return _new_hosts_refusal(spec, request.backup or "--at TIME")
         if request.replace:
             return refuse("mode_unsupported", f"Holdfast cannot replace members of {spec.driver}", _REPLACE_HINT)
-        hint = f"On the original hosts: holdfast restore plan {spec.id} latest. On new hosts, {_USE_RKE}"
+        hint = f"On the original hosts: holdfast restore plan {spec.id}. On new hosts, {_USE_RKE}"
         return refuse("mode_unsupported", f"{spec.driver} does not support {describe_request(request)}", hint)
 
     def check_restore(

@@ -136,7 +136,8 @@ class _NodeSnapshot:
     ) -> BackupState:
         """Start the next attempt, or raise `error` if this was the last one."""
         step = pending.steps[0]
-        if step.attempt == MAX_ATTEMPTS:
+        is_damaged_file = self._plan.database_file and error.code == "node_snapshot_damaged"
+        if step.attempt == MAX_ATTEMPTS or is_damaged_file:
             raise error
         retry = self.begin(now, attempt=step.attempt + 1, compression=compression or pending.compression)
         retry = retry.model_copy(update={"wait_s": self._driver.rollout_waits.get(error.code, PAUSE_S)})
@@ -193,6 +194,8 @@ class _NodeSnapshot:
         sizes = {"expected_bytes": plan.expected_bytes, "part_bytes": plan.part_bytes}
         if plan.adopted:
             command = self._driver.upload_own_snapshot(self._survey, plan.adopted.path, **sizes)
+        elif plan.database_file:
+            command = self._driver.upload_database_file(plan.database_file, **sizes)
         elif "exec" in self._transport.capabilities:
             command = self._driver.upload_file(self._survey, self._snapshot_path(host=True), **sizes)
         else:

@@ -151,8 +151,11 @@ def _restore(services: Services, request: ChatRequest, command: ChatCommand) -> 
     if target := parse_target(command.at, command.revision, command.before_deletion, now=now, zone=UTC):
         change = change_request(cluster=cluster, target=target, **options)
         data_loss = format_markup("The point is {}: everything written after it will be lost.", target_options(target))
+    elif not command.args[1:]:
+        change = change_request(cluster=cluster, **options)
+        data_loss = format_markup("Holdfast chooses the newest sound data. The plan says what is lost.")
     else:
-        backup = resolve_backup_id(services, cluster, (*command.args[1:], LATEST)[0])
+        backup = resolve_backup_id(services, cluster, command.args[1])
         change = change_request(cluster=cluster, backup=backup, **options)
         taken_at, _ = parse_backup_id(backup)
         backup_age = age((now - taken_at).total_seconds())

@@ -24,6 +24,8 @@ from holdfast.planning.access import parse_caller, person_of
 from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.lost_nodes import describe_unreachable
+from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
+from holdfast.planning.restores.source_choice import NEWER_ON_NODES
 from holdfast.planning.text.figures import human_bytes, human_seconds, minute
 from holdfast.planning.text.step_labels import JOB_NAMES
 from holdfast.planning.undoes.section import danger_count
@@ -142,7 +144,12 @@ def _plan_facts(plan: RestorePlan, display_name: DisplayName) -> Iterator[Markup
     if plan.allowed:
         yield format_markup("*Overridden checks:* {}", ", ".join(plan.allowed))
     for finding in plan.findings:
-        if finding.level == "warn" and finding.code not in (PASSED_OVER, CLUSTER_LOST_DATA):
+        if finding.level == "warn" and finding.code not in (
+            PASSED_OVER,
+            CLUSTER_LOST_DATA,
+            NEWER_ON_NODES,
+            NODES_LEFT_OUT,
+        ):
             yield format_markup("*Warning:* {}", finding.text)
             if finding.hint:
                 yield format_markup("      *To do:* {}", finding.hint)

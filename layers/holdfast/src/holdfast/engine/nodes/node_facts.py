@@ -53,8 +53,7 @@ class NodeReports:
         return type(error)(
             error.code,
             f"etcd {problem} on any node: {error.message}",
-            hint=f"To restore it: holdfast restore plan {cluster_id} latest. If it is only restarting, try again in a "
-            "minute.",
+            hint=f"To restore it: holdfast restore plan {cluster_id}. If it is only restarting, try again in a minute.",
         )
 
 
@@ -91,7 +90,7 @@ def query_nodes(
             "no_etcd_here",
             f"none of the nodes runs an etcd member: {nodes}",
             hint="In transport.nodes, list the hosts that run etcd (with external etcd, these are separate hosts). "
-            f"If these nodes have lost their etcd: holdfast restore plan {cluster_id} latest",
+            f"If these nodes have lost their etcd: holdfast restore plan {cluster_id}",
         )
     if not reports.etcds:
         raise reports.no_response_error(cluster_id)

@@ -48,7 +48,7 @@ def require_supported(cluster: ManagedCluster) -> None:
     raise RefusedError(
         "rancher_cannot",
         f"Rancher cannot snapshot or restore {cluster.name}: {reason}",
-        hint="Use Holdfast on the cluster's servers instead: holdfast restore plan ID latest",
+        hint="Use Holdfast on the cluster's servers instead: holdfast restore plan ID",
     )
 
 
@@ -167,7 +167,7 @@ def _disabled_reason(rancher: Rancher, cluster: ManagedCluster) -> tuple[str, st
 def require_operation(rancher: Rancher, cluster: ManagedCluster, kind: str) -> None:
     """Raise RefusedError `rancher_operations_off` or `rancher_too_old` if an imported cluster lacks the operation."""
     reason, enable_hint = _disabled_reason(rancher, cluster)
-    alternative = "holdfast restore plan ID latest" if kind == "restore" else "holdfast backup run ID --wait"
+    alternative = "holdfast restore plan ID" if kind == "restore" else "holdfast backup run ID --wait"
     if reason:
         raise RefusedError(
             "rancher_operations_off",

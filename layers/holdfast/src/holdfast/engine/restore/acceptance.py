@@ -7,6 +7,7 @@ from holdfast.distributions import planner_of
 from holdfast.engine.rancher.rancher_cluster import require_api_secret
 from holdfast.engine.restore.observe import load_chosen_backup, transport_of
 from holdfast.engine.services import Services
+from holdfast.engine.short_ids import LATEST
 from holdfast.errors import HoldfastError, TransientError
 from holdfast.models.change_tasks import RestoreObjects
 from holdfast.models.cluster import ClusterSpec
@@ -15,6 +16,7 @@ from holdfast.models.run import ErrorInfo
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.restores.observed_cluster import ChosenBackup
 from holdfast.planning.restores.restore_backup_checks import check_backup_state, check_signature
+from holdfast.planning.restores.source_choice import needs_source
 from holdfast.planning.text.listing import objects_only_error
 
 
@@ -27,7 +29,10 @@ def require_spec_allows(spec: ClusterSpec, request: ChangeRequest) -> None:
         return  # an object restore uses the Kubernetes API, so it works with any distribution and transport
     if spec.objects_only:
         raise objects_only_error(f"the backups of {spec.id} have only", spec.id, request.backup)
-    planner_of(spec.driver).precheck(spec, request)
+    planner = planner_of(spec.driver)
+    if needs_source(planner, request):  # whatever the source, it is restored like a backup
+        request = request.model_copy(update={"backup": LATEST, "quorum": False})
+    planner.precheck(spec, request)
     transport_of(spec)
 
 

@@ -48,6 +48,8 @@ _RETRYABLE_CODES = (
 _OLD_DATA_DIR = "/var/lib/holdfast-old"
 # Follows the id of a later emergency backup in `RunRecord.bound`.
 _LATER = f"/{EMERGENCY}"
+# The same for the copy of a node's database (node_copies.py).
+COPY = "/copy"
 # Follows the error code of a later emergency backup without which the run continued, also in `RunRecord.bound`.
 _FAILED = "/failed-backup"
 
@@ -116,9 +118,23 @@ def begin(services: Services, run: ChangeRun, plans: EmergencyPlans) -> BackupSt
 
 def begin_later(services: Services, run: ChangeRun, backup: BackupPlan, plan: RestorePlan) -> BackupState:
     body = EmergencyPlans(backup=backup, plan=plan).model_dump_json(indent=2).encode()
-    services.runs.bind(run.cluster_id, run.run_id, backup.backup_id + _LATER, hashlib.sha256(body).hexdigest())
+    return begin_separate(services, run, backup, body, _LATER)
+
+
+def begin_separate(services: Services, run: ChangeRun, backup: BackupPlan, body: bytes, suffix: str) -> BackupState:
+    """Store the `emergency.json` of a backup that has its own run id, and bind it to the restore's record."""
+    services.runs.bind(run.cluster_id, run.run_id, backup.backup_id + suffix, hashlib.sha256(body).hexdigest())
     services.writer.put(run_key(run.cluster_id, backup.run_id, EMERGENCY), body)
     return _first_state(backup, backup.made_at)
+
+
+def read_separate(services: Services, run: ChangeRun, state: BackupState, suffix: str) -> bytes:
+    """Return what `begin_separate` stored. Raises RefusedError `plan_changed` if it was tampered with."""
+    key = run_key(run.cluster_id, state.run.run_id, EMERGENCY)
+    body, bound = services.reader.read(key), require_record(services, run.cluster_id, run.run_id).bound
+    if bound.get(state.run.backup_id + suffix) != hashlib.sha256(body).hexdigest():
+        raise RefusedError("plan_changed", f"{key} was modified after Holdfast stored it")
+    return body
 
 
 def _first_state(plan: BackupPlan, started_at: datetime) -> BackupState:
@@ -133,7 +149,7 @@ def load(services: Services, run: ChangeRun) -> EmergencyPlans:
 
 def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan, state: BackupState) -> BackupState:
     """Poll the backup once. If the returned state has nothing pending, the backup is sealed."""
-    if _is_sealed(services, run.cluster_id, state.run.backup_id):
+    if is_sealed(services, run.cluster_id, state.run.backup_id):
         return state.model_copy(update={"pending": None})
     with closing(services.nodes(node_transport(spec.transport) or transport_of(spec))) as transport:
         state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state)
@@ -150,13 +166,10 @@ def poll_later(
 ) -> BackupState:
     """Like `poll`, for a later emergency backup. Raises RefusedError `plan_changed` if its plan was tampered with."""
     backup = state.run.backup_id
-    if _is_sealed(services, run.cluster_id, backup):
+    if is_sealed(services, run.cluster_id, backup):
         return state.model_copy(update={"pending": None})
-    key = run_key(run.cluster_id, state.run.run_id, EMERGENCY)
-    body = services.reader.read(key)
+    body = read_separate(services, run, state, _LATER)
     sha256 = hashlib.sha256(body).hexdigest()
-    if require_record(services, run.cluster_id, run.run_id).bound.get(backup + _LATER) != sha256:
-        raise RefusedError("plan_changed", f"{key} was modified after Holdfast stored it")
     plan = EmergencyPlans.model_validate_json(body).backup
     # The steps belong to the restore, so that they are stopped with it.
     owner = f"{run.run_id}.{backup}"
@@ -188,12 +201,14 @@ def forward_command(services: Services, run: ChangeRun, plan: RestorePlan | None
     if plan is None or plan.job != "restore" or plan.rancher or distribution_of(plan.driver).snapshot_includes_bundle:
         return ""
     newest = [plan.emergency, *later_backups(services, run)][-1]
-    return f"holdfast restore run {run.cluster_id} {newest} --allow cluster_healthy --wait" if newest else ""
+    if newest in (None, plan.backup_id):
+        return ""
+    return f"holdfast restore run {run.cluster_id} {newest} --allow cluster_healthy --wait"
 
 
 def later_backups(services: Services, run: ChangeRun) -> list[str]:
     """Return the ids of the later emergency backups that were completed, oldest first."""
-    return [backup for backup in _later_backups(services, run) if _is_sealed(services, run.cluster_id, backup)]
+    return [backup for backup in _later_backups(services, run) if is_sealed(services, run.cluster_id, backup)]
 
 
 def _later_backups(services: Services, run: ChangeRun) -> list[str]:
@@ -205,7 +220,7 @@ def _bound_names(services: Services, run: ChangeRun, suffix: str) -> list[str]:
     return sorted(name.removesuffix(suffix) for name in (record.bound if record else ()) if name.endswith(suffix))
 
 
-def _is_sealed(services: Services, cluster_id: str, backup: str) -> bool:
+def is_sealed(services: Services, cluster_id: str, backup: str) -> bool:
     existing = find_backup(services.reader, cluster_id, backup)
     return existing is not None and existing.state != "unsealed"
 
@@ -227,7 +242,8 @@ def abandon_later(services: Services, state: BackupState) -> None:
 
 def clear_urls(services: Services, run: ChangeRun) -> None:
     """Clear the presigned URLs of an unfinished backup. The upload itself is aborted by the cluster's next backup."""
-    for each in (run.run_id, *(run_id(run.cluster_id, backup) for backup in _later_backups(services, run))):
+    separate = (*_later_backups(services, run), *_bound_names(services, run, COPY))
+    for each in (run.run_id, *(run_id(run.cluster_id, backup) for backup in separate)):
         _clear_urls(services, run.cluster_id, each)
 
 

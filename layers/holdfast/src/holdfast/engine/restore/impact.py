@@ -17,6 +17,8 @@ from holdfast.planning.restores.differences import describe_comparison
 from holdfast.planning.restores.preparation import describe_preparation
 from holdfast.planning.restores.rancher_plan import rancher_impact
 from holdfast.planning.restores.restore_loss import NEWER_IN_LOG, WRITTEN_SINCE
+from holdfast.planning.restores.restore_scope import NODES_LEFT_OUT
+from holdfast.planning.restores.source_choice import NEWER_ON_NODES, describe_source
 from holdfast.planning.text.figures import age, human_bytes, human_seconds, minute
 from holdfast.planning.undoes.section import PREDATES_COMPARISON, describe_undoes
 
@@ -28,6 +30,8 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
 
     A point's times are shown in `zone`; None is the local one.
     """
+    yield from describe_source(plan.source) if plan.source else ()
+    yield from (("newer", f"{each.text}. {each.hint}") for each in plan.findings if each.code == NEWER_ON_NODES)
     diagnoses = (each for each in plan.findings if each.code == CLUSTER_LOST_DATA and each.level != "refuse")
     yield from (("diagnosis", f"{each.text}. {each.hint}" if each.hint else each.text) for each in diagnoses)
     yield from standing_facts(plan.findings)
@@ -39,9 +43,12 @@ def estimate_impact(plan: RestorePlan, zone: tzinfo | None = UTC) -> Iterator[tu
         yield from point_facts(plan.point, zone)
     if plan.objects:
         yield from impact(plan.objects)
-    elif plan.job == "restore" and plan.backup_id:
+    elif plan.job == "restore":
         unknown = "everything written since the point (amount unknown)" if plan.point else UNKNOWN_LOSS
         yield "lost", next((each.text for each in plan.findings if each.code == WRITTEN_SINCE), unknown)
+    if plan.source and plan.source.alternatives:
+        yield "alternatives", "\n".join(plan.source.alternatives)
+    yield from (("keep off", each.text) for each in plan.findings if each.code == NODES_LEFT_OUT)
     if plan.point:
         yield "backup", f"merged from {plan.point.base} and the continuous log"
     elif (

@@ -1,5 +1,6 @@
 """The first half of the Started state: collect facts about the nodes, their etcd members and the backup."""
 
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from dataclasses import replace
 
@@ -10,7 +11,7 @@ from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
-from holdfast.engine.restore.diagnosis import diagnose_cluster, newer_log_end
+from holdfast.engine.restore.diagnosis import diagnose_cluster
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Manifest
@@ -22,7 +23,7 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import RestoreFacts, StartedPoll
 from holdfast.models.run import Pending
 from holdfast.planning.lifecycle.falls import candidate_findings
-from holdfast.planning.lifecycle.standing import choose_latest
+from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.restores.lost_data import live_sample
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_transport import require_restore_transport
@@ -143,6 +144,7 @@ def _observed_cluster(
         members=etcd.members if etcd else (),
         nodes=reports.nodes,
         failures=reports.failures,
+        etcds=surveyed.etcds,
         contents={each.status.member_id: each.contents for each in surveyed.etcds if each.contents},
     )
 
@@ -152,9 +154,7 @@ def with_diagnosis(services: Services, spec: ClusterSpec, observed: ObservedClus
     now = services.clock()
     ranked = read_standings(services.reader, spec.id, now, drills=False)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
-    latest = None if observed.voters().has_quorum else choose_latest(ranked).chosen
-    has_newer_log = bool(latest and newer_log_end(services, spec, latest.entry))
-    return replace(observed, lost_data=loss, has_newer_log=has_newer_log, candidates=candidate_findings(ranked, now))
+    return replace(observed, lost_data=loss, candidates=candidate_findings(ranked, now))
 
 
 def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:
@@ -184,14 +184,24 @@ def newest_backup_for_node(services: Services, cluster_id: str, node: str) -> Ch
     ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
     candidates = [each for each in ranked if each.entry.state not in ("unsealed", "damaged")]
     # A loss of data says nothing against the node's files, and an older backup may have outdated keys.
-    for standing in sorted(candidates, key=lambda each: (not each.is_usable, each.has("future_dated"))):
+    candidates.sort(key=lambda each: (not each.is_usable, each.has("future_dated")))
+    return load_first_usable(
+        services, candidates, lambda backup: bool(backup.bundle_of(node) and backup.survey_of(node))
+    )
+
+
+def load_first_usable(
+    services: Services, candidates: Iterable[Standing], fits: Callable[[ChosenBackup], bool]
+) -> ChosenBackup | None:
+    """Return the first backup that `fits`, skipping those whose manifest, signature or plan is unusable."""
+    for standing in candidates:
         try:
-            backup = load_chosen_backup(services, cluster_id, standing.backup_id)
+            backup = load_chosen_backup(services, standing.entry.cluster_id, standing.backup_id)
         except PermanentError as error:
             if error.code not in _UNUSABLE_BACKUP_CODES:
                 raise
             continue
-        if backup.bundle_of(node) and backup.survey_of(node):
+        if fits(backup):
             return backup
     return None
 

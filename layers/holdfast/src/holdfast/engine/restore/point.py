@@ -40,12 +40,13 @@ def poll_merge(
         require_ownership(services, run)
         request_merge(services, source, target, name, request.allow)
         services.runs.progress(run.cluster_id, run.run_id, Progress(phase="Started", step=MERGING))
-    elapsed_s = (services.clock() - run.started_at).total_seconds()
+    since = poll.since if poll else services.clock()
+    elapsed_s = (services.clock() - since).total_seconds()
     if elapsed_s < _VISIBLE_WITHIN_S:
         merged = none_if_run_unknown(lambda: merge_result(services, source, name))
     else:
         merged = merge_result(services, source, name)
-    return merged or StartedPoll(wait_s=wait_in_restore(elapsed_s), since=run.started_at, merging=True)
+    return merged or StartedPoll(wait_s=wait_in_restore(elapsed_s), since=since, merging=True)
 
 
 def preview_point(

@@ -14,6 +14,7 @@ from holdfast.engine.restore.console import resolved_request
 from holdfast.engine.restore.emergency import EmergencyPlans
 from holdfast.engine.restore.history import with_history
 from holdfast.engine.restore.lost_record import rebuilt_record
+from holdfast.engine.restore.node_copies import begin_copies, copies_wait_s, poll_copies, seal_copy, waiting_plan
 from holdfast.engine.restore.observe import (
     load_backup_for_plan,
     newest_backup_for_node,
@@ -33,6 +34,7 @@ from holdfast.engine.restore.run_state import (
     require_ownership,
     resume_or_abort,
 )
+from holdfast.engine.restore.source_search import newest_with_files, observe_for_source, poll_source, preview_source
 from holdfast.engine.restore.stored_bundles import check_stored_bundles
 from holdfast.engine.restore.undoes import add_undoes
 from holdfast.engine.run_spec import spec_of_run
@@ -44,17 +46,35 @@ from holdfast.models.differences import ClusterComparison
 from holdfast.models.etcd import EndpointFailure
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, ChangeState, RestorePlan, StartedPoll
+from holdfast.models.restore_source import NodeCopy, RestoreSource
 from holdfast.models.run import BackupState, Progress
 from holdfast.planning.backups.backup_plan import raise_if_refused
 from holdfast.planning.naming import run_key
 from holdfast.planning.restores.differences import check_comparison
-from holdfast.planning.restores.gate import assumptions_of
+from holdfast.planning.restores.gate import assumptions_of, rewinds_data
 from holdfast.planning.restores.lost_data import with_lost_data
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names
 from holdfast.planning.restores.preparation import with_preparation
 from holdfast.planning.restores.restore_findings import emergency_backup_failed, emergency_findings, override_and_sort
 from holdfast.planning.restores.restore_loss import written_since
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.restore_scope import (
+    choose_mode,
+    left_out_findings,
+    nodes_to_leave_out,
+    with_files_of,
+    without_nodes,
+)
+from holdfast.planning.restores.source_choice import (
+    as_prediction,
+    data_on_nodes,
+    needs_source,
+    newer_data_findings,
+    newest_copy,
+    request_for,
+    with_copied_files,
+    with_saved_data,
+)
 from holdfast.planning.runbooks.runbook import runbook
 
 
@@ -70,15 +90,63 @@ def start(
     if poll and poll.preparing:
         return ChangeState(run=poll.preparing, look=poll_preparation(services, poll.preparing, poll))
     request = resolved_request(services, request, execution, poll)
-    state = _start_new(services, request, execution, started_at, poll)
+    state = _find_source_and_start(services, request, execution, started_at, poll)
     if state.look is None or not request.proof:
         return state
     # The proof may expire before the last poll.
     return state.model_copy(update={"look": state.look.model_copy(update={"requested_by": request.requested_by})})
 
 
-def _start_new(
+def _find_source_and_start(
     services: Services, request: ChangeRequest, execution: str, started_at: datetime, poll: StartedPoll | None
+) -> ChangeState:
+    source = poll.source if poll else None
+    if source is None and (request.names_no_source or request.quorum):
+        run = _new_run(request, execution, started_at)
+        spec = _open_run(services, request, run, poll)
+        if needs_source(planner_of(spec.driver), request):
+            found = poll_source(services, spec, request, run, poll)
+            if isinstance(found, StartedPoll):
+                return ChangeState(run=run, look=found)
+            if found.target:
+                services.leases.release(run.cluster_id, run.run_id)  # the merge needs it
+            source, poll = found, None
+    state = _start_new(
+        services, request_for(request, source) if source else request, execution, started_at, poll, source
+    )
+    if state.look is None:
+        return state
+    return state.model_copy(update={"look": state.look.model_copy(update={"source": source})})
+
+
+def _open_run(services: Services, request: ChangeRequest, run: ChangeRun, poll: StartedPoll | None) -> ClusterSpec:
+    """Take the lease, make sure that the run has a record, and return its spec."""
+    if poll is None:
+        initial_spec = lease_cluster(services, run.cluster_id, run.run_id, LEASE_DURATION)
+        first_record = record_of(run, initial_spec.model_dump_json())
+    else:
+        if poll.search is None:  # the search lends the lease to its verifications
+            take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
+        first_record = record_of(run)
+    services.runs.open(first_record)  # keeps an existing record
+    record = services.runs.get(run.cluster_id, run.run_id)
+    require_ownership(services, run, record)
+    if poll is None and (record.job, record.backup_id) != (run.job, run.backup_id):  # it predates the choice or merge
+        record = first_record.model_copy(update={"bound": record.bound, "direction": record.direction})
+        services.runs.reopen(record, was=record)
+    spec = spec_of_run(services, run, record)
+    services.runs.progress(spec.id, run.run_id, Progress(phase="Started"))
+    require_spec_allows(spec, request)
+    return spec
+
+
+def _start_new(
+    services: Services,
+    request: ChangeRequest,
+    execution: str,
+    started_at: datetime,
+    poll: StartedPoll | None,
+    source: RestoreSource | None,
 ) -> ChangeState:
     task = request.task
     run = _new_run(request, execution, started_at)
@@ -87,22 +155,13 @@ def _start_new(
         return ChangeState(run=run, look=merged)
     if merged:
         request = request.model_copy(update={"backup": merged.backup_id})
-        run, poll = _new_run(request, execution, started_at), None if poll and poll.merging else poll
+        run = _new_run(request, execution, started_at)
+        if poll and poll.merging:
+            poll = None
     now = services.clock()
-    if poll is None:
-        initial_spec = lease_cluster(services, run.cluster_id, run.run_id, LEASE_DURATION)
-        first_record = record_of(run, initial_spec.model_dump_json())
-        services.runs.open(first_record)
-        if merged:  # the record was opened before the backup was known
-            services.runs.reopen(first_record, was=first_record)
-    else:
-        take_lease(services, run.cluster_id, run.run_id, LEASE_DURATION)
-        services.runs.open(record_of(run))  # keeps an existing record
-    record = services.runs.get(run.cluster_id, run.run_id)
-    spec = spec_of_run(services, run, record)
-    require_ownership(services, run, record)
-    services.runs.progress(spec.id, run.run_id, Progress(phase="Started"))
-    require_spec_allows(spec, request)
+    spec = _open_run(services, request, run, poll)
+    if poll is not None and poll.copies:
+        return _poll_database_files(services, spec, request, run, poll.copies)
     if poll is not None and poll.emergency is not None:
         return _poll_emergency_backup(services, spec, request, run, poll, poll.emergency)
     if request.rancher:
@@ -123,11 +182,71 @@ def _start_new(
     observed = _observe(services, spec, request, run.run_id, poll, backup)
     if isinstance(observed, StartedPoll):
         return ChangeState(run=run, look=observed)
+    return _plan_on_nodes(services, spec, request, run, observed, backup, source, now)
+
+
+def _plan_on_nodes(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    run: ChangeRun,
+    observed: ObservedCluster,
+    backup: ChosenBackup | None,
+    source: RestoreSource | None,
+    now: datetime,
+) -> ChangeState:
+    """Check and plan a job that runs on the nodes, and begin its emergency backup."""
+    scope, request, backup = _with_scope(services, spec, request, observed, backup, source)
     emergency_backup = _emergency_plan(services, spec, request, observed, run)
-    findings = findings_of(spec, observed, backup, request, emergency_backup, now)
+    findings = findings_of(scope, observed, backup, request, emergency_backup, now)
     raise_if_refused(findings)
-    plan = plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
+    plan = plan_of(scope, observed, backup, request, run, emergency_backup, findings, now)
+    plan = plan.model_copy(update={"source": backup.source if backup else source})
+    if source and source.saved and all(each.status.revision == source.revision for each in observed.etcds):
+        return _back_up_first(services, spec, request, run, with_saved_data(plan, source.saved), None)
+    has_read_files = source is not None and planner_of(spec.driver).restores_own_data
+    if observed.etcd is None and rewinds_data(plan) and not has_read_files and (files := data_on_nodes(observed)):
+        return _poll_database_files(
+            services, spec, request, run, begin_copies(services, spec, run, observed, files, plan)
+        )
     return _back_up_first(services, spec, request, run, plan, emergency_backup)
+
+
+def _with_scope(
+    services: Services,
+    spec: ClusterSpec,
+    request: ChangeRequest,
+    observed: ObservedCluster,
+    backup: ChosenBackup | None,
+    source: RestoreSource | None,
+) -> tuple[ClusterSpec, ChangeRequest, ChosenBackup | None]:
+    """Return what to plan with. If Holdfast chose the source, it also chooses the mode and the nodes."""
+    if backup is None or not isinstance(request.task, RestoreBackup):
+        return spec, request, backup
+    files = (backup.manifest.emergency and newest_with_files(services, spec)) or backup
+    if source:
+        request = request.model_copy(
+            update={"mode": choose_mode(planner_of(spec.driver), observed, backup, files, request)}
+        )
+        files_from = files.manifest.backup_id if request.mode in FILE_RESTORING_MODES else None
+        source = source.model_copy(update={"files_from": files_from, "left_out": nodes_to_leave_out(observed, files)})
+        spec = without_nodes(spec, source.left_out)
+        backup = replace(backup, source=source, notes=() if source.is_own_data else backup.notes)
+    return spec, request, with_files_of(backup, files, request.mode)
+
+
+def _poll_database_files(
+    services: Services, spec: ClusterSpec, request: ChangeRequest, run: ChangeRun, copies: tuple[NodeCopy, ...]
+) -> ChangeState:
+    """Take the emergency backup of a cluster that is down from its newest readable database file."""
+    copies = poll_copies(services, spec, run, copies)
+    if wait_s := copies_wait_s(copies):
+        return ChangeState(run=run, look=StartedPoll(wait_s=wait_s, since=run.started_at, copies=copies))
+    if newest := newest_copy(copies):
+        seal_copy(services, run, newest)
+    return _back_up_first(
+        services, spec, request, run, with_copied_files(waiting_plan(services, run, copies[0]), copies), None
+    )
 
 
 def _back_up_first(
@@ -164,6 +283,8 @@ def findings_of(
     emergency_notes = (
         emergency_findings(observed, emergency_id, failure, request.allow) if _changes_etcd(request) else ()
     )
+    if backup and isinstance(request.task, RestoreBackup):
+        data_loss += (*left_out_findings(backup.source), *newer_data_findings(spec.id, observed, backup))
     comparison = _comparison(spec, observed, backup, request)
     differences = override_and_sort(request.allow, check_comparison(comparison)) if comparison else ()
     return override_and_sort((), (*driver_findings, *differences, *emergency_notes, *data_loss))
@@ -241,15 +362,17 @@ def preview(
     now = services.clock()
     if request.rancher:
         poll_plan = partial(poll_rancher_plan, services, spec, request, request.rancher, _new_run(request, run_id, now))
-        by_rancher = poll_plan(None)
-        while isinstance(by_rancher, StartedPoll):
-            wait(by_rancher)
-            by_rancher = poll_plan(by_rancher)
+        by_rancher = _poll_to_end(poll_plan, wait)
         return add_undoes(services, spec, request, by_rancher.plan, is_preview=True)
 
     def sleep(seconds: float) -> None:
         wait(StartedPoll(wait_s=round(seconds), since=now, merging=True))
 
+    source, seen = None, None
+    if needs_source(planner_of(spec.driver), request):
+        seen = _poll_to_end(partial(observe_for_source, services, spec, run_id), wait)
+        source = preview_source(services, spec, request, seen)
+        request = request_for(request, source)
     backup: ChosenBackup | None
     if request.target:
         backup = with_log_facts(services, spec, preview_point(services, request, request.target, sleep))
@@ -262,10 +385,11 @@ def preview(
             services, spec, request, task.objects, backup, run_id=run_id, preview=True, allow_parts=allow_parts
         )
         return _with_point(plan, backup, request)
-    observed = _observe(services, spec, request, run_id, None, backup)
-    while isinstance(observed, StartedPoll):
-        wait(observed)
-        observed = _observe(services, spec, request, run_id, observed, backup)
+    if seen and source and source.is_own_data:
+        observed = with_history(services.reader, spec.id, seen)
+    else:
+        observed = _poll_to_end(partial(_observe, services, spec, request, run_id, backup=backup), wait)
+    spec, request, backup = _with_scope(services, spec, request, observed, backup, source)
     run = _new_run(request, run_id, now)
     emergency_backup = _emergency_plan(services, spec, request, observed, run)
     findings = findings_of(spec, observed, backup, request, emergency_backup, now)
@@ -273,7 +397,18 @@ def preview(
         stored = check_stored_bundles(services, backup.manifest, node_names(spec, observed))
         findings = override_and_sort((), (*findings, *stored))
     plan = plan_of(spec, observed, backup, request, run, emergency_backup, findings, now)
+    plan = as_prediction(plan.model_copy(update={"source": backup.source if backup else source}))
     return add_undoes(services, spec, request, plan, is_preview=True, reads_snapshots=reads_snapshots)
+
+
+def _poll_to_end[T](
+    poll_once: Callable[[StartedPoll | None], T | StartedPoll], wait: Callable[[StartedPoll], None]
+) -> T:
+    result = poll_once(None)
+    while isinstance(result, StartedPoll):
+        wait(result)
+        result = poll_once(result)
+    return result
 
 
 def _choose_backup(services: Services, spec: ClusterSpec, request: ChangeRequest) -> ChosenBackup | None:

@@ -114,7 +114,9 @@ def add_undoes(
     """Complete the plan of a cluster restore. In a preview, its emergency backup does not exist yet."""
     if plan.job != "restore":
         return plan
-    if plan.backup_id is None:
+    if plan.source and plan.source.is_own_data:
+        found = Assessment("Not compared: the nodes' own data is the newest state that is known.")
+    elif plan.backup_id is None:
         found = Assessment("Not compared: Holdfast cannot read Rancher's snapshots.")
     elif not reads_snapshots:
         found = Assessment("Not compared: this preview may not read backups. A run compares them.")

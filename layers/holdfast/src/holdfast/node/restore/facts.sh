@@ -117,6 +117,7 @@ found_unit=""
 [ "$how" != host ] || ! systemctl cat "${etcd_unit:=etcd.service}" >/dev/null 2>&1 || found_unit=$etcd_unit
 data_exists=false
 [ ! -d "$data_dir/member" ] || data_exists=true
+db_size=$(stat -Lc %s "$data_dir/member/snap/db" 2>/dev/null) || db_size=0
 existing_dir=$(data_dir_target)
 while [ ! -d "$existing_dir" ]; do existing_dir=$(dirname "$existing_dir"); done
 tool_version="" tool_bumps=false
@@ -125,8 +126,8 @@ kubelet=false
 ! grep -qslx kubelet /proc/[0-9]*/comm || kubelet=true
 keys=""
 [ -z "$encryption_config" ] || [ ! -f "$encryption_config" ] || keys=$(encryption_keys "$encryption_config")
-result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"data_free":%s,' \
-	"$(pods)" "$found_unit" $data_exists "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
+result "$(printf '{"pods":[%s],"unit":"%s","data_exists":%s,"db_size":%s,"data_free":%s,' \
+	"$(pods)" "$found_unit" $data_exists "$db_size" "$(free_bytes "$existing_dir")")$(printf '"etcd_tool":"%s","tool_bumps":%s,"kubelet":%s,' \
 	"${tool_version#* }" $tool_bumps $kubelet)$(printf '"tools":[%s],"certificates":[%s],"encryption_keys":[%s],' \
 	"$(tool_names | as_json_strings)" "$(printf '%s\n' "$certificates" | expiries)" "$keys")$(printf \
 	'"unfinished":[%s],"unread":[%s],"wal_dir":"%s"}' \

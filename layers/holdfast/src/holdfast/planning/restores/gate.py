@@ -209,6 +209,8 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
         return Verdict("proceed", "was stopped by this run")
     if plan.emergency is None:
         return Verdict("proceed", "is down, and the plan promised no emergency backup")
+    if seen.assumed is None:
+        return Verdict("proceed", "is still down, and its emergency backup is of its database file")
     if _is_backup_recent(plan, facts, seen):
         return Verdict("proceed", "is down, and its emergency backup is recent")
     verdict = _wait_or_refuse(seen, "no longer responds, so its writes since the plan was made cannot be backed up")
@@ -226,6 +228,8 @@ def _change(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Datastor
     assumed = seen.assumed
     if seen.is_split:
         return "has members of several etcd clusters"
+    if plan.source and plan.source.left_out and _are_left_out_nodes_back(plan.source.left_out, now):
+        return f"has a leader again, so {' or '.join(plan.source.left_out)} must be running, but the plan leaves it out"
     if _bump(plan) and now.revision + _REVISION_HEADROOM > restored_revision(plan):
         return f"is at revision {now.revision}, too high for the plan's revision bump (to {restored_revision(plan)})"
     if facts.stage == "stopped" and now.has_quorum and rewinds_data(plan):
@@ -249,6 +253,11 @@ def _change(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Datastor
     if plan.replaced in now.healthy and plan.replaced not in assumed.healthy:
         return f"has a healthy member on {plan.replaced} again"
     return ""
+
+
+def _are_left_out_nodes_back(left_out: tuple[str, ...], now: Datastore) -> bool:
+    """A member that has a leader without a visible quorum has peers that only Holdfast cannot reach."""
+    return any(node in now.healthy for node in left_out) or bool(now.healthy and not now.has_quorum)
 
 
 def _may_have_data_again(assumed: Datastore, now: Datastore) -> bool:

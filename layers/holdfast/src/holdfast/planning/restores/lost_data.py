@@ -61,9 +61,9 @@ def with_lost_data(
     elif live_sample(observed, now) is None:  # the data may be back since the last backup
         others += guards
     is_recommended = backup.point is not None if loss.has_point else backup.manifest.backup_id == loss.last_good
-    return (warn(diagnosis.code, diagnosis.text, "" if is_recommended else diagnosis.hint), *others)
+    return (warn(diagnosis.code, diagnosis.text, "" if is_recommended or backup.source else diagnosis.hint), *others)
 
 
 def predates_loss(backup: ChosenBackup, loss: LostData) -> bool:
     taken_at = parse_backup_id(backup.point.base if backup.point else backup.manifest.backup_id)[0]
-    return taken_at < loss.before
+    return backup.is_own_data or taken_at < loss.before

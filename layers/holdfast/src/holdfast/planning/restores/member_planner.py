@@ -27,6 +27,7 @@ class MemberPlanner(Planner):
 
     driver: RestoreDriver
     release_restoring_modes = FILE_RESTORING_MODES  # the manifests name the images
+    restores_own_data = True
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         """The backup's certificates and manifests fit only hosts with the old names and addresses."""
@@ -45,15 +46,6 @@ class MemberPlanner(Planner):
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
-        if request.quorum:
-            raise RefusedError(
-                "mode_unsupported",
-                f"{spec.driver} does not support restoring quorum from a surviving member; it needs a backup",
-                hint=(
-                    f"Restore the newest backup: holdfast restore plan {spec.id} latest. The surviving member's data "
-                    "is backed up first."
-                ),
-            )
         if request.csrs:
             raise csrs_unsupported_error(spec)
         if backup and request.backup:

@@ -8,9 +8,10 @@ from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryPoint
 from holdfast.models.data_loss import LostData
 from holdfast.models.etcd import EndpointFailure, EtcdFacts, Member
-from holdfast.models.node import MemberContents, NodeSurvey
+from holdfast.models.node import MemberContents, NodeEtcd, NodeSurvey
 from holdfast.models.plan import BackupPlan, Finding
 from holdfast.models.restore import RestoreFacts, RestoreMode
+from holdfast.models.restore_source import RestoreSource
 from holdfast.models.signature import SignatureState
 from holdfast.planning.restores.quorum import Tally, tally
 
@@ -35,6 +36,12 @@ class ChosenBackup:
     on_current_timeline: bool = False  # the log has been unbroken since the point, so no restore came in between
     notes: tuple[Finding, ...] = ()  # about the continuous log
     standing: tuple[Finding, ...] = ()  # how it compares with the cluster's other backups
+    source: RestoreSource | None = None  # set if Holdfast chose it
+
+    @property
+    def is_own_data(self) -> bool:
+        """Whether this run has just saved it from the nodes."""
+        return self.source is not None and self.source.is_own_data
 
     def bundle_of(self, node: str) -> SecretsBundle | None:
         return next((bundle for bundle in self.manifest.bundles if bundle.node == node), None)
@@ -74,7 +81,7 @@ class ObservedCluster:
     highest_revision: int = 0  # in that history and in the newest backups
     reported: tuple[NodeSurvey, ...] = ()  # the original `surveys`, if hosts without etcd got the backup's layout
     candidates: tuple[Finding, ...] = ()  # the backups on both sides of an unaccepted fall in size
-    has_newer_log: bool = False  # there is no quorum, and the continuous log reaches beyond `latest`
+    etcds: tuple[NodeEtcd, ...] = ()  # each node's own report, before members with the same id are merged
 
     @property
     def reported_surveys(self) -> tuple[NodeSurvey, ...]:

@@ -56,6 +56,8 @@ class Planner(ABC):
     release_restoring_modes: tuple[RestoreMode, ...] = ()
     # False if the nodes are workstations, from which a control plane is managed.
     nodes_are_hosts: bool = True
+    # Whether a snapshot without its secrets bundle is enough, so that the nodes' own data can be restored.
+    restores_own_data: bool = False
 
     @abstractmethod
     def findings(
@@ -100,6 +102,11 @@ class Planner(ABC):
     def is_supported_restore(self, request: ChangeRequest) -> bool:
         """Return whether the request is a restore in a supported mode."""
         return request.restores_data and request.mode in self.modes
+
+    def quorum_survivor(self, observed: ObservedCluster) -> str:
+        """Return the node from which the vendor's script would restore the quorum, or "" if there is none."""
+        del observed
+        return ""
 
     def member_name(self, spec: ClusterSpec, observed: ObservedCluster, node: str) -> str:
         """Return the member name that the distribution assigns to a node, even if its host is lost.

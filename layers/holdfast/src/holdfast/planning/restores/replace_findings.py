@@ -24,7 +24,7 @@ from holdfast.planning.restores.restore_node_checks import (
 from holdfast.planning.restores.restore_task import RestoreDriver
 from holdfast.planning.text.figures import human_bytes
 
-_RESTORE_HINT = "Recover more voting members, or restore the cluster: holdfast restore run {} {} --wait"
+_RESTORE_HINT = "Recover more voting members, or restore the cluster: holdfast restore run {} --wait"
 _REPLACE_MANUALLY = (
     "Replace the member manually with etcdctl: remove it, clear its data, add it as a learner, start it and promote it."
 )
@@ -104,9 +104,7 @@ def replacement_findings(
         *_unreachable_nodes(spec, observed, node),
         *check_root_access(observed),
         *check_unfinished_restores(observed),
-        *quorum_loss(
-            node, forecast, _RESTORE_HINT.format(spec.id, "--at latest" if observed.has_newer_log else "latest")
-        ),
+        *quorum_loss(node, forecast, _RESTORE_HINT.format(spec.id)),
         *_check_member_health(observed, node, forecast),
         *joining_members(forecast, "Start and promote it, or remove it: etcdctl member remove ID."),
         *_check_layout(observed, node, backup),

@@ -117,6 +117,10 @@ def rerun_command(plan: RestorePlan) -> str:
     """Return the command that starts a new run with this plan's options."""
     backup = target_options(plan.unmerged) if plan.unmerged else plan.backup_id
     command = start_command(plan.job, plan.cluster_id, backup, mode=plan.mode, node=plan.replaced)
+    if plan.source:  # the newest state may be another one by then
+        quorum = " --quorum" if plan.source.is_quorum_restore else ""
+        mode = f" --mode {plan.mode}" if plan.mode not in (None, "etcd") else ""
+        command = f"holdfast restore run {plan.cluster_id}{quorum}{mode}"
     if plan.rancher:
         command = f"holdfast rancher restore {plan.cluster_id} {rancher_arguments(plan.rancher.request)}"
     if plan.objects:
@@ -143,4 +147,4 @@ def start_command(
     if job == "approve-csrs":
         return f"holdfast csr approve {cluster}"
     mode_option = f" --mode {mode}" if mode not in (None, "etcd") else ""
-    return f"holdfast restore run {cluster} {backup or 'latest'}{mode_option}"
+    return f"holdfast restore run {cluster}{f' {backup}' if backup else ''}{mode_option}"

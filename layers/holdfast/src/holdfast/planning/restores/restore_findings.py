@@ -72,6 +72,8 @@ def emergency_findings(
         return ()
     if observed.etcd is None or not observed.etcd.statuses:
         text = "no member responds, so no emergency backup can be taken"
+        if any(facts.db_size for facts in observed.facts.values()):
+            text = "no member responds, so an emergency backup is possible only from a readable database file"
         return (info("no_emergency_snapshot", text),)
     return override_and_sort(allow, (emergency_backup_failed(failure),))
 

@@ -6,6 +6,7 @@ from holdfast.models.backup import Manifest
 from holdfast.models.continuous import Timeline
 from holdfast.models.data_loss import LostData
 from holdfast.models.plan import Finding, info
+from holdfast.models.restore_source import RestoreSource
 from holdfast.planning.lifecycle.data_loss import reaches_beyond
 from holdfast.planning.restores.lost_data import predates_loss
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
@@ -22,6 +23,9 @@ def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Ite
     The finding's text is shown after the label "lost" in the plan's summary.
     """
     statuses = observed.etcd.statuses if observed.etcd else ()
+    if backup and backup.source and backup.is_own_data:
+        yield info(WRITTEN_SINCE, _lost_from_own_data(observed, backup.source))
+        return
     if backup is None or not statuses:
         return
     if observed.lost_data:
@@ -44,6 +48,17 @@ def written_since(observed: ObservedCluster, backup: ChosenBackup | None) -> Ite
     else:
         text = f"nothing: no writes {since} (the members are at revision {newest})"
     yield info(WRITTEN_SINCE, text)
+
+
+def _lost_from_own_data(observed: ObservedCluster, source: RestoreSource) -> str:
+    node = source.node or "the member"
+    if observed.voters().has_quorum:
+        return f"whatever the running cluster has besides {node}'s copy, including the writes from now on"
+    last_moments = (
+        ", except writes from its last moments that had not reached the file" if source.kind == "file" else ""
+    )
+    others = "; writes that only other members have do not come back" if source.left_out or source.rejected else ""
+    return f"nothing that {node} has{last_moments}{others}"
 
 
 def _written_around_loss(loss: LostData, backup: ChosenBackup) -> str:

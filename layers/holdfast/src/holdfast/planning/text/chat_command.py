@@ -91,7 +91,7 @@ class ChatCommand:
             options += f" --config {self.config}" if self.config != "none" else ""
             return f"holdfast rancher restore {shlex.join(self.args)}{options}{' --replace' if self.replace else ''}"
         if self.name == "restore":
-            return f"holdfast restore run {args}{point or ('' if self.args[1:] else ' latest')}{options}"
+            return f"holdfast restore run {args}{point}{options}"
         return {
             "help": "holdfast --help",
             "backups": f"holdfast backup list {args}",

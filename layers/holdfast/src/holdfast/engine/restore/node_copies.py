@@ -1,0 +1,145 @@
+"""Saving the databases of several nodes at once, when it is not known which of them is sound, or the newest.
+
+Each is uploaded like an emergency backup. Only those that are then sealed become backups; retention removes the rest.
+"""
+
+import hashlib
+from collections.abc import Sequence
+from contextlib import closing
+
+from holdfast.distributions import distribution_of
+from holdfast.engine.backups.backup import put_manifest
+from holdfast.engine.backups.node_snapshot import poll_node_snapshot
+from holdfast.engine.backups.stored_head import read_stored_head
+from holdfast.engine.restore import emergency
+from holdfast.engine.restore.observe import transport_of
+from holdfast.engine.services import Services
+from holdfast.errors import DamagedError, HoldfastError
+from holdfast.models.base import Model
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.etcd import EtcdFacts
+from holdfast.models.plan import BackupPlan, MemberChoice
+from holdfast.models.restore import ChangeRun, RestorePlan
+from holdfast.models.restore_source import NodeCopy
+from holdfast.planning.backups.backup_plan import plan_backup
+from holdfast.planning.backups.parts import node_part_size
+from holdfast.planning.naming import backup_id, run_id
+from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source_choice import NodeData
+from holdfast.transports.base import Transport
+
+
+class _CopyPlans(Model):
+    """A copy's `emergency.json`. `plan` is None while the restore's source is still being chosen."""
+
+    backup: BackupPlan
+    plan: RestorePlan | None = None
+
+
+def begin_copies(
+    services: Services,
+    spec: ClusterSpec,
+    run: ChangeRun,
+    observed: ObservedCluster,
+    found: Sequence[NodeData],
+    plan: RestorePlan | None = None,
+) -> tuple[NodeCopy, ...]:
+    """Store a plan for each copy. `plan` is the restore's, which `waiting_plan` returns later."""
+    copies = []
+    for data in found:
+        backup = _plan_copy(services, spec, run, observed, data)
+        body = _CopyPlans(backup=backup, plan=plan).model_dump_json(indent=2).encode()
+        state = emergency.begin_separate(services, run, backup, body, emergency.COPY)
+        copies.append(NodeCopy(node=data.node, is_running=data.status is not None, state=state))
+    return tuple(copies)
+
+
+def _plan_copy(
+    services: Services, spec: ClusterSpec, run: ChangeRun, observed: ObservedCluster, data: NodeData
+) -> BackupPlan:
+    status, backup = data.status, backup_id(run.started_at, "manual", f"{run.run_id} copy of {data.node}")
+    name = next(each.etcd.name for each in observed.surveys if each.node == data.node and each.etcd)
+    if status:
+        member = MemberChoice(
+            endpoint=status.endpoint,
+            member_id=status.member_id,
+            name=name,
+            version=status.version,
+            reason=f"{name} is a surviving member",
+            node=data.node,
+        )
+    else:
+        member = MemberChoice(
+            endpoint=data.file,
+            member_id="",
+            name=name,
+            version="",
+            reason=f"{name} does not respond, so its database file was copied",
+            node=data.node,
+        )
+    facts = observed.etcd if observed.etcd and status else EtcdFacts(cluster_id="", statuses=())
+    plan = plan_backup(
+        spec,
+        facts,
+        member,
+        findings=(),
+        surveys=observed.surveys,
+        run_id=run_id(spec.id, backup),
+        backup=backup,
+        kind="manual",
+        now=services.clock(),
+    )
+    sizes = {"expected_bytes": data.size, "part_bytes": node_part_size(data.size)}
+    return plan.model_copy(update={**sizes, "database_file": None if status else data.file})
+
+
+def poll_copies(
+    services: Services, spec: ClusterSpec, run: ChangeRun, copies: Sequence[NodeCopy]
+) -> tuple[NodeCopy, ...]:
+    """Poll each upload once. A copy that fails gets a `problem`; only errors of Holdfast's own services are raised."""
+    with closing(services.nodes(transport_of(spec))) as transport:
+        return tuple(_poll(services, transport, run, each) if each.is_uploading else each for each in copies)
+
+
+def _poll(services: Services, transport: Transport, run: ChangeRun, copy: NodeCopy) -> NodeCopy:
+    plan = _load(services, run, copy)[0].backup
+    owner = f"{run.run_id}.{copy.backup_id}"  # the steps belong to the restore, so that they are stopped with it
+    try:
+        state = poll_node_snapshot(
+            services, transport, distribution_of(plan.driver), plan, copy.state, step_owner=owner
+        )
+        revision = read_stored_head(services.reader, state.snapshot).revision if state.snapshot else None
+    except HoldfastError as error:
+        if not emergency.is_final(error):
+            raise
+        emergency.abandon_later(services, copy.state)
+        if isinstance(error, DamagedError) or error.code == "node_snapshot_damaged":
+            return copy.model_copy(
+                update={"problem": f"has a damaged database ({plan.member.endpoint}): {error.message}"}
+            )
+        problem = f"has a database that could not be saved ({plan.member.endpoint}): {error.code}: {error.message}"
+        return copy.model_copy(update={"problem": problem, "is_unread": True})
+    return copy.model_copy(update={"state": state, "revision": revision})
+
+
+def copies_wait_s(copies: Sequence[NodeCopy]) -> int:
+    """Return the seconds until the next poll, or 0 if all uploads have ended."""
+    return min((each.state.pending.wait_s for each in copies if each.is_uploading and each.state.pending), default=0)
+
+
+def seal_copy(services: Services, run: ChangeRun, copy: NodeCopy) -> str:
+    """Turn an uploaded copy into an emergency backup, and return its id. Safe to repeat."""
+    if copy.state.snapshot and not emergency.is_sealed(services, run.cluster_id, copy.backup_id):
+        plans, sha256 = _load(services, run, copy)
+        put_manifest(services, plans.backup, copy.state, copy.state.snapshot, plan_sha256=sha256, emergency=True)
+    return copy.backup_id
+
+
+def waiting_plan(services: Services, run: ChangeRun, copy: NodeCopy) -> RestorePlan:
+    """Return the plan that was passed to `begin_copies`."""
+    return RestorePlan.model_validate(_load(services, run, copy)[0].plan)
+
+
+def _load(services: Services, run: ChangeRun, copy: NodeCopy) -> tuple[_CopyPlans, str]:
+    body = emergency.read_separate(services, run, copy.state, emergency.COPY)
+    return _CopyPlans.model_validate_json(body), hashlib.sha256(body).hexdigest()

@@ -1,0 +1,263 @@
+"""The search for the source of a restore that names none (planning/restores/source_choice.py decides).
+
+The nodes' databases are uploaded, and the newest is verified by a run of the backup state machine. If it is not sound,
+the next one is tried, and then what is stored. After that, the restore is planned like one that names its backup.
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from holdfast.distributions import planner_of
+from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.idempotency import start_once
+from holdfast.engine.leases import take_lease
+from holdfast.engine.restore.diagnosis import newer_log_end
+from holdfast.engine.restore.history import backup_revision, read_history
+from holdfast.engine.restore.node_copies import begin_copies, copies_wait_s, poll_copies, seal_copy
+from holdfast.engine.restore.observe import load_first_usable, observe_for_restore, with_diagnosis
+from holdfast.engine.restore.run_state import LEASE_DURATION
+from holdfast.engine.runs import none_if_run_unknown
+from holdfast.engine.services import Services
+from holdfast.errors import PermanentError, RefusedError
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
+from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
+from holdfast.models.run import BackupRequest, Progress
+from holdfast.planning.backups.backup_plan import raise_if_refused
+from holdfast.planning.lifecycle.standing import Standing, choose_latest
+from holdfast.planning.naming import backup_id, run_id
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.restore_findings import override_and_sort
+from holdfast.planning.restores.restore_node_checks import check_cluster_health, check_unfinished_restores
+from holdfast.planning.restores.restore_plan import MIN_REVISION_BUMP
+from holdfast.planning.restores.source_choice import (
+    backup_alternative,
+    data_on_nodes,
+    history_problem,
+    newest_copy,
+    newest_of_own_history,
+    standing_problem,
+    stored_alternative,
+    without_own_data,
+)
+from holdfast.planning.waiting import wait_in_restore
+
+# The steps in a run's progress meanwhile.
+SAVING, VERIFYING = "saving-nodes", "verifying-nodes"
+# How long to wait for a backup that took the lease before the verification could.
+_LEASE_RETRY_S = 15
+
+
+def newest_with_files(services: Services, spec: ClusterSpec) -> ChosenBackup | None:
+    """Return the newest backup of the cluster's own history that has secrets bundles, preferably of all nodes."""
+    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    usable = [each for each in ranked if each.is_usable and not each.entry.emergency]
+    # A reinstalled cluster has other keys than the data that is being restored.
+    usable.sort(
+        key=lambda each: (bool(each.loss and each.loss.is_wipe), each.has("missing_bundle"), each.has("future_dated"))
+    )
+    return load_first_usable(services, usable, lambda backup: bool(backup.manifest.bundles and backup.surveys))
+
+
+def observe_for_source(
+    services: Services, spec: ClusterSpec, run: str, poll: StartedPoll | None
+) -> StartedPoll | ObservedCluster:
+    """Poll the nodes once. A node that has lost its manifests is searched where it had its data at the last backup."""
+    observed = observe_for_restore(services, spec, f"{run}.source", poll, newest_with_files(services, spec))
+    return observed if isinstance(observed, StartedPoll) else with_diagnosis(services, spec, observed)
+
+
+def poll_source(
+    services: Services, spec: ClusterSpec, request: ChangeRequest, run: ChangeRun, poll: StartedPoll | None
+) -> RestoreSource | StartedPoll:
+    """Poll once. Raises RefusedError `cluster_healthy` or `no_emergency_snapshot`, or as `without_own_data`."""
+    search = poll.search if poll else None
+    if search is None:
+        observed = observe_for_source(services, spec, run.run_id, poll)
+        if isinstance(observed, StartedPoll):
+            return observed
+        health = () if observed.lost_data else check_cluster_health(observed)
+        raise_if_refused(override_and_sort(request.allow, (*check_unfinished_restores(observed), *health)))
+        search = _new_search(services, spec, observed)
+        if not planner_of(spec.driver).restores_own_data:
+            return _vendor_or_stored(spec, request, observed, search)
+        search = search.model_copy(
+            update={"copies": begin_copies(services, spec, run, observed, data_on_nodes(observed))}
+        )
+    if any(each.is_uploading for each in search.copies):
+        take_lease(services, spec.id, run.run_id, LEASE_DURATION)
+        copies = tuple(_judged(each, search.history) for each in poll_copies(services, spec, run, search.copies))
+        return _wait(services, run, search.model_copy(update={"copies": copies}), SAVING, copies_wait_s(copies) or 1)
+    best = newest_copy([each for each in search.copies if not each.problem])
+    if best is None:
+        return _fall_back(services, request, run, search)
+    return _poll_verification(services, request, run, search, best)
+
+
+def preview_source(
+    services: Services, spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster
+) -> RestoreSource:
+    """Predict the source without reading any database. For the nodes' own data, `backup` is a stand-in."""
+    search = _new_search(services, spec, observed)
+    if not planner_of(spec.driver).restores_own_data:
+        return _vendor_or_stored(spec, request, observed, search)
+    found = data_on_nodes(observed)
+    revisions = {each.node: each.status.revision for each in found if each.status and each.status.revision}
+    problems = {
+        node: text for node, revision in revisions.items() if (text := history_problem(node, revision, search.history))
+    }
+    rejected = tuple(f"{node} {text}" for node, text in problems.items())
+    if len(problems) == len(found):
+        return without_own_data(request, search.stored, rejected)
+    stand_in = choose_latest(read_standings(services.reader, spec.id, services.clock(), drills=False)).chosen
+    if stand_in is None:
+        hint = f"Start the run, which saves the nodes' data and shows its plan: holdfast restore run {spec.id} --wait"
+        raise PermanentError("no_verified_backup", f"a dry run needs a backup, and {spec.id} has none", hint=hint)
+    revision, node = max(
+        ((revision, node) for node, revision in revisions.items() if node not in problems), default=(0, "")
+    )
+    return RestoreSource(
+        kind="member" if node else "file",
+        node=node,
+        backup=stand_in.backup_id,
+        revision=revision,
+        rejected=rejected,
+        alternatives=stored_alternative(spec.id, search.stored),
+        is_quorum_restore=request.quorum,
+    )
+
+
+def _new_search(services: Services, spec: ClusterSpec, observed: ObservedCluster) -> SourceSearch:
+    ranked = read_standings(services.reader, spec.id, services.clock(), drills=False)
+    stored = _best_stored(services, spec, ranked, observed)
+    history = _own_history(services, spec.id, ranked, stored.revision if stored else 0)
+    is_split = len({each.status.member_id for each in observed.etcds}) < len(observed.etcds)
+    return SourceSearch(history=history, stored=stored, is_split=is_split)
+
+
+def _best_stored(
+    services: Services, spec: ClusterSpec, ranked: Sequence[Standing], observed: ObservedCluster
+) -> RestoreSource | None:
+    loss, latest = observed.lost_data, choose_latest(ranked).chosen
+    best = next((each for each in ranked if loss and each.backup_id == loss.last_good), latest)
+    if best is None:
+        return None
+    alternatives = (backup_alternative(spec.id, best.backup_id),)
+    if loss and loss.has_point and not best.can_be_latest:  # a recent fall holds `--at latest` back too
+        return RestoreSource(kind="log", target=RecoveryTarget(at=loss.after), alternatives=alternatives)
+    if end := newer_log_end(services, spec, best.entry):
+        return RestoreSource(
+            kind="log", target=RecoveryTarget(newest=True), revision=end.last_revision, alternatives=alternatives
+        )
+    return RestoreSource(kind="backup", backup=best.backup_id)
+
+
+def _own_history(services: Services, cluster_id: str, ranked: Sequence[Standing], in_log: int) -> OwnHistory:
+    newest = newest_of_own_history(ranked)
+    if newest is None:
+        return OwnHistory()
+    revision = max(in_log, newest.entry.revision or backup_revision(services.reader, cluster_id, newest.backup_id))
+    restores = read_history(services.reader, cluster_id)
+    if restores and newest.entry.next_restore and restores[-1].revision >= MIN_REVISION_BUMP:
+        return OwnHistory(revision=restores[-1].revision)  # no backup shows that restore yet
+    if not restores or revision >= MIN_REVISION_BUMP:
+        return OwnHistory(revision=revision)
+    backup = load_first_usable(services, [newest], lambda _: True)
+    members = backup.manifest.database.members if backup else ()
+    nodes = (each.node for each in (backup.surveys if backup else ()) if each.etcd and each.etcd.name in members)
+    return OwnHistory(revision=revision, nodes=tuple(nodes))
+
+
+def _vendor_or_stored(
+    spec: ClusterSpec, request: ChangeRequest, observed: ObservedCluster, search: SourceSearch
+) -> RestoreSource:
+    """The vendor's script takes the data unverified, so it is chosen only for a member that runs and has kept up."""
+    survivor = "" if observed.voters().has_quorum else planner_of(spec.driver).quorum_survivor(observed)
+    status = next((each.status for each in data_on_nodes(observed) if each.node == survivor), None)
+    problem = history_problem(survivor, status.revision, search.history) if status else ""
+    if status and not problem:
+        return RestoreSource(kind="vendor", node=survivor, alternatives=stored_alternative(spec.id, search.stored))
+    source = without_own_data(request, search.stored, [f"{survivor} {problem}"] if problem else [])
+    if not survivor or problem:
+        return source
+    unchecked = f"the data on {survivor}, which may be newer but is unchecked: holdfast restore run {spec.id} --quorum"
+    return source.model_copy(update={"alternatives": (unchecked, *source.alternatives)})
+
+
+def _judged(copy: NodeCopy, history: OwnHistory) -> NodeCopy:
+    if copy.revision is None:
+        return copy
+    return copy.model_copy(update={"problem": history_problem(copy.node, copy.revision, history)})
+
+
+def _rejected(search: SourceSearch) -> tuple[str, ...]:
+    return tuple(f"{each.node} {each.problem}" for each in search.copies if each.problem)
+
+
+def _fall_back(services: Services, request: ChangeRequest, run: ChangeRun, search: SourceSearch) -> RestoreSource:
+    """Choose what is stored, unless that could discard sound data which merely failed to upload."""
+    if any(each.is_unread for each in search.copies) and "no_emergency_snapshot" not in request.allow:
+        raise RefusedError(
+            "no_emergency_snapshot",
+            f"the nodes may have newer data than any backup: {'; '.join(_rejected(search))}",
+            hint="Fix the cause, and start the restore again. To give that data up: --allow no_emergency_snapshot.",
+        )
+    source = without_own_data(request, search.stored, _rejected(search))
+    # A running member is saved by the ordinary emergency backup.
+    newest = newest_copy([each for each in search.copies if not each.is_running and not each.is_damaged])
+    return source.model_copy(update={"saved": seal_copy(services, run, newest) if newest else None})
+
+
+def _poll_verification(
+    services: Services, request: ChangeRequest, run: ChangeRun, search: SourceSearch, copy: NodeCopy
+) -> RestoreSource | StartedPoll:
+    cluster_id, now = run.cluster_id, services.clock()
+    diverged = [each for each in search.copies if search.is_split and each != copy and not each.problem]
+    name = run_id(cluster_id, backup_id(run.started_at, "manual", f"verify {copy.backup_id} {search.attempt}"))
+    if search.verifying_since is None:
+        for each in (copy, *diverged):
+            seal_copy(services, run, each)
+        services.leases.release(cluster_id, run.run_id)  # the verification needs it
+        start_once(
+            services.executions,
+            name,
+            BackupRequest(cluster=cluster_id, verify=copy.backup_id).model_dump_json(exclude_defaults=True),
+        )
+        return _wait(services, run, search.model_copy(update={"verifying_since": now}), VERIFYING, 1)
+    view = none_if_run_unknown(lambda: services.executions.view(name))
+    waited = now - search.verifying_since
+    if (view is None and waited < timedelta(minutes=1)) or (view and view.status == "RUNNING"):
+        return _wait(services, run, search, VERIFYING, wait_in_restore(waited.total_seconds()))
+    ranked = read_standings(services.reader, cluster_id, now, drills=False)
+    standing = next((each for each in ranked if each.backup_id == copy.backup_id), None)
+    search = search.model_copy(update={"verifying_since": None, "attempt": search.attempt + 1})
+    if standing is None or standing.has("not_verified"):
+        if view and view.error == "lease_held" and now - run.started_at < LEASE_DURATION:
+            return _wait(services, run, search, VERIFYING, _LEASE_RETRY_S)
+        text = f"the data on {copy.node} was saved as {copy.backup_id}, but could not be verified"
+        raise PermanentError(
+            "backup_not_verified", text, hint=f"Find the cause, then try again: holdfast run show {name}"
+        )
+    if problem := standing_problem(standing):
+        unsound = copy.model_copy(update={"problem": problem, "is_damaged": standing.has("damaged")})
+        copies = tuple(unsound if each == copy else each for each in search.copies)
+        return _wait(services, run, search.model_copy(update={"copies": copies}), VERIFYING, 1)
+    others = (
+        f"the separate etcd on {each.node}: holdfast restore run {cluster_id} {each.backup_id}" for each in diverged
+    )
+    return RestoreSource(
+        kind="member" if copy.is_running else "file",
+        node=copy.node,
+        backup=copy.backup_id,
+        revision=copy.revision or 0,
+        rejected=_rejected(search),
+        alternatives=(*others, *stored_alternative(cluster_id, search.stored)),
+        saved=copy.backup_id,
+        is_quorum_restore=request.quorum,
+    )
+
+
+def _wait(services: Services, run: ChangeRun, search: SourceSearch, step: str, seconds: int) -> StartedPoll:
+    services.runs.progress(run.cluster_id, run.run_id, Progress(phase="Started", step=step))
+    return StartedPoll(wait_s=seconds, since=run.started_at, search=search)

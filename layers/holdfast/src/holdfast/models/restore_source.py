@@ -1,0 +1,70 @@
+"""Where a restore that names no backup gets its data, and the state of the search for it."""
+
+from typing import Literal
+
+from holdfast.models.base import BackupId, Model, Utc
+from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.run import BackupState
+
+
+class RestoreSource(Model):
+    """The state that Holdfast chose.
+
+    `member` is a snapshot of a running member and `file` a copy of a stopped member's database. With `vendor`, the
+    distribution's own script restores the quorum.
+    """
+
+    kind: Literal["member", "file", "vendor", "log", "backup"]
+    node: str = ""
+    backup: BackupId | None = None
+    target: RecoveryTarget | None = None
+    revision: int = 0  # 0 if it is unknown
+    rejected: tuple[str, ...] = ()  # why the data on other nodes cannot be used
+    alternatives: tuple[str, ...] = ()  # each ends with its command
+    saved: BackupId | None = None  # the emergency backup that the search took
+    is_quorum_restore: bool = False  # the request allowed only the nodes' own data
+    files_from: BackupId | None = None  # the backup whose secrets bundles replace the nodes' files
+    left_out: tuple[str, ...] = ()  # the unreachable nodes, without which the cluster is restored
+
+    @property
+    def is_own_data(self) -> bool:
+        return self.kind in ("member", "file")
+
+
+class NodeCopy(Model):
+    """One node's database on its way to becoming an emergency backup."""
+
+    node: str
+    is_running: bool
+    state: BackupState
+    revision: int | None = None  # None until it has been uploaded and read
+    problem: str = ""  # why it cannot be the source; continues a sentence that starts with the node's name
+    is_unread: bool = False  # the upload failed, so the database may well be sound
+    is_damaged: bool = False  # as its verification found
+
+    @property
+    def backup_id(self) -> str:
+        return self.state.run.backup_id
+
+    @property
+    def is_uploading(self) -> bool:
+        return self.revision is None and not self.problem
+
+
+class OwnHistory(Model):
+    """What the nodes' data must match to count as this cluster's newest state."""
+
+    revision: int = 0  # the highest that is stored
+    # If the revision proves nothing, because a restore could not raise it: the nodes that are known to be members.
+    nodes: tuple[str, ...] = ()
+
+
+class SourceSearch(Model):
+    """The polling state while the nodes' data is uploaded and verified."""
+
+    history: OwnHistory = OwnHistory()
+    stored: RestoreSource | None = None  # the best backup or point
+    copies: tuple[NodeCopy, ...] = ()
+    is_split: bool = False  # the members have diverged, so every copy is kept
+    verifying_since: Utc | None = None
+    attempt: int = 1  # counts the verifications, each of which needs its own run id

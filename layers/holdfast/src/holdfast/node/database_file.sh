@@ -1,0 +1,45 @@
+# shellcheck shell=sh disable=SC2154 # the caller sets the variables
+# Upload a stopped member's database as a snapshot: a copy of the file, followed by its hash. The file is only read.
+# Needs common.sh and sending.sh.
+#
+# Variables: database_file. See also sending.sh.
+
+clean() {
+	trap '' TERM INT HUP
+	# shellcheck disable=SC2086 # split into words on purpose
+	[ -z "$jobs" ] || kill $jobs 2>/dev/null
+	remove_work
+}
+
+meta_pages() { # print a hash of the file's start. Every commit rewrites one of the first two pages, of up to 64 KiB
+	dd if="$database_file" bs=$BLOCK count=1 2>/dev/null | sha256
+}
+
+copy_database() { # fails if etcd committed meanwhile, as one that keeps restarting may
+	before=$(meta_pages)
+	cat -- "$database_file" >work/snapshot.db 2>work/tool || failed $? work/tool node_tool_failed "copying $database_file"
+	[ "$(meta_pages)" = "$before" ]
+}
+
+append_hash() {
+	for byte in $(sha256 <work/snapshot.db | sed 's/../& /g'); do
+		# shellcheck disable=SC2059 # the format is an octal escape
+		printf "$(octal 1 $((0x$byte)))" >>work/snapshot.db || give_up node_disk_full "cannot write to $PWD"
+	done
+}
+
+trap clean EXIT
+trap 'exit 143' TERM INT HUP
+need curl sha256sum awk sed od df dd tail head mkfifo mv cat tr
+prepare_work_dir
+[ -s "$database_file" ] || give_up node_snapshot_damaged "$database_file is missing or empty"
+file_size=$(size_of "$database_file")
+[ $((file_size % 512)) -eq 0 ] || give_up node_snapshot_damaged "$database_file is truncated: it has $file_size bytes"
+[ "$(free_bytes .)" -ge $((file_size * 2)) ] ||
+	give_up node_disk_short "$PWD has $(free_bytes .) bytes free; copying $database_file needs twice its $file_size bytes"
+fetch_plan
+copy_database || copy_database || copy_database ||
+	give_up node_snapshot_failed "$database_file keeps changing, so etcd is running although it does not respond"
+append_hash
+send_snapshot
+report_snapshot ""

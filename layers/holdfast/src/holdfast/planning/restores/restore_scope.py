@@ -1,0 +1,81 @@
+"""Fit a restore to the cluster's state: which nodes take part, and whether they need their files too."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from holdfast.models.cluster import ClusterSpec
+from holdfast.models.plan import Finding, warn
+from holdfast.models.restore import ChangeRequest, RestoreMode
+from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import Planner
+from holdfast.planning.restores.restore_backup_checks import check_encryption_keys
+from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
+from holdfast.planning.restores.restore_transport import require_restore_transport
+
+NODES_LEFT_OUT = "nodes_left_out"
+# The errors of a machine that is off or gone. One that rejects Holdfast's key, for example, is still running.
+_GONE = ("node_unreachable", "ssm_node_unknown")
+
+
+def nodes_to_leave_out(observed: ObservedCluster, backup: ChosenBackup) -> tuple[str, ...]:
+    """Return the unreachable members. If a member has a leader, they still run, and cannot be left out."""
+    statuses = observed.etcd.statuses if observed.etcd else ()
+    if not observed.voters().has_quorum and any(each.leader_id != "0" for each in statuses):
+        return ()
+    gone = {each.endpoint for each in observed.failures if each.code in _GONE}
+    return tuple(sorted(node for node in gone if observed.survey_of(node) is None and not backup.was_worker(node)))
+
+
+def without_nodes(spec: ClusterSpec, left_out: tuple[str, ...]) -> ClusterSpec:
+    """Return the spec for planning, as if the user had removed these nodes from the cluster file."""
+    transport = require_restore_transport(spec)
+    nodes = tuple(each for each in transport.nodes if each.name not in left_out)
+    return spec.model_copy(update={"transport": transport.model_copy(update={"nodes": nodes})})
+
+
+def left_out_findings(source: RestoreSource | None) -> Iterator[Finding]:
+    if source and source.left_out:
+        yield warn(
+            NODES_LEFT_OUT,
+            f"the restore leaves out the unreachable {', '.join(source.left_out)}, which must stay off until replaced: "
+            "members with the old data could form a quorum of their own",
+        )
+
+
+def choose_mode(
+    planner: Planner, observed: ObservedCluster, backup: ChosenBackup, files: ChosenBackup, request: ChangeRequest
+) -> RestoreMode:
+    """Return the mode that replaces the least. `files` is the backup that the nodes' files would come from."""
+    with_files = next((each for each in FILE_RESTORING_MODES if each in planner.modes), None)
+    if request.mode != "etcd" or with_files is None:
+        return request.mode
+    lacks_keys = any(each.level == "refuse" for each in check_encryption_keys(observed, backup, request))
+    return with_files if (lacks_keys and with_files == "full") or _has_lost_files(observed, files) else "etcd"
+
+
+def _has_lost_files(observed: ObservedCluster, files: ChosenBackup) -> bool:
+    for now in observed.reported_surveys:
+        before = files.survey_of(now.node)
+        if before is None or files.was_worker(now.node):
+            continue
+        if now.topology == "none" or (before.apiserver and not now.apiserver) or set(now.missing) - set(before.missing):
+            return True
+        if before.etcd and before.etcd.container and not now.etcd:
+            return True
+    return False
+
+
+def with_files_of(backup: ChosenBackup, files: ChosenBackup, mode: RestoreMode) -> ChosenBackup:
+    """Complete an emergency backup, which has only a database, from a backup that has the nodes' files.
+
+    Both manifests have been checked against their signatures. The result only goes into a plan, and is never stored.
+    """
+    if mode in FILE_RESTORING_MODES:
+        return replace(
+            backup, manifest=backup.manifest.model_copy(update={"bundles": files.manifest.bundles}), plan=files.plan
+        )
+    if backup.plan is None:
+        return backup
+    unreached = tuple(each for each in files.surveys if backup.survey_of(each.node) is None)
+    return replace(backup, plan=backup.plan.model_copy(update={"surveys": (*backup.surveys, *unreached)}))

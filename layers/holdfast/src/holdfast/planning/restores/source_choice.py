@@ -1,0 +1,198 @@
+"""Choose what a restore that names no backup brings back: the newest sound state of the cluster's own history.
+
+The nodes' data comes first, because nothing that is stored can be newer than a member that kept up. Then come the
+continuous log and the backups. engine/restore/source_search.py gathers the facts.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from holdfast.errors import PermanentError, RefusedError
+from holdfast.models.etcd import MemberStatus
+from holdfast.models.plan import Finding, info, warn
+from holdfast.models.restore import ChangeRequest, RestorePlan
+from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource
+from holdfast.planning.backups.node_findings import sort_findings
+from holdfast.planning.continuous.merges import target_options
+from holdfast.planning.lifecycle.standing import Standing
+from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
+from holdfast.planning.restores.planner import Planner
+from holdfast.planning.text.figures import minute
+
+NEWER_ON_NODES = "newer_on_nodes"
+
+
+@dataclass(frozen=True)
+class NodeData:
+    """A node's database. `status` is None if its member does not respond, so that `file` has to be copied."""
+
+    node: str
+    size: int
+    file: str
+    status: MemberStatus | None = None
+
+
+def needs_source(planner: Planner, request: ChangeRequest) -> bool:
+    """Return whether Holdfast has to find the source before it can plan."""
+    return request.names_no_source or (request.quorum and planner.restores_own_data)
+
+
+def request_for(request: ChangeRequest, source: RestoreSource) -> ChangeRequest:
+    """Return the request that names the source."""
+    return request.model_copy(
+        update={"backup": source.backup, "target": source.target, "quorum": source.kind == "vendor"}
+    )
+
+
+def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
+    """Return the databases that are worth reading: not those of learners, or of corrupt or emptied members."""
+    statuses = {each.node: each.status for each in observed.etcds}
+    corrupt = {each.member_id for each in observed.etcd.alarms if each.kind == "CORRUPT"} if observed.etcd else set()
+    corrupt_names = {each.name for each in observed.member_list() if each.member_id in corrupt}
+    found = []
+    for survey in observed.surveys:
+        status, facts = statuses.get(survey.node), observed.facts.get(survey.node)
+        if survey.etcd is None or survey.etcd.name in corrupt_names:
+            continue
+        file = f"{survey.etcd.host_data_dir}/member/snap/db"
+        if status and not (status.is_learner or status.member_id in corrupt or observed.lost_data):
+            found.append(NodeData(survey.node, status.db_size, file, status))
+        elif status is None and facts and facts.db_size:
+            found.append(NodeData(survey.node, facts.db_size, file))
+    return found
+
+
+def newest_of_own_history(ranked: Sequence[Standing]) -> Standing | None:
+    """Return the newest backup from which the cluster's data descends. Unlike `latest`, it may follow a recent fall."""
+    for each in ranked:
+        is_wiped = each.loss is not None and not each.loss.is_fall
+        if each.is_usable and each.entry.is_witness and not (is_wiped or each.has("undone", "future_dated")):
+            return each
+    return None
+
+
+def history_problem(node: str, revision: int, history: OwnHistory) -> str:
+    """Return why a node's data is not the cluster's newest state, or ""."""
+    if revision < history.revision:
+        return f"is stale or was wiped: it is at revision {revision}, and {history.revision} is stored"
+    if history.nodes and node not in history.nodes:
+        return "was not a member at the last backup, so its data may be from before a restore"
+    return ""
+
+
+def standing_problem(standing: Standing) -> str:
+    """Return what the verification of a node's data found against it, or "". A fall in size is the user's to judge."""
+    if standing.has("damaged"):
+        return "has a damaged database"
+    if standing.loss and standing.loss.is_wipe:
+        return f"was wiped, or has another cluster's data: {standing.loss.evidence}"
+    return ""
+
+
+def newest_copy(copies: Sequence[NodeCopy]) -> NodeCopy | None:
+    """Return the readable copy with the highest revision, preferring a running member's."""
+    readable = (each for each in copies if each.revision is not None)
+    return max(readable, key=lambda each: (each.revision, each.is_running), default=None)
+
+
+def stored_alternative(cluster_id: str, stored: RestoreSource | None) -> tuple[str, ...]:
+    if stored and stored.target:
+        return (
+            f"the end of the continuous log: holdfast restore run {cluster_id} {target_options(stored.target)}",
+            *stored.alternatives,
+        )
+    return (backup_alternative(cluster_id, stored.backup),) if stored and stored.backup else ()
+
+
+def backup_alternative(cluster_id: str, backup: str) -> str:
+    return f"the backup of {minute(parse_backup_id(backup)[0])}: holdfast restore run {cluster_id} {backup}"
+
+
+def without_own_data(request: ChangeRequest, stored: RestoreSource | None, rejected: Sequence[str]) -> RestoreSource:
+    """Fall back to what is stored. Raises RefusedError `quorum_no_data` or PermanentError `no_verified_backup`."""
+    problem = "no reachable node has sound data" + (f" ({'; '.join(rejected)})" if rejected else "")
+    if stored is None:
+        hint = f"Import a snapshot that you have elsewhere: holdfast backup import {request.cluster} FILE"
+        raise PermanentError("no_verified_backup", f"{problem}, and there is no verified backup", hint=hint)
+    if request.quorum:
+        hint = f"Restore the newest stored state: holdfast restore run {request.cluster} --wait"
+        raise RefusedError("quorum_no_data", problem, hint=hint)
+    return stored.model_copy(update={"rejected": tuple(rejected)})
+
+
+def newer_data_findings(cluster_id: str, observed: ObservedCluster, backup: ChosenBackup) -> Iterator[Finding]:
+    """Point out that the nodes of a cluster without a quorum have, or may have, more than the backup that was named."""
+    if backup.source or (observed.voters().has_quorum and not observed.lost_data):
+        return
+    found = data_on_nodes(observed)
+    revision, node = max(((each.status.revision, each.node) for each in found if each.status), default=(0, ""))
+    if revision > backup.manifest.database.revision:
+        yield _newer_data_warning(cluster_id, node, revision)
+    elif stopped := [each.node for each in found if each.status is None]:
+        text = f"the database files on {', '.join(stopped)} may have newer data"
+        yield info(NEWER_ON_NODES, text, _newest_hint(cluster_id))
+
+
+def _newer_data_warning(cluster_id: str, node: str, revision: int) -> Finding:
+    text = f"this restore discards newer data on {node}, up to revision {revision}"
+    return warn(NEWER_ON_NODES, text, _newest_hint(cluster_id))
+
+
+def _newest_hint(cluster_id: str) -> str:
+    return f"To restore the newest sound data instead, name no backup: holdfast restore run {cluster_id} --wait"
+
+
+def with_saved_data(plan: RestorePlan, backup: str | None) -> RestorePlan:
+    """Name the emergency backup in a plan that was made without knowing what the nodes' files hold."""
+    findings = tuple(each for each in plan.findings if each.code not in ("no_emergency_snapshot", NEWER_ON_NODES))
+    return plan.model_copy(update={"emergency": backup, "findings": findings})
+
+
+def with_copied_files(plan: RestorePlan, copies: Sequence[NodeCopy]) -> RestorePlan:
+    """Add what came of copying the database files. Unreadable ones are named, and do not block the restore."""
+    newest = newest_copy(copies)
+    plan = with_saved_data(plan, newest.backup_id if newest else None)
+    findings = [
+        (warn if each.is_unread else info)("no_emergency_snapshot", f"{each.node} {each.problem}")
+        for each in copies
+        if each.problem
+    ]
+    if newest and newest.revision and newest.revision > plan.revision and plan.job == "restore" and not plan.source:
+        findings.append(_newer_data_warning(plan.cluster_id, newest.node, newest.revision))
+    return plan.model_copy(update={"findings": sort_findings((*plan.findings, *findings))})
+
+
+def as_prediction(plan: RestorePlan) -> RestorePlan:
+    """Remove from a dry run what is true only of the backup that stands in for the nodes' own data."""
+    if plan.source is None or not plan.source.is_own_data:
+        return plan
+    unknown = dict.fromkeys(("backup_id", "hash_kv", "compact_revision", "raised"))
+    source = plan.source.model_copy(update={"backup": None})
+    return plan.model_copy(
+        update={**unknown, "source": source, "revision": source.revision, "counts": {}, "snapshot_key": ""}
+    )
+
+
+def describe_source(source: RestoreSource) -> Iterator[tuple[str, str]]:
+    """Yield the (label, value) pairs that open a plan's summary."""
+    yield "source", _source_text(source)
+    if source.rejected:
+        yield "not used", "\n".join(source.rejected)
+    if source.files_from:
+        yield (
+            "files",
+            f"some are missing, so all nodes get their certificates, keys and settings from {source.files_from}",
+        )
+
+
+def _source_text(source: RestoreSource) -> str:
+    if source.is_own_data and not source.node:
+        return "the newest sound database file on the nodes, which only a run reads; otherwise the first alternative"
+    return {
+        "member": f"the surviving member on {source.node}, at revision {source.revision}",
+        "file": f"the database file of the stopped member on {source.node}, at revision {source.revision}",
+        "vendor": f"the surviving member on {source.node}, through the distribution's own script",
+        "log": "the end of the continuous log, which is newer than any backup",
+        "backup": f"the newest good backup, {source.backup}",
+    }[source.kind]
