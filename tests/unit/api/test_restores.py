@@ -7,6 +7,7 @@ from builders.fake_nodes import nodes_spec
 from builders.http_api import ANNA, HttpApi
 from builders.services import MemoryServices, services_with
 from holdfast.models.access import AccessSpec
+from holdfast.models.restore import ChangeRequest
 
 BEN = "arn:aws:iam::123456789012:user/ben"
 PATH = f"/clusters/prod-1/restores/{RUN}"
@@ -34,7 +35,12 @@ def test_restore_is_requested_in_the_callers_name(services: MemoryServices) -> N
     assert (decision.what, decision.by, decision.via) == ("start", BEN, "api")
 
 
-@pytest.mark.parametrize("restore_body", [{}, {"backup": BACKUP, "quorum": True}, {"backup": "../x"}])
+def test_an_empty_request_leaves_the_source_to_holdfast(services: MemoryServices) -> None:
+    run = HttpApi(services).post("/clusters/prod-1/restores", {}).value["run_id"]
+    assert ChangeRequest.model_validate_json(services.restore_executions.payloads[run]).names_no_source
+
+
+@pytest.mark.parametrize("restore_body", [{"backup": ""}, {"backup": BACKUP, "quorum": True}, {"backup": "../x"}])
 def test_invalid_restore_request_starts_nothing(services: MemoryServices, restore_body: dict[str, str]) -> None:
     before = len(services.restore_executions.payloads)
     response = HttpApi(services).post("/clusters/prod-1/restores", restore_body)

@@ -93,7 +93,7 @@ def test_reachable_nodes_without_etcd_suggest_a_restore(hanging: tuple[str, ...]
     result = holdfast("cluster", "check", "prod-1", services=services)
     assert result.code == 1
     assert f"etcd {told} on any node" in result.stderr
-    assert "holdfast restore plan prod-1 latest" in result.stderr
+    assert "holdfast restore plan prod-1" in result.stderr
 
 
 def test_member_that_reports_its_status_but_sends_no_snapshot_is_refused() -> None:

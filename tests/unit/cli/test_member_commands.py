@@ -45,7 +45,7 @@ def test_without_quorum_no_member_can_be_replaced() -> None:
     assert mentions(result.stdout, "quorum: lost", "1 of 3", "2", "needed")
     assert result.stdout.count("cannot be replaced now") == 2
     assert "quorum_would_be_lost" in result.stdout
-    assert "holdfast restore run prod-1 latest --wait\n" in result.stdout
+    assert "holdfast restore run prod-1 --wait\n" in result.stdout
 
 
 def test_without_a_member_list_the_refusal_is_shown_once_and_denies_no_member() -> None:

@@ -93,8 +93,8 @@ def test_a_quorum_restore_names_no_backup() -> None:
     assert (request.quorum, request.backup, request.job) == (True, None, "restore-quorum")
 
 
-@pytest.mark.parametrize("words", [[], [BACKUP, "--quorum"]])
-def test_restore_needs_either_a_backup_or_quorum(words: list[str]) -> None:
+@pytest.mark.parametrize("words", [[""], [BACKUP, "--quorum"]])
+def test_restore_rejects_an_empty_backup_and_one_with_quorum(words: list[str]) -> None:
     services = services_with()
     for command in ("run", "plan"):
         assert holdfast("restore", command, "prod-1", *words, services=services).code == 2

@@ -79,7 +79,7 @@ def test_a_pending_restore_is_shown_without_buttons(services: MemoryServices) ->
 @pytest.mark.parametrize(
     ("text", "instead"),
     [
-        ("restore prod-1", "holdfast restore run prod-1 latest"),
+        ("restore prod-1", "holdfast restore run prod-1"),
         ("/holdfast restore prod-1 20261120T120000Z-r-1a2b3c", "holdfast restore run prod-1 20261120T120000Z-r-1a2b3c"),
         (f"approve {RUN}", f"holdfast restore approve {RUN.lower()}"),
         (f"Restore approve {RUN}", f"holdfast restore approve {RUN.lower()}"),

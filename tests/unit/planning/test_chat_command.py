@@ -53,7 +53,7 @@ def test_command_is_parsed(text: str, command: ChatCommand) -> None:
         ("status prod-1", "holdfast status prod-1"),
         ("help", "holdfast --help"),
         ("backups prod-1", "holdfast backup list prod-1"),
-        ("restore prod-1", "holdfast restore run prod-1 latest"),
+        ("restore prod-1", "holdfast restore run prod-1"),
         (
             "restore prod-1 1a2b3c allow cluster_healthy mode full",
             "holdfast restore run prod-1 1a2b3c --allow cluster_healthy --mode full",

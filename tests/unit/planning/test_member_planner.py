@@ -13,4 +13,4 @@ def test_quorum_restore_is_refused_without_a_vendor_script() -> None:
     with pytest.raises(RefusedError) as refused:
         planner_of("kubeadm").findings(spec(Shape()), observed_cluster(Shape()), None, request, NOW)
     assert refused.value.code == "mode_unsupported"
-    assert "holdfast restore plan prod-1 latest" in refused.value.hint
+    assert "holdfast restore run prod-1 --quorum" in refused.value.hint

@@ -84,9 +84,9 @@ def test_request_is_refused_on_other_distributions() -> None:
 
 
 @pytest.mark.parametrize(
-    "fields", [{"nodes": ["w"], "replace": "m1"}, {"csrs": True, "replace": "m1"}, {"csrs": True, "nodes": ["a b"]}, {}]
+    "fields", [{"nodes": ["w"], "replace": "m1"}, {"csrs": True, "replace": "m1"}, {"csrs": True, "nodes": ["a b"]}]
 )
-def test_ambiguous_or_empty_request_is_invalid(fields: dict[str, object]) -> None:
+def test_ambiguous_request_is_invalid(fields: dict[str, object]) -> None:
     with pytest.raises(ValidationError):
         ChangeRequest.model_validate({"cluster": "prod-1", **fields})
 

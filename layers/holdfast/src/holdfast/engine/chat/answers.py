@@ -24,7 +24,7 @@ _HELP = (
     Markup("*/holdfast backups CLUSTER* lists the newest backups; *timeline CLUSTER* shows the recoverable periods"),
     Markup("*/holdfast backup CLUSTER* takes a backup now"),
     Markup("*/holdfast drill CLUSTER [BACKUP | at TIME]* runs a test restore; *drills CLUSTER* lists the results"),
-    Markup("*/holdfast restore CLUSTER [BACKUP]* requests a restore (default: latest); *allow CODE* overrides a check"),
+    Markup("*/holdfast restore CLUSTER [BACKUP]* restores (default: the newest data); *allow CODE* overrides a check"),
     Markup("*/holdfast restore CLUSTER at TIME* restores a point (UTC); also *revision N*, *before-deletion ns/NAME*"),
     Markup("*/holdfast rancher restore CLUSTER [SNAPSHOT]* has Rancher restore it; also *--config SCOPE*, *--replace*"),
     Markup("*/holdfast run RUN* shows a run; *run CLUSTER* shows the cluster's newest run"),

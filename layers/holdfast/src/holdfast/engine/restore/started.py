@@ -369,7 +369,7 @@ def preview(
         wait(StartedPoll(wait_s=round(seconds), since=now, merging=True))
 
     source, seen = None, None
-    if needs_source(planner_of(spec.driver), request):
+    if not request.objects and needs_source(planner_of(spec.driver), request):
         seen = _poll_to_end(partial(observe_for_source, services, spec, run_id), wait)
         source = preview_source(services, spec, request, seen)
         request = request_for(request, source)

@@ -46,6 +46,12 @@ class MemberPlanner(Planner):
         request: ChangeRequest,
         now: datetime,
     ) -> tuple[Finding, ...]:
+        if request.quorum:  # a run first turns the nodes' data into a backup, and then plans its restore
+            raise RefusedError(
+                "mode_unsupported",
+                f"{spec.driver} has no script that restores the quorum; the plan needs a backup of the survivor",
+                hint=f"Let a run take that backup: holdfast restore run {spec.id} --quorum",
+            )
         if request.csrs:
             raise csrs_unsupported_error(spec)
         if backup and request.backup:
