@@ -3,16 +3,19 @@
 import time
 from collections.abc import Iterator
 from itertools import repeat
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from builders.command_line import holdfast
+from builders.k3s_restore_scene import server_scene
 from builders.kubeadm_node import DATA, kubeadm_cluster
 from builders.messages import mentions
 from builders.node import why_no_nodes
 from builders.node_services import CLUSTER, ssh_spec
 from builders.restore_scene import ADDED_PREFIX, RestoreScene, scene_with_backup, shorten_sleeps
+from builders.rke1_restore_scene import rke_scene
 from builders.s3_server import s3_server
 from holdfast.engine.restore.impact import estimate_impact
 from holdfast.engine.restore.run_state import load_plan, run_of
@@ -84,3 +87,20 @@ def test_a_survivor_is_restored_without_the_lost_machines(scene: RestoreScene) -
 
     assert cluster.client().key_count(cluster.endpoints[0], prefix) == 1
     assert mentions(str(outcome.warnings), "stay off", f"member replace {CLUSTER} n2", f"member replace {CLUSTER} n3")
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("make_scene", [server_scene, rke_scene], ids=["k3s", "rke1"])
+def test_other_distributions_restore_their_survivor(tmp_path: Path, make_scene: Any) -> None:
+    with make_scene(tmp_path) as scene:
+        cluster = scene.cluster
+        scene.change()
+        wait_for(lambda: scene.counts(ADDED_PREFIX) == {3}, "the writes", 30)
+        for node in cluster.nodes[1:]:
+            node.stop()
+        wait_for(lambda: cluster.client().facts().statuses[0].leader_id == "0", "the loss of the quorum", 60)
+
+        outcome, _ = restore(scene, quorum=True)
+
+        assert cluster.client().key_count(cluster.endpoints[0], ADDED_PREFIX) == 3
+        assert mentions(str(outcome.warnings), "stay off", "to replace")

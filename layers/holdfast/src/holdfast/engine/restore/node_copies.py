@@ -70,7 +70,7 @@ def _plan_copy(
         )
     else:
         member = MemberChoice(
-            endpoint=data.file,
+            endpoint=data.file or "",
             member_id="",
             name=name,
             version="",
@@ -90,7 +90,7 @@ def _plan_copy(
         now=services.clock(),
     )
     sizes = {"expected_bytes": data.size, "part_bytes": node_part_size(data.size)}
-    return plan.model_copy(update={**sizes, "database_file": None if status else data.file})
+    return plan.model_copy(update={**sizes, "database_file": data.file})
 
 
 def poll_copies(

@@ -25,11 +25,11 @@ NEWER_ON_NODES = "newer_on_nodes"
 
 @dataclass(frozen=True)
 class NodeData:
-    """A node's database. `status` is None if its member does not respond, so that `file` has to be copied."""
+    """A node's database. `status` is None if its member does not respond. Without `file`, it takes a snapshot."""
 
     node: str
     size: int
-    file: str
+    file: str | None
     status: MemberStatus | None = None
 
 
@@ -55,11 +55,13 @@ def data_on_nodes(observed: ObservedCluster) -> list[NodeData]:
         status, facts = statuses.get(survey.node), observed.facts.get(survey.node)
         if survey.etcd is None or survey.etcd.name in corrupt_names:
             continue
-        file = f"{survey.etcd.host_data_dir}/member/snap/db"
-        if status and not (status.is_learner or status.member_id in corrupt or observed.lost_data):
-            found.append(NodeData(survey.node, status.db_size, file, status))
-        elif status is None and facts and facts.db_size:
-            found.append(NodeData(survey.node, facts.db_size, file))
+        if status and (status.is_learner or status.member_id in corrupt or observed.lost_data):
+            continue
+        # A member without a leader no longer writes to its file, and K3s saves no snapshot without a quorum.
+        if facts and facts.db_size and (status is None or status.leader_id == "0"):
+            found.append(NodeData(survey.node, facts.db_size, f"{survey.etcd.host_data_dir}/member/snap/db", status))
+        elif status:
+            found.append(NodeData(survey.node, status.db_size, None, status))
     return found
 
 
