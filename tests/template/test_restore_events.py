@@ -339,7 +339,6 @@ def test_each_function_uses_exactly_the_listed_services(site: Site) -> None:
 
 SOMETIMES = {
     "restore_phase": {"secrets_grants", "signing"},
-    "restore_report": {"executions"},
     "restore_started": {"executions"},
 }
 
