@@ -6,9 +6,12 @@ from holdfast.engine.catalogue.standing import find_latest
 from holdfast.engine.continuous.points import resolve_point
 from holdfast.errors import HoldfastError
 from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.restore_source import RestoreSource
+from holdfast.planning.continuous.merges import target_options
 from simulation.model import Backup, ClusterModel, State
 from simulation.tables import EXPECTED, ORDINARY, Violations, rule
 from simulation.world.cluster import Cluster
+from simulation.world.etcd import Etcd
 from simulation.world.terminal import Reply, Words, recommended_restores
 from simulation.world.world import World
 
@@ -31,8 +34,18 @@ def the_advice_loses_nothing(world: World) -> Violations:
     for words in recommended_restores([members, *(each.get("lost_data") for each in statuses)]):
         world.count("advice after a wipe" if etcd else "advice after an outage")
         subject = f"`holdfast {' '.join(words)}` is recommended, but"
+        source = words[3:]
+        if not source:
+            reply = world.terminal.observe("restore", "plan", cluster.id)
+            if reply.error:
+                yield "advice-is-refused", f"{subject} {reply.error['message']}"
+                continue
+            chosen = RestoreSource.model_validate(reply.value["plan"]["source"])
+            if chosen.is_own_data:
+                continue  # only a run reads that data, and `own_data_is_the_newest` judges the run
+            source = tuple(target_options(chosen.target).split()) if chosen.target else (str(chosen.backup),)
         try:
-            backup, state = _resolve(world, model, words[3:])
+            backup, state = _resolve(world, model, source)
         except HoldfastError as error:
             if not model.log.unseen_damage:
                 yield "advice-is-refused", f"{subject} {error.message}"
@@ -83,6 +96,21 @@ def _newest_stored(world: World, model: ClusterModel, backup: Backup) -> State:
 def _has_undone_writes(model: ClusterModel, base: Backup, state: State) -> bool:
     restored = [each for run, each, _ in model.restores_after(base) if run.status == "succeeded"]
     return any(state.includes(each) and not each.includes(state) for each in restored[-1:])
+
+
+@rule(9, "swap")
+def own_data_is_the_newest(world: World, cluster: Cluster, run: str, old: Etcd | None, new: Etcd) -> Violations:
+    """If Holdfast chose a survivor's data, that must not be older than a wanted backup, or be another cluster's."""
+    model = cluster.model
+    source = model.restore(run).told.get("source") or {}
+    if source.get("kind") != "member" or run in model.replaced_by or model.lost_catalogue:
+        return
+    earlier = [each for each in model.wanted(world.now) if each.id < source["backup"]]
+    state, stored = model.find_state(new.keys), earlier[0].state if earlier else None
+    if state and stored and stored.includes(state) and not state.includes(stored):
+        yield "own-data-is-stale", f"{run} restores a survivor that lacks writes of {earlier[0].id}"
+    if "emptied" in model.doubts(model.backups[source["backup"]], world.now):
+        yield "own-data-is-emptied", f"{run} restores a survivor that was wiped"
 
 
 @rule(9, "advice followed")

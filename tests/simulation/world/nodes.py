@@ -5,6 +5,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import cache
 from typing import Any
 
@@ -75,6 +76,7 @@ class Nodes(MemoryTransport):
         self._polls = _SLOW_POLLS if slow else _POLLS
         self._version = "3.5.16" if bumps else "3.5.1"
         self._upgrades = 0
+        self.readable_files: set[str] = set()  # the hosts whose database file survives a crash
         self._rebuilt: dict[str, Etcd] = {}
         self._surveys: dict[str, dict[str, str]] = {}
 
@@ -149,8 +151,9 @@ class Nodes(MemoryTransport):
         return etcd.member_id(voters[0]) if self.cluster.etcd is etcd else 0
 
     def _snapshot(self, host: Host, command: Command) -> CommandResult:
-        if host.data is None or not host.runs(ETCD):
+        if host.data is None or not (host.runs(ETCD) or "database_file" in command.values):
             raise ScriptError("etcd_unreachable")
+        command = replace(command, values={"member_id": "0", **command.values})
         member = {"member_id": f"{host.data.member_id(host.name):x}"}
         uploader = FakeNodes(self._services(), snapshot_file=host.data.snapshot(), edit=lambda report: report | member)
         return uploader.program(host.name, command)
@@ -170,6 +173,7 @@ class Nodes(MemoryTransport):
         return {
             "pods": [{"container": pod, "path": f"/etc/kubernetes/manifests/{pod}.yaml"} for pod in pods],
             "data_exists": host.data is not None,
+            "db_size": 24_576 if host.data and host.name in self.readable_files else 0,
             "data_free": 100 * 1024**3,
             "etcd_tool": self._version,
             "tool_bumps": self.bumps,

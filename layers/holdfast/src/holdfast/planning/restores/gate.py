@@ -299,7 +299,9 @@ def _save_writes(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Dat
         return Verdict("try to back up" if may_fail else "back up", "responds again")
     if plan.emergency is None:
         return Verdict("proceed", "is to be changed without an emergency backup, as approved")
-    if seen.is_saved and now.revision and (now.cluster_id, now.revision) == (assumed.cluster_id, assumed.revision):
+    # A datastore that was wiped again has the same id, and can reach the same revision with other writes.
+    is_same = (now.cluster_id, now.revision) == (assumed.cluster_id, assumed.revision) and not now.is_wiped
+    if seen.is_saved and now.revision and is_same:
         return Verdict("proceed", "has had no writes since its emergency backup")
     # If the run had stopped the cluster, someone has put it back into service, and there is no approval prompt left.
     is_back_in_use = (is_irreversible and now.has_quorum) or _may_have_data_again(assumed, now)

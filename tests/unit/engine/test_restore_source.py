@@ -1,0 +1,74 @@
+"""A restore that names no backup chooses the newest sound state of the cluster's own history."""
+
+from collections.abc import Iterator
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+
+from builders.cluster_life import CLUSTER, ClusterLife, cluster_life
+
+
+@pytest.fixture
+def life(tmp_path: Path) -> Iterator[ClusterLife]:
+    with cluster_life(tmp_path, hosts=3) as made:
+        made.world.nodes.readable_files = set(made.cluster.hosts)
+        made.back_up()
+        yield made
+
+
+def crash(life: ClusterLife, *names: str) -> None:
+    for name in names or life.cluster.hosts:
+        life.cluster.hosts[name].crashed = True
+
+
+def refusal(life: ClusterLife, *words: str) -> str:
+    error = life.outcome(life.request(*words)).error
+    return error.code if error else ""
+
+
+@pytest.mark.parametrize("down", [("n2", "n3"), ("n1", "n2", "n3")])
+def test_the_nodes_data_is_restored_even_after_a_late_approval(life: ClusterLife, down: tuple[str, ...]) -> None:
+    work = life.create("configmaps/work", 3)
+    crash(life, *down)
+    run = life.request()
+    life.wait(hours=1)
+    assert (life.approve(run).status, life.has(work), life.has_alarm()) == ("succeeded", True, False)
+
+
+@pytest.mark.parametrize("fault", ["stale", "wiped and refilled"])
+def test_data_that_is_not_the_newest_of_this_cluster_is_never_the_source(life: ClusterLife, fault: str) -> None:
+    old = deepcopy(life.cluster.etcd)
+    work = life.create("configmaps/work", 3)
+    life.back_up()
+    if fault == "stale":
+        for host in life.cluster.hosts.values():
+            host.data = old
+    else:
+        life.cluster.install(life.cluster.hosts, "etcd-cluster", new_keys=False)
+        for number in range(60):
+            life.create(f"configmaps/other-{number}", 1)
+    crash(life)
+    assert refusal(life, "--quorum") == "quorum_no_data"
+    life.restore()
+    assert life.has(work)
+
+
+def test_data_that_cannot_be_uploaded_is_given_up_only_on_request(life: ClusterLife) -> None:
+    crash(life)
+    life.world.faults.outages.add("snapshot")
+    assert refusal(life) == "no_emergency_snapshot"
+    life.restore("--allow", "no_emergency_snapshot")
+
+
+def test_a_healthy_cluster_is_refused_before_anything_is_saved(life: ClusterLife) -> None:
+    assert (refusal(life), len(life.backups())) == ("cluster_healthy", 1)
+
+
+def test_a_named_backup_of_a_stopped_cluster_saves_and_names_the_newer_data(life: ClusterLife) -> None:
+    work = life.create("configmaps/work", 3)
+    crash(life)
+    outcome = life.restore("latest")
+    assert ("discards newer data" in str(outcome.warnings), life.has(work)) == (True, False)
+    life.follow(life.text("restore", "status", outcome.run_id, "--cluster", CLUSTER))
+    assert life.has(work)
