@@ -39,7 +39,8 @@ def _pick(cluster: Cluster, number: int, *statuses: str) -> str:
 
 def _request(cluster: Cluster, backup: str | int, mode: str, allow: str) -> tuple[str, ...]:
     name = backup if isinstance(backup, str) else backup_at(cluster, backup).id
-    return cluster.id, name, "--mode", mode, *(word for code in _OVERRIDES[allow] for word in ("--allow", code))
+    named = () if name == "unnamed" else (name,)
+    return cluster.id, *named, "--mode", mode, *(word for code in _OVERRIDES[allow] for word in ("--allow", code))
 
 
 @event("restores", 1, _can_restore, backup=_BACKUPS)

@@ -70,7 +70,9 @@ def the_outcome_shows_the_way_forward(world: World, outcome: Outcome, had_faults
     model.unfollowed.append((restore, len(model.events), _troubles(world)))
     command = outcome.forward_command
     for backup in [each for each in model.own() if each.id in restore.emergency_backups and not each.damaged_at][:1]:
-        if not any(each.id in command and each.includes(backup) for each in model.own()):
+        if backup.id != outcome.backup_id and not any(
+            each.id in command and each.includes(backup) for each in model.own()
+        ):
             yield "no-way-forward", f"{restore.id} saved {backup.id}, but its outcome gives {command!r}"
 
 

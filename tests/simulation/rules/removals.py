@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise, permutations
 
+from holdfast.engine.catalogue.retention import plan_retention
 from holdfast.models.plan import Finding
 from holdfast.models.run import Outcome
 from simulation.events.commands import UNVERIFIED_DAYS
@@ -47,6 +48,16 @@ def only_better_backups_displace(world: World, model: ClusterModel, backup: Back
         yield "too-few-left", f"{backup.id} is removed despite keep_{model.promised.rule}: {model.keep}"
     elif _is_promised(model, backup, [each for each in newer if each.id not in worse]):
         yield f"displaced-by-{min(set().union(*worse.values()))}", f"{backup.id} is removed in favour of {worse}"
+
+
+@rule(1, "calm")
+def no_plan_removes_a_held_backup(world: World, since: datetime) -> Violations:
+    """A last check before each removal would still save the backup, so removals alone do not show a wrong plan."""
+    for model in world.model.clusters.values():
+        held = {each.id for each in model.present() if each.is_held}
+        for verdict in plan_retention(world.services, model.id).plan.removals if held else ():
+            if verdict.backup_id in held:
+                yield "held-in-the-plan", f"retention plans to remove {verdict.backup_id} although it is held"
 
 
 def _is_promised(model: ClusterModel, backup: Backup, newer: Sequence[Backup]) -> bool:
