@@ -96,7 +96,14 @@ class RestoreDriver:
             described = self._states.describe_execution(executionArn=execution.arn)
             return None if described["status"] == "RUNNING" else dict(described)
 
-        return wait_for(ended, f"the end of {execution.name}", _DEADLINE_S)
+        result = wait_for(ended, f"the end of {execution.name}", _DEADLINE_S)
+        if backup := json.loads(result.get("output") or "{}").get("followed_by"):  # it holds the lease
+            wait_for(
+                lambda: self.services.executions.view(backup).status != "RUNNING" or None,
+                f"the backup {backup}",
+                _DEADLINE_S,
+            )
+        return result
 
     def wait_for_step(self, run: str, step: str) -> None:
         """Wait until the step has started on any node."""

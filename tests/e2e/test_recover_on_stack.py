@@ -181,12 +181,23 @@ def assert_recovered(restores: Restores, operator: Operator) -> None:
     assert ROLE in operator.type("holdfast access show")
 
 
+def wait_for_backups(restores: Restores) -> None:
+    machine = restores.site.info.outputs["StateMachineArn"]
+    states = restores.site.client("stepfunctions")
+    wait_for(
+        lambda: not states.list_executions(stateMachineArn=machine, statusFilter="RUNNING")["executions"] or None,
+        "the end of all backups",
+        DEADLINE_S,
+    )
+
+
 def restore_afterwards(restores: Restores, operator: Operator) -> None:
     restores.change()
     operator.words["latest"] = operator.words["latest"].replace("latest", restores.backup)
     operator.follow("Afterwards")
     restores.assert_healthy()
     assert restores.keys() == RESTORED
+    wait_for_backups(restores)
 
 
 def test_the_table_is_lost_while_the_control_plane_is_down(restores: Restores, operator: Operator) -> None:
@@ -209,6 +220,7 @@ def test_the_table_is_lost_while_the_control_plane_is_down(restores: Restores, o
     assert "approving continues it" in operator.follow("A restore was interrupted")
     restores.assert_healthy()
     assert restores.keys() == RESTORED
+    wait_for_backups(restores)
 
 
 def test_the_stack_was_deleted(restores: Restores, operator: Operator) -> None:
@@ -237,13 +249,7 @@ def test_the_region_is_lost(restores: Restores, operator: Operator) -> None:
 @pytest.fixture
 def idle(restores: Restores) -> Restores:
     """The same cluster, once the backup that follows a restore has ended."""
-    machine = restores.site.info.outputs["StateMachineArn"]
-    states = restores.site.client("stepfunctions")
-    wait_for(
-        lambda: not states.list_executions(stateMachineArn=machine, statusFilter="RUNNING")["executions"] or None,
-        "the end of all backups",
-        DEADLINE_S,
-    )
+    wait_for_backups(restores)
     return restores
 
 

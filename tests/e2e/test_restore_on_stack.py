@@ -22,6 +22,7 @@ from builders.nodes_on_stack import SECRET_MARKERS, Site, logged_and_stored_text
 from builders.specs import cluster_spec
 from builders.stack_roles import make_role, physical_id, session_as
 from builders.waiting import wait_for
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.engine.catalogue.damage import record_damage
 from holdfast.engine.catalogue.signing import load_signed
 from holdfast.engine.restore.approval import approve
@@ -374,6 +375,14 @@ def test_restore_stopped_after_the_point_of_no_return_resumes_and_recovers_quoru
     assert {(step.exit_code, step.status) for step in stored.steps if step.status == "done" and step.node != "-"} == {
         (0, "done")
     }
+    follow_up = restores.end_of(restores.site.backup_arn(outcome.followed_by))
+    assert follow_up["status"] == "SUCCEEDED", follow_up.get("cause")
+    saved = [
+        each
+        for each in list_backups(restores.site.services.reader, CLUSTER)
+        if each.backup_id in outcome.forward_command
+    ]
+    assert [(each.emergency, each.state) for each in saved] == [(True, "verified")]
     assert restores.lease_is_free()
 
 
