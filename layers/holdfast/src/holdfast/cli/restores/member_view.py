@@ -60,7 +60,7 @@ def quorum_line(report: "MemberReport") -> str:
     counts = f"{report.healthy} of {plural(report.voters, 'voter')} healthy, {report.needed} needed"
     if report.may_fail < 0:
         missing = -report.may_fail
-        return f"quorum: lost: {counts}; bring back {missing} more, or restore the cluster from a backup"
+        return f"quorum: lost: {counts}; bring back {missing} more, or restore the cluster"
     if report.may_fail == 0:
         return f"quorum: {counts}; one more failure would lose the quorum"
     return f"quorum: {counts}; {report.may_fail} more may fail"
