@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise, permutations
 
-from holdfast.engine.catalogue.retention import plan_retention
+from holdfast.engine.catalogue.catalog import list_backups
 from holdfast.models.plan import Finding
 from holdfast.models.run import Outcome
 from simulation.events.commands import UNVERIFIED_DAYS
@@ -50,14 +50,15 @@ def only_better_backups_displace(world: World, model: ClusterModel, backup: Back
         yield f"displaced-by-{min(set().union(*worse.values()))}", f"{backup.id} is removed in favour of {worse}"
 
 
-@rule(1, "calm")
-def no_plan_removes_a_held_backup(world: World, since: datetime) -> Violations:
-    """A last check before each removal would still save the backup, so removals alone do not show a wrong plan."""
+@rule(1, "step")
+def a_hold_is_listed(world: World) -> Violations:
+    """The store's legal hold and a last check would still save the backup, so removals do not show an ignored hold."""
     for model in world.model.clusters.values():
         held = {each.id for each in model.present() if each.is_held}
-        for verdict in plan_retention(world.services, model.id).plan.removals if held else ():
-            if verdict.backup_id in held:
-                yield "held-in-the-plan", f"retention plans to remove {verdict.backup_id} although it is held"
+        with world.faults.suspended():
+            listed = list_backups(world.services.reader, model.id) if held else ()
+        for entry in (each for each in listed if each.backup_id in held and not each.held):
+            yield "hold-not-listed", f"{entry.backup_id} is held, but retention does not see that"
 
 
 def _is_promised(model: ClusterModel, backup: Backup, newer: Sequence[Backup]) -> bool:
