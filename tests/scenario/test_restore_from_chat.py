@@ -8,7 +8,7 @@ from builders.chat_site import ANNA, BEN, ChatSite, chat_site
 from builders.fake_node_backups import attach_transport
 from builders.fake_node_backups import run as run_backup
 from builders.fake_node_restores import RestorableNodes
-from builders.fake_nodes import nodes_spec
+from builders.fake_nodes import CLUSTER_ID, nodes_spec
 from builders.messages import mentions
 from builders.services import services_with
 from holdfast import node
@@ -27,7 +27,14 @@ REPORTS: dict[str, dict[str, Any]] = {
     "forget_new": {"removed": True},
     "rebuild": {"members": ["a1", "a2", "a3"], "tool": "etcdutl", "owner": "0:0", "mode": "700"},
     "swap": {"kept": "/var/lib/etcd.holdfast-run/old"},
-    "etcd_ready": {"cluster_id": "c1", "leader": "a1", "version": "3.4.23", "voters": 3, "learners": 0, "alike": 3},
+    "etcd_ready": {
+        "cluster_id": f"{CLUSTER_ID:x}",
+        "leader": "a1",
+        "version": "3.4.23",
+        "voters": 3,
+        "learners": 0,
+        "alike": 3,
+    },
     "count_keys": {},
     "start_api": {"ready": True},
     "restart_kubelet": {"active": True},
@@ -49,7 +56,7 @@ class RestoredNodes(RestorableNodes):
         if name == "rebuild":
             report["bumped"] = int(values.get("bump") or 0)
         elif name == "etcd_ready":
-            expected = self.plan.expected_hash
+            self.etcd_down, expected = frozenset(), self.plan.expected_hash
             report |= {"member_id": "a1", "revision": self.plan.revision, "at": int(values.get("at") or 0)}
             report |= {
                 "hash": expected.hash if expected else 1,
@@ -96,7 +103,7 @@ def test_two_people_restore_a_cluster_from_their_phones() -> None:
     nodes.etcd_down = frozenset({"n1", "n2", "n3"})
     services.notifier.outcomes.clear()
     with chat_site(services) as site:
-        assert site.type_command(ANNA, "Restore prod-1") == ""
+        assert site.type_command(ANNA, "Restore prod-1 latest") == ""
         assert all(fact in site.message["text"] for fact in ("anna", "restore of prod-1", "2026-11-20 15:43 UTC"))
         ((run_id, payload),) = services.restore_executions.payloads.items()
         request = ChangeRequest.model_validate_json(payload)
