@@ -72,3 +72,42 @@ def test_a_named_backup_of_a_stopped_cluster_saves_and_names_the_newer_data(life
     assert ("discards newer data" in str(outcome.warnings), life.has(work)) == (True, False)
     life.follow(life.text("restore", "status", outcome.run_id, "--cluster", CLUSTER))
     assert life.has(work)
+
+
+@pytest.mark.parametrize("down", [("n2", "n3"), ("n1", "n2", "n3")])
+def test_a_cluster_that_ran_between_the_plan_and_its_approval_needs_a_new_plan(
+    life: ClusterLife, down: tuple[str, ...]
+) -> None:
+    crash(life, *down)
+    run = life.request()
+    for host in life.cluster.hosts.values():
+        host.crashed = False
+    work = life.create("configmaps/work", 3)
+    life.wait(hours=1)
+    crash(life, *down)
+    error = life.approve(run).error
+    assert error
+    assert error.code == "plan_outdated"
+    life.follow(f"{error.hint} --wait")
+    assert life.has(work)
+
+
+def test_the_emergency_backup_of_a_declined_restore_is_verified_and_used(life: ClusterLife) -> None:
+    work = life.create("configmaps/work", 3)
+    life.run("restore", "abort", life.request("latest", "--allow", "cluster_healthy"))
+    life.world.nodes.readable_files.clear()
+    crash(life)
+    life.restore()
+    assert life.has(work)
+
+
+def test_the_saved_file_of_a_stale_member_does_not_become_the_source_of_the_next_run(life: ClusterLife) -> None:
+    old = deepcopy(life.cluster.etcd)
+    work = life.create("configmaps/work", 3)
+    life.back_up()
+    for host in life.cluster.hosts.values():
+        host.data = old
+    crash(life)
+    life.run("restore", "abort", life.request())
+    life.restore()
+    assert life.has(work)

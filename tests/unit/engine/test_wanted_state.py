@@ -51,6 +51,16 @@ def test_a_fall_holds_latest_back_for_a_day_and_both_candidates_are_shown(life: 
         assert mentions(life.text("restore", "plan", CLUSTER, "latest"), *commands)
 
 
+def test_during_an_outage_after_a_fall_the_plan_offers_the_end_of_the_log(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, log=True) as life:
+        shrink(life)
+        work = life.create("configmaps/work", 3)
+        life.wait(minutes=5)
+        life.cluster.hosts["n1"].crashed = True
+        life.follow(life.text("restore", "plan", CLUSTER).partition("the end of the log:")[2])
+        assert life.has(work)
+
+
 def test_a_second_fall_holds_latest_back_only_to_the_backup_before_it(life: ClusterLife) -> None:
     shrink(life, 400)
     life.wait(days=2)

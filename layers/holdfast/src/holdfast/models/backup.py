@@ -26,6 +26,7 @@ DoubtCode = Literal[
     "unknown",
     "shrunk",
     "undone",
+    "stale",
 ]
 DamageFinder = Literal["verification", "drill", "download", "restore", "check"]
 # The start of a manifest's warning about a node whose upload failed. Older manifests have no other record of it.

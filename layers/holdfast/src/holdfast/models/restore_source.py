@@ -62,6 +62,7 @@ class OwnHistory(Model):
 class SourceSearch(Model):
     """The polling state while the nodes' data is uploaded and verified."""
 
+    has_begun: bool = True  # False while an earlier run's emergency backup is being verified
     history: OwnHistory = OwnHistory()
     stored: RestoreSource | None = None  # the best backup or point
     copies: tuple[NodeCopy, ...] = ()

@@ -1,6 +1,7 @@
 """Whether a cluster has lost its data, and what to restore: the same answer for status, messages and plans."""
 
 from collections.abc import Sequence
+from datetime import datetime
 
 from holdfast.engine.catalogue.data_loss import find_data_loss
 from holdfast.engine.services import Services
@@ -25,6 +26,18 @@ def newer_log_end(services: Services, spec: ClusterSpec, latest: BackupEntry) ->
     except HoldfastError:  # the backup can be restored without the log, and its plan reports this error
         return None
     return ranges[-1] if ranges and reaches_beyond(ranges[-1], latest.backup_id, latest.revision) else None
+
+
+def log_end(services: Services, spec: ClusterSpec) -> datetime | None:
+    """Return the time of the log's last point, whatever it holds, or None if there is no readable log."""
+    if spec.continuous is None:
+        return None
+    from holdfast.engine.continuous.timeline import offered_timeline  # imported late, because it loads cryptography
+
+    try:
+        return max((each.end for each in offered_timeline(services, spec.id).ranges), default=None)
+    except HoldfastError:  # a backup's plan reports this error
+        return None
 
 
 def diagnose_cluster(

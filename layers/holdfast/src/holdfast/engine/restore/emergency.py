@@ -11,6 +11,7 @@ A restore does not wait for their verification. The cluster's next backup run do
 """
 
 import hashlib
+import json
 from contextlib import closing
 from datetime import datetime
 
@@ -80,6 +81,17 @@ def later_plan(
     return _plan(services, spec, observed, run_id(spec.id, backup), backup)
 
 
+def later_file_plan(services: Services, run: ChangeRun, first: str) -> BackupPlan | None:
+    """Plan to copy again the database file of the emergency backup `first`. Returns None if it was not of a file."""
+    if first not in _bound_names(services, run, COPY):
+        return None
+    body = read_separate(services, run, first, COPY)
+    plan, now = BackupPlan.model_validate(json.loads(body)["backup"]), services.clock()
+    backup = backup_id(now, "manual", f"{run.execution} later emergency")
+    changes = {"backup_id": backup, "run_id": run_id(run.cluster_id, backup), "made_at": now}
+    return plan.model_copy(update=changes) if plan.database_file else None
+
+
 def _plan(
     services: Services, spec: ClusterSpec, observed: ObservedCluster, backup_run: str, backup: str
 ) -> BackupPlan | EndpointFailure | None:
@@ -128,11 +140,11 @@ def begin_separate(services: Services, run: ChangeRun, backup: BackupPlan, body:
     return _first_state(backup, backup.made_at)
 
 
-def read_separate(services: Services, run: ChangeRun, state: BackupState, suffix: str) -> bytes:
+def read_separate(services: Services, run: ChangeRun, backup: str, suffix: str) -> bytes:
     """Return what `begin_separate` stored. Raises RefusedError `plan_changed` if it was tampered with."""
-    key = run_key(run.cluster_id, state.run.run_id, EMERGENCY)
+    key = run_key(run.cluster_id, run_id(run.cluster_id, backup), EMERGENCY)
     body, bound = services.reader.read(key), require_record(services, run.cluster_id, run.run_id).bound
-    if bound.get(state.run.backup_id + suffix) != hashlib.sha256(body).hexdigest():
+    if bound.get(backup + suffix) != hashlib.sha256(body).hexdigest():
         raise RefusedError("plan_changed", f"{key} was modified after Holdfast stored it")
     return body
 
@@ -168,7 +180,7 @@ def poll_later(
     backup = state.run.backup_id
     if is_sealed(services, run.cluster_id, backup):
         return state.model_copy(update={"pending": None})
-    body = read_separate(services, run, state, _LATER)
+    body = read_separate(services, run, backup, _LATER)
     sha256 = hashlib.sha256(body).hexdigest()
     plan = EmergencyPlans.model_validate_json(body).backup
     # The steps belong to the restore, so that they are stopped with it.

@@ -34,7 +34,7 @@ from holdfast.models.gate import Assumptions, Clearance, Datastore, GatePoll
 from holdfast.models.plan import BackupPlan
 from holdfast.models.restore import ChangePending, ChangeRun, RestorePlan, RestoreStep
 from holdfast.models.run import BackupState, Pending, RunRecord
-from holdfast.planning.restores.gate import GateFacts, Verdict, decide, rewinds_data
+from holdfast.planning.restores.gate import GateFacts, Verdict, decide, rewinds_data, why_source_is_outdated
 from holdfast.planning.restores.restore_advice import PLAN_OUTDATED, rerun_command
 from holdfast.transports.base import Transport
 
@@ -188,6 +188,8 @@ class Gate:
     def _begin_backup(self, poll: GatePoll, reports: NodeReports, assumed: Datastore | None) -> ChangePending | None:
         """Plan the backup. The next poll starts it, so that a retry of this one cannot start a second."""
         planned = emergency.later_plan(self._services, self._spec, one_cluster(reports, assumed), self._run)
+        if planned is None and self._plan.emergency:
+            planned = emergency.later_file_plan(self._services, self._run, self._plan.emergency)
         if not isinstance(planned, BackupPlan):
             self._without_backup(poll, planned)
             return None
@@ -205,6 +207,10 @@ class Gate:
             return None
         if state.pending:
             return self._wait(poll.model_copy(update={"backup": state}), state.pending.wait_s)
+        if poll.datastore is None:  # only the copy of its file shows how far the cluster has got
+            revision = backup_revision(self._services.reader, self._plan.cluster_id, state.run.backup_id)
+            if reason := why_source_is_outdated(self._plan, revision):
+                raise self.outdated_error(reason)
         self._clear(poll, "was backed up again", state.run.backup_id)
         return None
 

@@ -141,5 +141,5 @@ def waiting_plan(services: Services, run: ChangeRun, copy: NodeCopy) -> RestoreP
 
 
 def _load(services: Services, run: ChangeRun, copy: NodeCopy) -> tuple[_CopyPlans, str]:
-    body = emergency.read_separate(services, run, copy.state, emergency.COPY)
+    body = emergency.read_separate(services, run, copy.backup_id, emergency.COPY)
     return _CopyPlans.model_validate_json(body), hashlib.sha256(body).hexdigest()

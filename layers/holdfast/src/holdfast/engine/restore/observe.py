@@ -11,7 +11,7 @@ from holdfast.engine.catalogue.standing import read_standings, standing_findings
 from holdfast.engine.drills.history import failed_drill_of
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.nodes.node_steps import MAX_ATTEMPTS, new_step, parse_step_report, poll_steps
-from holdfast.engine.restore.diagnosis import diagnose_cluster
+from holdfast.engine.restore.diagnosis import diagnose_cluster, log_end
 from holdfast.engine.services import Services
 from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.models.backup import Manifest
@@ -154,7 +154,11 @@ def with_diagnosis(services: Services, spec: ClusterSpec, observed: ObservedClus
     now = services.clock()
     ranked = read_standings(services.reader, spec.id, now, drills=False)
     loss = diagnose_cluster(services.reader, spec, ranked, live_sample(observed, now), services=services)
-    return replace(observed, lost_data=loss, candidates=candidate_findings(ranked, now))
+    is_healthy = observed.voters().has_quorum and loss is None
+    candidates = candidate_findings(
+        ranked, now, lambda: None if loss else log_end(services, spec), is_healthy=is_healthy
+    )
+    return replace(observed, lost_data=loss, candidates=candidates)
 
 
 def load_chosen_backup(services: Services, cluster_id: str, backup_id: str) -> ChosenBackup:

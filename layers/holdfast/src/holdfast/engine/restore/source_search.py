@@ -4,11 +4,11 @@ The nodes' databases are uploaded, and the newest is verified by a run of the ba
 the next one is tried, and then what is stored. After that, the restore is planned like one that names its backup.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
 from holdfast.distributions import planner_of
-from holdfast.engine.catalogue.standing import read_standings
+from holdfast.engine.catalogue.standing import find_latest, read_standings
 from holdfast.engine.idempotency import start_once
 from holdfast.engine.leases import take_lease
 from holdfast.engine.restore.diagnosis import newer_log_end
@@ -19,8 +19,10 @@ from holdfast.engine.restore.run_state import LEASE_DURATION
 from holdfast.engine.runs import none_if_run_unknown
 from holdfast.engine.services import Services
 from holdfast.errors import PermanentError, RefusedError
+from holdfast.executions.base import ExecutionView
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.continuous import RecoveryTarget
+from holdfast.models.plan import Finding
 from holdfast.models.restore import ChangeRequest, ChangeRun, StartedPoll
 from holdfast.models.restore_source import NodeCopy, OwnHistory, RestoreSource, SourceSearch
 from holdfast.models.run import BackupRequest, Progress
@@ -73,11 +75,16 @@ def poll_source(
 ) -> RestoreSource | StartedPoll:
     """Poll once. Raises RefusedError `cluster_healthy` or `no_emergency_snapshot`, or as `without_own_data`."""
     search = poll.search if poll else None
+    if poll is None or (search and not search.has_begun):
+        if _is_verifying_earlier_backup(services, run, is_first_poll=poll is None):
+            return _wait(services, run, SourceSearch(has_begun=False), VERIFYING, 2)
+        take_lease(services, spec.id, run.run_id, LEASE_DURATION)
+        search, poll = None, None
     if search is None:
         observed = observe_for_source(services, spec, run.run_id, poll)
         if isinstance(observed, StartedPoll):
             return observed
-        health = () if observed.lost_data else check_cluster_health(observed)
+        health = () if observed.lost_data else _health_findings(spec.id, observed)
         raise_if_refused(override_and_sort(request.allow, (*check_unfinished_restores(observed), *health)))
         search = _new_search(services, spec, observed)
         if not planner_of(spec.driver).restores_own_data:
@@ -93,6 +100,41 @@ def poll_source(
     if best is None:
         return _fall_back(services, request, run, search)
     return _poll_verification(services, request, run, search, best)
+
+
+def _health_findings(cluster_id: str, observed: ObservedCluster) -> Iterator[Finding]:
+    for finding in check_cluster_health(observed):
+        text = f"etcd is running ({observed.voters()}), so the cluster already has its newest data"
+        hint = f"To go back to an earlier state, name it: holdfast restore plan {cluster_id} latest"
+        yield finding.model_copy(update={"text": text, "hint": hint})
+
+
+def _is_verifying_earlier_backup(services: Services, run: ChangeRun, *, is_first_poll: bool) -> bool:
+    """Have the emergency backup of a replacement or a declined restore verified, because it may be the newest state.
+
+    If that fails, the plan names the backup as passed over.
+    """
+    name, now = run_id(run.cluster_id, backup_id(run.started_at, "manual", f"before {run.run_id}")), services.clock()
+    if not is_first_poll:
+        return _is_running(none_if_run_unknown(lambda: services.executions.view(name)), now - run.started_at)
+    newer = (
+        each.entry for each in find_latest(services.reader, run.cluster_id, now).passed_over if each.has("not_verified")
+    )
+    due = next((each for each in newer if each.emergency and not (each.possibly_dirty or each.undone)), None)
+    if due:
+        _start_verification(services, run, name, due.backup_id)
+    return due is not None
+
+
+def _start_verification(services: Services, run: ChangeRun, name: str, backup: str) -> None:
+    services.leases.release(run.cluster_id, run.run_id)  # the verification needs it
+    request = BackupRequest(cluster=run.cluster_id, verify=backup)
+    start_once(services.executions, name, request.model_dump_json(exclude_defaults=True))
+
+
+def _is_running(view: ExecutionView | None, waited: timedelta) -> bool:
+    """A new execution may not be visible at once."""
+    return view.status == "RUNNING" if view else waited < timedelta(minutes=1)
 
 
 def preview_source(
@@ -218,16 +260,11 @@ def _poll_verification(
     if search.verifying_since is None:
         for each in (copy, *diverged):
             seal_copy(services, run, each)
-        services.leases.release(cluster_id, run.run_id)  # the verification needs it
-        start_once(
-            services.executions,
-            name,
-            BackupRequest(cluster=cluster_id, verify=copy.backup_id).model_dump_json(exclude_defaults=True),
-        )
+        _start_verification(services, run, name, copy.backup_id)
         return _wait(services, run, search.model_copy(update={"verifying_since": now}), VERIFYING, 1)
     view = none_if_run_unknown(lambda: services.executions.view(name))
     waited = now - search.verifying_since
-    if (view is None and waited < timedelta(minutes=1)) or (view and view.status == "RUNNING"):
+    if _is_running(view, waited):
         return _wait(services, run, search, VERIFYING, wait_in_restore(waited.total_seconds()))
     ranked = read_standings(services.reader, cluster_id, now, drills=False)
     standing = next((each for each in ranked if each.backup_id == copy.backup_id), None)

@@ -105,7 +105,7 @@ def diagnose(ranked: Sequence[Standing], samples: Mapping[str, Sample], live: Sa
         cluster_id=cluster_id,
         after=last_old.at,
         before=emptied[0].at,
-        evidence=_evidence(emptied[0], reference),
+        evidence=_evidence(emptied[0], samples.get(latest.backup_id, reference)),
         last_good=latest.backup_id,
         newest_backup=emptied[-1].backup_id or None,
         command=f"holdfast restore run {cluster_id} {latest.backup_id} --wait",

@@ -4,13 +4,15 @@ Holdfast cannot know whether the deletion was intended. So it keeps the backup f
 backup and the newest one wherever the user has to choose.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import takewhile
 
 from holdfast.models.backup import BackupEntry
+from holdfast.models.continuous import RecoveryTarget
 from holdfast.models.plan import Finding, info
+from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.rewinds import KEPT_DAYS
 from holdfast.planning.lifecycle.standing import FALL_HOLD, Standing, choose_latest
 from holdfast.planning.text.figures import age, minute
@@ -28,18 +30,24 @@ class _Fall:
     held_until: datetime | None
 
 
-def candidate_findings(ranked: Sequence[Standing], now: datetime) -> tuple[Finding, ...]:
-    """Return the two backups between which the approver of a restore has to choose, or () if there is no fall."""
+def candidate_findings(
+    ranked: Sequence[Standing], now: datetime, log_end: Callable[[], datetime | None], *, is_healthy: bool
+) -> tuple[Finding, ...]:
+    """Return the states between which the approver of a restore has to choose, or () if there is no fall."""
     fall = _open_fall(ranked)
     if fall is None:
         return ()
-    candidates = {"before the cluster shrank": fall.before, f"after it shrank ({fall.evidence})": fall.after}
+    candidates = {
+        f"before the cluster shrank, {_age(fall.before, now)}": fall.before.backup_id,
+        f"after it shrank ({fall.evidence}), {_age(fall.after, now)}": fall.after.backup_id,
+    }
+    if (end := log_end()) and end > fall.after.taken_at:
+        candidates["just before the deletion, from the log"] = "--before-deletion KIND/NAME"
+        candidates["the end of the log"] = target_options(RecoveryTarget(at=end))
+    options = "--allow cluster_healthy --wait" if is_healthy else "--wait"
     return tuple(
-        info(
-            RESTORE_CANDIDATE,
-            f"{side}, {_age(entry, now)}: holdfast restore run {entry.cluster_id} {entry.backup_id} --wait",
-        )
-        for side, entry in candidates.items()
+        info(RESTORE_CANDIDATE, f"{label}: holdfast restore run {fall.after.cluster_id} {source} {options}")
+        for label, source in candidates.items()
     )
 
 

@@ -20,12 +20,13 @@ FALL_HOLD = timedelta(hours=24)
 _RESTORE_JUMP = 500_000_000
 # The doubts that make `latest` pass a backup over. With any other doubt, it is still the best state to return to.
 _UNUSABLE: tuple[DoubtCode, ...] = ("damaged", "not_verified")
-_MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss", "undone")
+_MISLEADING: tuple[DoubtCode, ...] = ("future_dated", "data_loss", "undone", "stale")
 # The doubts that a backup's state does not show by itself.
 _LABELS: dict[DoubtCode, str] = {
     "data_loss": "data loss",
     "shrunk": "shrunk",
     "undone": "undone",
+    "stale": "stale",
     "future_dated": "future-dated",
     "failed_drill": "drill failed",
     "missing_kinds": "incomplete",
@@ -57,7 +58,7 @@ class Standing:
 
     @property
     def can_be_latest(self) -> bool:
-        """Whether it is usable, and not dated in the future, taken after a loss of data, or undone."""
+        """Whether it is usable, and not dated in the future, taken after a loss of data, undone or stale."""
         return not self.has(*_UNUSABLE, *_MISLEADING)
 
     @property
@@ -111,13 +112,29 @@ def standings(
     losses = data_losses(entries)
     dated = [each for each in entries if each.backup_id not in future_dated] or entries
     settled = _settled_falls(entries, losses, now or max(each.taken_at for each in dated))
+    stale = _stale_copies(dated)
 
     def standing(entry: BackupEntry) -> Standing:
         backup, loss = entry.backup_id, losses.get(entry.backup_id)
         is_settled = backup in settled and not entry.imported_at
-        return Standing(entry, tuple(_doubts(entry, loss, backup in future_dated, backup in unknown, is_settled)), loss)
+        doubts = tuple(_doubts(entry, loss, backup in future_dated, backup in unknown, is_settled))
+        if backup in stale:
+            doubts += (Doubt(code="stale", text="is of a member that was behind the previous backup"),)
+        return Standing(entry, doubts, loss)
 
     return tuple(map(standing, sorted(entries, key=lambda entry: entry.backup_id, reverse=True)))
+
+
+def _stale_copies(entries: Sequence[BackupEntry]) -> set[str]:
+    """Return the emergency backups that are behind their predecessor. They are taken from any member that is left."""
+    current = (each for each in verified_entries(entries) if each.revision and each.is_witness and not each.undone)
+    stale, reached = set(), dict[str, int]()
+    for entry in sorted(current, key=lambda each: (each.taken_at, each.revision)):
+        if entry.emergency and not entry.accepted and entry.revision < reached.get(entry.identity, 0):
+            stale.add(entry.backup_id)
+        else:
+            reached[entry.identity] = entry.revision
+    return stale
 
 
 def _settled_falls(entries: Sequence[BackupEntry], losses: Mapping[str, DataLoss], now: datetime) -> set[str]:

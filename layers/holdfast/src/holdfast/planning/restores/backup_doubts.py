@@ -18,6 +18,7 @@ _WARNINGS: dict[DoubtCode, tuple[str, str]] = {
         "If the deletion was a mistake, choose an earlier one: holdfast backup list {}",
     ),
     "undone": ("backup_undone", "Unless you want those changes back, choose another: holdfast backup list {}"),
+    "stale": ("backup_revision_fell", "Choose the backup before it, which has more writes: holdfast backup list {}"),
     "future_dated": ("backup_future_dated", "Check whether a more recent backup exists: holdfast backup list {}"),
     "missing_bundle": ("backup_lacks_bundle", "If the nodes lost their files, choose another: holdfast backup list {}"),
     "unknown": (STANDING_UNKNOWN, "Rebuild the catalogue: holdfast backup index {}"),
@@ -40,7 +41,10 @@ def passed_over_findings(newer: Sequence[Standing]) -> Iterator[Finding]:
     """Name the backups that `latest` passes over. Unverified and undone ones are routine around a restore."""
     for standing in newer[:_MAX_NAMED]:
         finding = info if standing.doubts[0].code in ("not_verified", "undone") else warn
-        yield finding(PASSED_OVER, f"{standing.backup_id} is newer, but {standing.objection}")
+        entry, text = standing.entry, f"{standing.backup_id} is newer, but {standing.objection}"
+        if entry.emergency and standing.has("not_verified") and not (entry.undone or entry.possibly_dirty):
+            text += f". To use it, first run: holdfast backup verify {entry.cluster_id} {entry.backup_id}"
+        yield finding(PASSED_OVER, text)
     if rest := newer[_MAX_NAMED:]:
         oldest = rest[-1]
         text = (

@@ -209,14 +209,27 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
         return Verdict("proceed", "was stopped by this run")
     if plan.emergency is None:
         return Verdict("proceed", "is down, and the plan promised no emergency backup")
-    if seen.assumed is None:
-        return Verdict("proceed", "is still down, and its emergency backup is of its database file")
     if _is_backup_recent(plan, facts, seen):
         return Verdict("proceed", "is down, and its emergency backup is recent")
+    if seen.assumed is None:  # its emergency backup is of a database file
+        must_succeed = _promises_own_data(plan) and "no_emergency_snapshot" not in plan.allowed
+        return Verdict("back up" if must_succeed else "try to back up", "may have run since its file was copied")
     verdict = _wait_or_refuse(seen, "no longer responds, so its writes since the plan was made cannot be backed up")
     if verdict.action == "refuse" and "no_emergency_snapshot" in plan.allowed:
         return Verdict("try to back up", verdict.reason)
     return verdict
+
+
+def _promises_own_data(plan: RestorePlan) -> bool:
+    """Return whether the approver expects to lose nothing that the nodes have."""
+    return plan.source is not None and plan.source.is_own_data and "cluster_healthy" not in plan.allowed
+
+
+def why_source_is_outdated(plan: RestorePlan, revision: int) -> str:
+    """Return why the nodes' data, which is now at this revision, needs a new plan, or ""."""
+    if not _promises_own_data(plan) or revision <= plan.revision:
+        return ""
+    return f"has run since the plan was made: its data is at revision {revision}, but the plan restores {plan.revision}"
 
 
 def _wait_or_refuse(seen: Inspection, reason: str) -> Verdict:
@@ -234,6 +247,8 @@ def _change(plan: RestorePlan, facts: GateFacts, seen: Inspection, now: Datastor
         return f"is at revision {now.revision}, too high for the plan's revision bump (to {restored_revision(plan)})"
     if facts.stage == "stopped" and now.has_quorum and rewinds_data(plan):
         return "was started again after this run had stopped it"
+    if (assumed is None or now.revision > assumed.revision) and (reason := why_source_is_outdated(plan, now.revision)):
+        return reason
     if now.is_wiped and (assumed is None or assumed.is_wiped):
         return ""  # it crash-loops or restarts empty, and a new plan would be outdated just as fast
     if assumed is None:

@@ -37,7 +37,8 @@ def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
         yield refuse(
             "backup_not_verified",
             f"{name} has not been verified: it may be damaged, and has no object counts to compare",
-            "Verify it: holdfast backup verify. To restore it anyway: --allow backup_not_verified.",
+            f"Verify it: holdfast backup verify {backup.manifest.cluster_id} {name}. "
+            "To restore it anyway: --allow backup_not_verified.",
         )
     if listing := backup.manifest.listing:
         yield from gap_warnings(backup.manifest.cluster_id, listing.reasons)

@@ -16,6 +16,7 @@ from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.continuous.merges import target_options
 from holdfast.planning.lifecycle.standing import Standing
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.planner import Planner
 from holdfast.planning.text.figures import minute
@@ -69,7 +70,7 @@ def newest_of_own_history(ranked: Sequence[Standing]) -> Standing | None:
     """Return the newest backup from which the cluster's data descends. Unlike `latest`, it may follow a recent fall."""
     for each in ranked:
         is_wiped = each.loss is not None and not each.loss.is_fall
-        if each.is_usable and each.entry.is_witness and not (is_wiped or each.has("undone", "future_dated")):
+        if each.is_usable and each.entry.is_witness and not (is_wiped or each.has("undone", "future_dated", "stale")):
             return each
     return None
 
@@ -171,8 +172,16 @@ def as_prediction(plan: RestorePlan) -> RestorePlan:
         return plan
     unknown = dict.fromkeys(("backup_id", "hash_kv", "compact_revision", "raised"))
     source = plan.source.model_copy(update={"backup": None})
+    findings = tuple(each for each in plan.findings if each.code != PASSED_OVER)
     return plan.model_copy(
-        update={**unknown, "source": source, "revision": source.revision, "counts": {}, "snapshot_key": ""}
+        update={
+            **unknown,
+            "findings": findings,
+            "source": source,
+            "revision": source.revision,
+            "counts": {},
+            "snapshot_key": "",
+        }
     )
 
 
