@@ -33,7 +33,8 @@ def test_the_nodes_data_is_restored_even_after_a_late_approval(life: ClusterLife
     crash(life, *down)
     run = life.request()
     life.wait(hours=1)
-    assert (life.approve(run).status, life.has(work), life.has_alarm()) == ("succeeded", True, False)
+    outcome = life.approve(run)
+    assert (outcome.status, outcome.warnings, life.has(work), life.has_alarm()) == ("succeeded", (), True, False)
 
 
 @pytest.mark.parametrize("fault", ["stale", "wiped and refilled"])
@@ -111,3 +112,33 @@ def test_the_saved_file_of_a_stale_member_does_not_become_the_source_of_the_next
     life.run("restore", "abort", life.request())
     life.restore()
     assert life.has(work)
+
+
+def test_a_saved_stale_member_does_not_hide_the_log(tmp_path: Path) -> None:
+    with cluster_life(tmp_path, log=True) as life:
+        life.world.nodes.readable_files = {"n1"}
+        life.wait(days=1)
+        old, work = deepcopy(life.cluster.etcd), life.create("configmaps/work", 3)
+        life.wait(minutes=5)
+        life.cluster.hosts["n1"].data = old
+        crash(life)
+        life.run("restore", "abort", life.request())
+        life.restore()
+        assert life.has(work)
+
+
+@pytest.mark.parametrize("log", [False, True])
+def test_writes_that_were_stored_since_the_plan_call_for_a_new_one(tmp_path: Path, log: bool) -> None:
+    with cluster_life(tmp_path, log=log) as life:
+        life.wait(days=1)
+        crash(life)
+        run = life.request()
+        life.cluster.hosts["n1"].crashed = False
+        work = life.create("configmaps/work", 3)
+        life.wait(minutes=10)
+        if not log:
+            life.back_up()
+        crash(life)
+        assert "has run since" in str(life.approve(run).error)
+        life.restore()
+        assert life.has(work)

@@ -61,6 +61,22 @@ def test_during_an_outage_after_a_fall_the_plan_offers_the_end_of_the_log(tmp_pa
         assert life.has(work)
 
 
+def test_the_first_backup_after_a_fall_warns_and_the_next_does_not(life: ClusterLife) -> None:
+    backups = (shrink(life)[1], life.back_up())
+    assert ["retention accept" in str(life.outcome(f"{CLUSTER}-{each}").warnings) for each in backups] == [True, False]
+
+
+def test_a_held_back_latest_is_refused_after_a_wipe_that_no_backup_shows(life: ClusterLife) -> None:
+    shrink(life)
+    work = life.create("configmaps/work", 3)
+    life.back_up()
+    life.wipe()
+    error = life.outcome(life.request("latest")).error
+    assert error
+    life.follow(error.hint)
+    assert life.has(work)
+
+
 def test_a_second_fall_holds_latest_back_only_to_the_backup_before_it(life: ClusterLife) -> None:
     shrink(life, 400)
     life.wait(days=2)

@@ -12,7 +12,7 @@ clean() {
 }
 
 meta_pages() { # print a hash of the file's start. Every commit rewrites one of the first two pages, of up to 64 KiB
-	dd if="$database_file" bs=$BLOCK count=1 2>/dev/null | sha256
+	dd if="$database_file" bs="$BLOCK" count=1 2>/dev/null | sha256
 }
 
 copy_database() { # fails if etcd committed meanwhile, as one that keeps restarting may

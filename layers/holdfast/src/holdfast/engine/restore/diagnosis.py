@@ -25,6 +25,8 @@ def newer_log_end(services: Services, spec: ClusterSpec, latest: BackupEntry) ->
         ranges = timeline_to_latest(services, spec.id).ranges
     except HoldfastError:  # the backup can be restored without the log, and its plan reports this error
         return None
+    if ranges and latest.emergency:  # its data may be much older than its date
+        return ranges[-1] if ranges[-1].last_revision > latest.revision else None
     return ranges[-1] if ranges and reaches_beyond(ranges[-1], latest.backup_id, latest.revision) else None
 
 

@@ -18,8 +18,10 @@ from datetime import datetime
 from holdfast.distributions import distribution_of
 from holdfast.engine.backups.backup import put_manifest
 from holdfast.engine.backups.node_snapshot import URLS, poll_node_snapshot
+from holdfast.engine.backups.stored_head import read_stored_head
 from holdfast.engine.catalogue.catalog import find_backup
 from holdfast.engine.nodes.observe import node_transport
+from holdfast.engine.restore.history import backup_revision
 from holdfast.engine.restore.observe import transport_of
 from holdfast.engine.restore.run_state import EMERGENCY, find_record, load_and_check_hash, put_with_hash, require_record
 from holdfast.engine.services import Services
@@ -176,17 +178,26 @@ def poll(services: Services, spec: ClusterSpec, run: ChangeRun, plan: BackupPlan
 def poll_later(
     services: Services, transport: Transport, spec: ClusterSpec, run: ChangeRun, state: BackupState
 ) -> BackupState:
-    """Like `poll`, for a later emergency backup. Raises RefusedError `plan_changed` if its plan was tampered with."""
+    """Like `poll`, for a later emergency backup. Raises RefusedError `plan_changed` if its plan was tampered with.
+
+    The copy of a database file that has not changed since the first emergency backup is not sealed.
+    """
     backup = state.run.backup_id
     if is_sealed(services, run.cluster_id, backup):
         return state.model_copy(update={"pending": None})
     body = read_separate(services, run, backup, _LATER)
     sha256 = hashlib.sha256(body).hexdigest()
-    plan = EmergencyPlans.model_validate_json(body).backup
+    plans = EmergencyPlans.model_validate_json(body)
+    plan = plans.backup
     # The steps belong to the restore, so that they are stopped with it.
     owner = f"{run.run_id}.{backup}"
     state = poll_node_snapshot(services, transport, distribution_of(spec.driver), plan, state, step_owner=owner)
     if state.pending is None and state.snapshot is not None:
+        first = plans.plan.emergency if plan.database_file else None
+        if first and read_stored_head(services.reader, state.snapshot).revision == backup_revision(
+            services.reader, run.cluster_id, first
+        ):
+            return state
         put_manifest(services, plan, state, state.snapshot, plan_sha256=sha256, emergency=True)
     return state
 

@@ -207,6 +207,9 @@ class Gate:
             return None
         if state.pending:
             return self._wait(poll.model_copy(update={"backup": state}), state.pending.wait_s)
+        if not emergency.is_sealed(self._services, self._plan.cluster_id, state.run.backup_id):
+            self._clear(poll, "is still down, and its database file is unchanged")
+            return None
         if poll.datastore is None:  # only the copy of its file shows how far the cluster has got
             revision = backup_revision(self._services.reader, self._plan.cluster_id, state.run.backup_id)
             if reason := why_source_is_outdated(self._plan, revision):

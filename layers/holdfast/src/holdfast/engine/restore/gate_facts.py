@@ -7,7 +7,9 @@ from datetime import datetime, timedelta
 from pydantic import ValidationError
 
 from holdfast.distributions.base import Distribution
-from holdfast.engine.catalogue.catalog import find_backup, newest_verified, scan_objects
+from holdfast.engine.catalogue.catalog import find_backup, list_backups, newest_verified, scan_objects
+from holdfast.engine.catalogue.standing import standings_of
+from holdfast.engine.continuous.log import list_log
 from holdfast.engine.nodes.node_facts import NodeReports, inspect_nodes
 from holdfast.engine.restore.history import read_history
 from holdfast.engine.restore.journal import Journal
@@ -20,10 +22,19 @@ from holdfast.models.gate import Datastore
 from holdfast.models.restore import RestorePlan
 from holdfast.models.run import Pending, RunRecord
 from holdfast.planning.lifecycle.catalog_key import catalog_prefix, is_restore_key, restore_key
+from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.lifecycle.standing import verified_entries
 from holdfast.planning.naming import backup_prefix, parse_backup_id
-from holdfast.planning.restores.gate import GateFacts, Inspection, Interruption, Stage, datastore_of
+from holdfast.planning.restores.gate import (
+    GateFacts,
+    Inspection,
+    Interruption,
+    Stage,
+    datastore_of,
+    promises_newest_state,
+)
 from holdfast.planning.restores.observed_cluster import ObservedCluster
+from holdfast.planning.restores.source_choice import newest_of_own_history
 from holdfast.planning.schedules.freshness import CLOCK_SKEW
 from holdfast.storage.base import ObjectReader
 from holdfast.transports.base import Transport
@@ -60,7 +71,18 @@ def gather_facts(
         history=read_history(reader, plan.cluster_id) if is_on_nodes else (),
         interruption=interruption,
         inspection=inspection,
+        stored_since=_stored_since(services, plan) if inspection and promises_newest_state(plan) else 0,
     )
+
+
+def _stored_since(services: Services, plan: RestorePlan) -> int:
+    """Return `GateFacts.stored_since`. The log of a cluster that was already emptied does not count."""
+    reader = services.reader
+    newest = newest_of_own_history(standings_of(reader, list_backups(reader, plan.cluster_id), services.clock()))
+    revisions = [newest.entry.revision] if newest and newest.entry.taken_at > plan.made_at else []
+    if not any(each.code == CLUSTER_LOST_DATA for each in plan.findings):
+        revisions += (each.last for each in list_log(reader, plan.cluster_id) if each.until > plan.made_at)
+    return max(revisions, default=0)
 
 
 def stage_of(plan: RestorePlan, journal: Journal) -> Stage:

@@ -59,6 +59,7 @@ from holdfast.models.restore import (
     RestoreStep,
 )
 from holdfast.models.run import UNKNOWN_CLUSTER, CaughtError, Outcome, Progress, StatusChangeEvent
+from holdfast.planning.lifecycle.data_loss import CLUSTER_LOST_DATA
 from holdfast.planning.naming import run_key
 from holdfast.planning.object_restore.summary import PREDICTIONS
 from holdfast.planning.restores.gate import rewinds_data
@@ -158,6 +159,7 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
         at = marker_time(plan, records, services.clock())
     catalog_warnings = mark_restored(services, run.cluster_id, source, at) if run.job == "restore" and source else ()
     follow_up, backup_warnings = start_backup_after(services, run, plan)
+    forward = forward_command(services, run, plan)
     outcome = Outcome(
         run_id=run.run_id,
         job=run.job,
@@ -177,11 +179,18 @@ def finish(services: Services, run: ChangeRun) -> Outcome:
             *_step_warnings(services, run, plan),
             *final_check_warnings(plan, records),
             *manual_tasks,
+            *_undo_warnings(plan, forward),
         ),
         followed_by=follow_up,
-        forward_command=forward_command(services, run, plan),
+        forward_command=forward,
     )
     return _close(services, run, outcome)
+
+
+def _undo_warnings(plan: RestorePlan | None, command: str) -> tuple[str, ...]:
+    if plan and command and any(each.code == CLUSTER_LOST_DATA for each in plan.findings):
+        return ("the emergency backup is of the emptied cluster, so undoing this restore would empty it again",)
+    return ()
 
 
 def _applies_after_run(finding: Finding) -> bool:

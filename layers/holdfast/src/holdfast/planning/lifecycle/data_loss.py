@@ -160,7 +160,7 @@ def with_diagnosis_first(freshness: Freshness, loss: LostData | None) -> Freshne
     """Put the diagnosis before a cluster's findings, and drop the hints to accept the loss or to back it up."""
     if loss is None:
         return freshness
-    misleading = (*_SYMPTOMS, "backup_stale")
+    misleading = (*_SYMPTOMS, "backup_stale", "latest_backup")
     others = (each.model_copy(update={"hint": ""}) if each.code in misleading else each for each in freshness.findings)
     return freshness.model_copy(update={"lost_data": loss, "findings": (loss_finding(loss), *others)})
 

@@ -84,6 +84,7 @@ class GateFacts:
     history: tuple[PastRestore, ...] = ()
     interruption: Interruption | None = None
     inspection: Inspection | None = None
+    stored_since: int = 0  # the highest revision in the good backups and log files that are newer than the plan
 
 
 @dataclass(frozen=True)
@@ -104,6 +105,8 @@ def decide(plan: RestorePlan, facts: GateFacts) -> Verdict:
         return Verdict("abort")
     if reason := _restored_since(plan, facts) or _outlived(plan, facts):
         return Verdict("refuse", reason)
+    if facts.stored_since > plan.revision and promises_newest_state(plan) and facts.stage != "irreversible":
+        return Verdict("refuse", f"has run since the plan was made, and revision {facts.stored_since} is stored by now")
     seen = facts.inspection
     if seen is None:
         return Verdict("proceed")
@@ -220,9 +223,14 @@ def _while_down(plan: RestorePlan, facts: GateFacts, seen: Inspection) -> Verdic
     return verdict
 
 
+def promises_newest_state(plan: RestorePlan) -> bool:
+    """Return whether the approver left the source to Holdfast, and has not accepted that the cluster runs on."""
+    return plan.job == "restore" and plan.source is not None and "cluster_healthy" not in plan.allowed
+
+
 def _promises_own_data(plan: RestorePlan) -> bool:
     """Return whether the approver expects to lose nothing that the nodes have."""
-    return plan.source is not None and plan.source.is_own_data and "cluster_healthy" not in plan.allowed
+    return plan.source is not None and plan.source.is_own_data and promises_newest_state(plan)
 
 
 def why_source_is_outdated(plan: RestorePlan, revision: int) -> str:

@@ -10,6 +10,7 @@ from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
 from holdfast.planning.lifecycle.data_loss import Sample, loss_finding
 from holdfast.planning.naming import parse_backup_id
+from holdfast.planning.restores.backup_doubts import PASSED_OVER
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 
 _CLUSTER_HEALTHY = "cluster_healthy"
@@ -53,15 +54,26 @@ def with_lost_data(
         text = f"{diagnosis.text}. This run would copy the empty data to other members"
         return (refuse(diagnosis.code, text, diagnosis.hint), *findings)
     others = [each for each in findings if each.code != _CLUSTER_HEALTHY]
+    if backup.manifest.backup_id == loss.last_good:  # an earlier fall is no reason to go further back
+        others = [each for each in others if each.code != "backup_after_data_loss"]
     guards = [each for each in findings if each.code == _CLUSTER_HEALTHY]
     if not predates_loss(backup, loss):
         text = f"{backup.manifest.backup_id} is from after the loss, so it would not bring the data back"
         hint = f"To bring it back: {loss.command}. To restore this one anyway: --allow {_CLUSTER_HEALTHY}."
         others += [each.model_copy(update={"text": text, "hint": hint}) for each in guards]
+    elif _is_held_back_latest(backup, loss):
+        text = f'"latest" is from before an earlier fall in size, but {loss.last_good} has the work since then'
+        hint = f"To restore that: {loss.command}. To restore this one anyway: --allow {_CLUSTER_HEALTHY}."
+        others += [each.model_copy(update={"text": text, "hint": hint}) for each in guards]
     elif live_sample(observed, now) is None:  # the data may be back since the last backup
         others += guards
     is_recommended = backup.point is not None if loss.has_point else backup.manifest.backup_id == loss.last_good
     return (warn(diagnosis.code, diagnosis.text, "" if is_recommended or backup.source else diagnosis.hint), *others)
+
+
+def _is_held_back_latest(backup: ChosenBackup, loss: LostData) -> bool:
+    """`latest` is resolved from the backups, which may not show the wipe yet. Only `latest` passes others over."""
+    return backup.manifest.backup_id < loss.last_good and any(each.code == PASSED_OVER for each in backup.standing)
 
 
 def predates_loss(backup: ChosenBackup, loss: LostData) -> bool:
