@@ -112,7 +112,7 @@ def accept_backup(
         hint = f"Verify it first: holdfast backup verify {cluster_id} {backup}"
         raise RefusedError("backup_not_verified", f"{backup} is {entry.state}, so its content is unknown", hint=hint)
     ranked = read_standings(services.reader, cluster_id, services.clock(), drills=False)
-    loss = next((each.loss for each in ranked if each.backup_id == backup and each.entry.is_witness), None)
+    loss = next((each.loss for each in ranked if each.backup_id == backup), None)
     if loss and loss.is_wipe and confirmation != cluster_id:
         raise _unconfirmed_wipe(cluster_id, backup, loss)
     if loss and loss.is_fall:
