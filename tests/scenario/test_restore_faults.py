@@ -10,6 +10,7 @@ names the step and the next command, no data directory is lost, and no secret is
 import re
 import shutil
 from collections.abc import Iterator
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -214,6 +215,7 @@ def wipe(scene: RestoreScene) -> None:
 def test_wiped_cluster_is_diagnosed_and_restored_from_latest_without_an_override(scene: RestoreScene) -> None:
     services = scene.services
     services.store = services.s3_store  # where nodes can upload; this is the scene's last test
+    services.clock_offset = timedelta()  # earlier tests skipped their waits, but the store's clock did not
 
     def diagnosis() -> LostData | None:
         spec = services.clusters.get(CLUSTER)
