@@ -3,8 +3,10 @@
 import logging
 import re
 import socket
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,7 @@ from holdfast.errors import HoldfastError, PermanentError, TransientError
 from holdfast.local.etcd_member import free_port
 from holdfast.models.cluster import SshTransport
 from holdfast.models.command import Command, CommandResult
+from holdfast.transports.base import connect_in_parallel
 from holdfast.transports.ssh.connection import SshDeadlines
 from holdfast.transports.ssh.transport import SshNodes
 from holdfast.transports.steps import STEPS_DIR
@@ -383,3 +386,26 @@ def test_cancel_ignores_an_unreachable_node_but_reports_a_sudo_refusal(node: Nod
     transport = over_ssh(ssh_spec(node))
     assert error_of(lambda: transport.cancel("n1", "k")).code == "node_sudo_refused"
     transport.close()
+
+
+@pytest.mark.parametrize("has_jump_host", [False, True])
+def test_silent_nodes_time_out_together_and_do_not_affect_the_others(
+    node: Node, jump: Node, has_jump_host: bool
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        spec = ssh_spec(node, jump) if has_jump_host else ssh_spec(node)
+        hung = [
+            spec.nodes[0].model_copy(update={"name": f"hung{n}", "port": silent.getsockname()[1]}) for n in range(8)
+        ]
+        deadlines = SshDeadlines(connect_s=3.0, handshake_s=3.0)
+        transport = SshNodes(
+            spec.model_copy(update={"nodes": (*hung, *spec.nodes)}), client_key(), client_key(), deadlines=deadlines
+        )
+        started = time.monotonic()
+        with closing(transport):
+            connect_in_parallel(transport, transport.nodes)
+            for each in hung:
+                with pytest.raises(TransientError, match=each.name):
+                    transport.run(each.name, "step", TRUE)
+            assert time.monotonic() - started < 8 * 3
+            assert run_to_end(transport, "step", TRUE).exit_code == 0

@@ -17,7 +17,7 @@ Requirements for every implementation, enforced by tests/contract/test_transport
 - `close` closes all connections, and is safe to call twice.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
@@ -88,3 +88,12 @@ class Transport(Protocol):
         """Run a program in the node's etcd container, without a shell, and wait for it. Kubernetes only."""
 
     def close(self) -> None: ...
+
+
+def connect_in_parallel(transport: Transport, nodes: Sequence[str]) -> None:
+    """Have a transport that keeps connections open them all at once, so that their timeouts do not add up.
+
+    Such a transport has a method `connect`. It raises nothing: a node's error comes from the next call for that node.
+    """
+    if len(nodes) > 1 and (connect := getattr(transport, "connect", None)):
+        connect(nodes)

@@ -5,13 +5,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from holdfast.distributions.base import Distribution
-from holdfast.engine.nodes.node_steps import PollResult, new_step, poll_short_steps
+from holdfast.engine.nodes.node_steps import PollResult, give_up_on_unreachable, new_step, poll_short_steps
 from holdfast.errors import HoldfastError, PermanentError, combine_errors
 from holdfast.models.command import Command, CommandResult
 from holdfast.models.etcd import EndpointFailure, EtcdFacts
 from holdfast.models.node import EtcdLayout, NodeEtcd, NodeStep, NodeSurvey
 from holdfast.models.run import Pending
-from holdfast.planning.node_facts import merge_etcd_reports, without_stray_sqlite
+from holdfast.planning.node_facts import main_etcd, merge_etcd_reports, without_stray_sqlite
 from holdfast.planning.waiting import next_wait
 from holdfast.transports.base import Transport
 
@@ -38,7 +38,7 @@ class NodeReports:
     @property
     def nodes(self) -> dict[str, str]:
         """Node names by member id, for the members that responded."""
-        return {each.status.member_id: each.node for each in self.etcds}
+        return {each.status.member_id: each.node for each in main_etcd(self.etcds)}
 
     def no_response_error(self, cluster_id: str = "ID") -> HoldfastError:
         """Return the error to raise if no node responded, or if etcd did not respond on any node."""
@@ -74,12 +74,13 @@ def query_nodes(
     clock: Callable[[], datetime],
     *,
     cluster_id: str = "ID",
+    is_urgent: bool = False,
 ) -> Pending | NodeFacts:
     """Poll the nodes once, and require at least one running etcd member. `cluster_id` is used in hints.
 
     Failed nodes are listed in `EtcdFacts.failures`. An error is raised only if all nodes fail.
     """
-    reports = inspect_nodes(transport, driver, run_id, pending, clock)
+    reports = inspect_nodes(transport, driver, run_id, pending, clock, is_urgent=is_urgent, expiries=True)
     if isinstance(reports, Pending):
         return reports
     if not reports.surveys:
@@ -105,19 +106,30 @@ def inspect_nodes(
     clock: Callable[[], datetime],
     *,
     contents: bool = False,
+    is_urgent: bool = False,
+    expiries: bool = False,
 ) -> Pending | NodeReports:
     """Poll once: survey the nodes to locate their certificates, then query the members.
 
     A node's failure is included in the result instead of being raised. With `contents`, the members also report what
-    they hold.
+    they hold, and with `expiries` the nodes report their certificates. If the query `is_urgent`, an unreachable node
+    costs one connection timeout, and is not tried again.
     """
-    now = clock()
-    if pending is None:
-        steps = tuple(new_step(node, run_id, PHASE, "survey", now) for node in transport.nodes)
-        pending = Pending(stage="survey", wait_s=1, since=now, steps=steps)
+    pending = pending or begin_survey(transport, run_id, clock())
     if pending.stage == "survey":
-        return _survey(transport, driver, run_id, pending, clock, contents=contents)
+        return _survey(
+            transport, driver, run_id, pending, clock, contents=contents, is_urgent=is_urgent, expiries=expiries
+        )
     return _query_members(transport, driver, pending, clock, contents=contents)
+
+
+def begin_survey(
+    transport: Transport, run_id: str, now: datetime, unreachable: tuple[EndpointFailure, ...] = ()
+) -> Pending:
+    """Return the first polling state of `inspect_nodes`. The nodes in `unreachable` are not tried."""
+    skipped = {each.endpoint for each in unreachable}
+    steps = tuple(new_step(node, run_id, PHASE, "survey", now) for node in transport.nodes if node not in skipped)
+    return Pending(stage="survey", wait_s=1, since=now, steps=steps, failures=unreachable)
 
 
 def _survey(
@@ -128,14 +140,22 @@ def _survey(
     clock: Callable[[], datetime],
     *,
     contents: bool,
+    is_urgent: bool,
+    expiries: bool,
 ) -> Pending | NodeReports:
     command, now = driver.survey(), clock()
+    if expiries:
+        command = replace(command, values={**command.values, "with_expiries": "1"})
     started = {step.node: step.since for step in pending.steps}
 
     def read(node: str, result: CommandResult) -> NodeSurvey:
-        return driver.read_survey(node, result, asked_at=started[node], read_at=clock())
+        survey = driver.read_survey(node, result, asked_at=started[node], read_at=clock())
+        used = driver.expiring_certificates(survey)
+        return survey.model_copy(update={"expiries": tuple(each for each in survey.expiries if each[0] in used)[:1]})
 
     polled = poll_short_steps(transport, pending.steps, lambda _node: command, clock, wait_for_node=False)
+    if is_urgent:
+        give_up_on_unreachable(polled, clock())
     surveys = _collect(polled, pending.surveys, read)
     failures = pending.failures + _failures(polled)
     if polled.waiting:

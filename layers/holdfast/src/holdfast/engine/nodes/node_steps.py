@@ -13,10 +13,12 @@ from holdfast.models.node import NodeStep, StepFailure
 from holdfast.models.text import sanitize
 from holdfast.planning.naming import step_key
 from holdfast.planning.restores.lost_nodes import UNREACHABLE_TIMEOUT
-from holdfast.transports.base import Running, Transport
+from holdfast.transports.base import Running, Transport, connect_in_parallel
 
 # Queries give up after this many failed polls, so that a backup can continue without a node that is down.
 MAX_MISSES = 3
+# A query that someone waits for gives up sooner: once it has spent a connection timeout on the node.
+CONNECT_TIMEOUT = timedelta(seconds=10)
 # How long to wait beyond a step's own timeout. Systems Manager alone may take two minutes to deliver a command.
 GRACE = timedelta(minutes=5)
 MAX_ATTEMPTS = 3
@@ -38,6 +40,7 @@ class PollResult:
     done: dict[str, CommandResult] = field(default_factory=dict)
     failed: dict[str, HoldfastError] = field(default_factory=dict)
     running: dict[str, Running] = field(default_factory=dict)
+    missed: dict[str, TransientError] = field(default_factory=dict)  # why a waiting step could not be polled
 
 
 def new_step(node: str, run_id: str, phase: str, name: str, now: datetime, *, attempt: int = 1) -> NodeStep:
@@ -59,6 +62,7 @@ def poll_steps(
     `clock` is given, polling stops after POLL_TIME_LIMIT, and the next poll starts with the remaining steps.
     """
     polled = PollResult()
+    connect_in_parallel(transport, [step.node for step in steps])
     for number, step in enumerate(steps):
         if clock and clock() - now > POLL_TIME_LIMIT:
             polled.waiting[:0] = steps[number:]
@@ -117,8 +121,18 @@ def poll_short_steps(
             done=polled.done | repolled.done,
             failed=polled.failed | repolled.failed,
             running=repolled.running,
+            missed=polled.missed | repolled.missed,
         )
     return polled
+
+
+def give_up_on_unreachable(polled: PollResult, now: datetime) -> None:
+    """Fail the nodes that have been unreachable for a connection timeout, instead of polling them again."""
+    for step in [each for each in polled.waiting if each.node in polled.missed and not each.handle]:
+        error = polled.missed[step.node]
+        if error.code != "node_step_lost" and now - (step.away_since or now) >= CONNECT_TIMEOUT:
+            polled.waiting.remove(step)
+            polled.failed[step.node] = error
 
 
 def with_blocking_polls(command_of: Callable[[str], Command], poll_wait_s: int) -> Callable[[str], Command]:
@@ -138,6 +152,7 @@ def _record_miss(
     handle = "" if error.code == "node_step_lost" else step.handle
     changes = {"handle": handle, "misses": step.misses + 1, "away_since": unreachable_since}
     polled.waiting.append(step.model_copy(update=changes))
+    polled.missed[step.node] = error
 
 
 def _timeout_error(step: NodeStep, command: Command) -> PermanentError:

@@ -17,7 +17,7 @@ from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, MemberChoice, info
 from holdfast.models.run import Pending
 from holdfast.planning.backups.member_choice import choose_member
-from holdfast.planning.backups.preflight import backup_findings
+from holdfast.planning.backups.preflight import backup_findings, check_certificate_expiry
 from holdfast.planning.node_facts import unusable_nodes
 
 
@@ -51,9 +51,9 @@ class ClusterObservation:
 
 
 def observe_cluster(
-    services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None
+    services: Services, spec: ClusterSpec, run_id: str, pending: Pending | None, *, is_urgent: bool = False
 ) -> Pending | ClusterObservation:
-    """Poll the cluster once. Raises an error only if the cluster is entirely unreachable."""
+    """Poll the cluster once. Raises an error only if it is entirely unreachable. `is_urgent`: see `inspect_nodes`."""
     if spec.objects_only:
         from holdfast.engine.api_backup.preflight import observe_api
 
@@ -69,13 +69,17 @@ def observe_cluster(
     with closing(services.nodes(transport_spec)) as transport:
         if driver.backs_up_externally:
             return _observe_for_vendor_tool(
-                inspect_nodes(transport, driver, run_id, pending, services.clock), driver, services
+                inspect_nodes(transport, driver, run_id, pending, services.clock, is_urgent=is_urgent), driver, services
             )
-        node_facts = query_nodes(transport, driver, run_id, pending, services.clock, cluster_id=spec.id)
+        node_facts = query_nodes(
+            transport, driver, run_id, pending, services.clock, cluster_id=spec.id, is_urgent=is_urgent
+        )
     if isinstance(node_facts, Pending):
         return node_facts
     node_findings = driver.findings(node_facts.surveys, node_facts.etcd, services.clock())
-    findings = (*backup_findings(node_facts.etcd, through_nodes=True), *node_findings)
+    renewal_hint = driver.controls(next(each for each in node_facts.surveys if each.etcd)).renewal_hint
+    expiry = check_certificate_expiry(node_facts.surveys, renewal_hint, services.clock())
+    findings = (*backup_findings(node_facts.etcd, through_nodes=True), *expiry, *node_findings)
     largest_db_size = max((status.db_size for status in node_facts.etcd.statuses), default=0)
     unusable = unusable_nodes(node_facts.surveys, largest_db_size, driver.why_unusable)
     return ClusterObservation(

@@ -1,7 +1,8 @@
 """Reach nodes over SSH. Steps run in a root shell that reads its script from stdin."""
 
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import paramiko
@@ -46,11 +47,27 @@ class SshNodes:
         self._deadlines = deadlines or SshDeadlines()
         self._steps = steps
         self._connections: dict[str, paramiko.Transport] = {}
+        self._connect_errors: dict[str, HoldfastError] = {}
         self._jump: paramiko.Transport | None = None
 
     @property
     def nodes(self) -> tuple[str, ...]:
         return tuple(self._hosts)
+
+    def connect(self, nodes: Sequence[str]) -> None:
+        """Implement `connect_in_parallel` (transports/base.py)."""
+        self._connect_errors = {}
+        closed = [node for node in nodes if node in self._hosts and not self._is_connected(node)]
+        if not closed:
+            return
+        if self._spec.jump:
+            try:
+                self._jump_host()
+            except HoldfastError as error:
+                self._connect_errors = dict.fromkeys(closed, error)
+                return
+        with ThreadPoolExecutor(len(closed), "ssh-connect") as pool:
+            list(pool.map(self._try_to_connect, closed))
 
     def run(self, node: str, key: str, command: Command, handle: str = "") -> Running | CommandResult:  # noqa: ARG002
         """Start or poll the step. The key alone identifies the step, so `handle` is unused."""
@@ -88,7 +105,7 @@ class SshNodes:
         raise unsupported_operation("ssh", "run programs in a container")
 
     def close(self) -> None:
-        connections, self._connections = self._connections, {}
+        connections, self._connections, self._connect_errors = self._connections, {}, {}
         for transport in connections.values():
             transport.close()
         if self._jump is not None:
@@ -111,10 +128,11 @@ class SshNodes:
 
     def _transport(self, node: str) -> paramiko.Transport:
         self._require_node(node)
-        connection = self._connections.get(node)
-        if connection is None or not connection.is_active():
+        if error := self._connect_errors.pop(node, None):
+            raise error
+        if not self._is_connected(node):
             self._drop(node)
-            connection = self._connections[node] = connect(
+            self._connections[node] = connect(
                 node,
                 self._hosts[node],
                 self._spec.user,
@@ -123,7 +141,16 @@ class SshNodes:
                 deadlines=self._deadlines,
                 unreachable=unreachable,
             )
-        return connection
+        return self._connections[node]
+
+    def _is_connected(self, node: str) -> bool:
+        return node in self._connections and self._connections[node].is_active()
+
+    def _try_to_connect(self, node: str) -> None:
+        try:
+            self._transport(node)
+        except HoldfastError as error:
+            self._connect_errors[node] = error
 
     def _drop(self, node: str) -> None:
         connection = self._connections.pop(node, None)
@@ -141,6 +168,8 @@ class SshNodes:
         except paramiko.ChannelException as error:
             raise jump_channel_error(node, error.code, error.text) from error
         except (paramiko.SSHException, EOFError, OSError) as error:
+            if jump.is_active():  # the node timed out; the other nodes still need this connection
+                raise jump_channel_error(node, paramiko.common.OPEN_FAILED_CONNECT_FAILED, error) from error
             jump.close()
             raise jump_unreachable(f"jump host {self._spec.jump.host}", error) from error
 
