@@ -1,6 +1,7 @@
 """Restore scripts that query real etcd members, and that change a three-member cluster without losing quorum."""
 
 import re
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -63,6 +64,18 @@ def test_ready_member_reports_the_same_facts_as_its_snapshot(
         "hash": summary.hash_kv.hash,
         "compact_revision": summary.hash_kv.compact_revision,
     }
+
+
+def test_member_that_is_compacted_up_to_its_revision_agrees_with_itself(dash: RestoreNode, tmp_path: Path) -> None:
+    with running_etcd(tmp_path / "data") as etcd:
+        revision = etcd.etcdctl("put", "a", "1")["header"]["revision"]
+        subprocess.run(
+            [ETCDCTL, f"--endpoints={etcd.client_url}", "compact", "--physical", str(revision)],
+            check=True,
+            capture_output=True,
+        )
+        report = dash.run_ok("etcd_ready", endpoint=etcd.client_url, at="0", asked="1")
+    assert (report["alike"], report["compact_revision"]) == (1, revision)
 
 
 def test_etcd_on_the_host_is_queried_with_the_host_etcdctl(

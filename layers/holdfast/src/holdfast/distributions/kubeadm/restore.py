@@ -16,6 +16,7 @@ from holdfast.models.restore import ChangePhase, RestoreStep
 from holdfast.planning.restores import data_steps, member_steps
 from holdfast.planning.restores.data_steps import data_paths, node_command
 from holdfast.planning.restores.member_steps import etcd_access_variables, initial_cluster
+from holdfast.planning.restores.renewal import renew_certificates
 from holdfast.planning.restores.restore_task import ReplaceTask, RestoreTask, TaskNode, report_step
 from holdfast.planning.timeouts import ETCD_READY_S, TIMEOUT_MARGIN_S
 
@@ -52,6 +53,7 @@ def _restore_data(task: RestoreTask, members: Sequence[TaskNode]) -> OptionalSte
         data_steps.fetch(task, members, phase="Shutdown"),
         member_steps.rebuild(task, members, members),
         data_steps.fetch_bundle(task.run_id, bundle_nodes, phase="Shutdown"),
+        renew_certificates(task.run_id, bundle_nodes, phase="Shutdown"),
         steps.stop_api(task.run_id, task.nodes, drain=False),
         *steps.stop_etcd(task.run_id, task.nodes),
         steps.swap_files(task.run_id, bundle_nodes),
@@ -85,6 +87,7 @@ def _restart_control_plane(
 ) -> OptionalSteps:
     return [
         member_steps.count_keys(members, revision=task.revision + task.bump, size=task.raw_size),
+        member_steps.reclaim_space(task, members),
         steps.start_api(task.run_id, api_nodes),
         steps.start_controllers(task.run_id, api_nodes),
         steps.restart_kubelet(task.nodes),
@@ -109,6 +112,7 @@ def replace_steps(task: ReplaceTask) -> tuple[RestoreStep, ...]:
             _titled(steps.stop_api(task.run_id, target), f"Stop the API server, controllers and scheduler on {name}"),
             *(_titled(step, stop_etcd_title) for step in steps.stop_etcd(task.run_id, target)),
             data_steps.fetch_bundle(task.run_id, bundle_nodes),
+            renew_certificates(task.run_id, bundle_nodes),
             steps.swap_files(task.run_id, bundle_nodes),
             remove_member(task.helper, layout.name if layout else "", task.member_id, quorum_before)
             if task.member_id

@@ -36,6 +36,11 @@ def _at_once(node: TaskNode) -> dict[str, str]:
     return {"drain_s": "0", "patience_s": "0"} if node.was_crashing else {}
 
 
+def _needs_kubelet(node: TaskNode) -> dict[str, str]:
+    """kubelet may stop between the plan and its approval. A node that gets its files also gets kubelet started."""
+    return {"needs_kubelet": "1"} if node.kubelet and not node.bundle else {}
+
+
 def stop_api(run_id: str, nodes: Nodes, *, drain: bool = True) -> RestoreStep | None:
     """Without `drain`, the containers are killed after DRAIN_S instead of waiting for their watches to end."""
     names = (API, *CONTROLLERS)
@@ -47,7 +52,7 @@ def stop_api(run_id: str, nodes: Nodes, *, drain: bool = True) -> RestoreStep | 
             title="Stop the API servers, controllers and schedulers, so that nothing writes",
             script="stop_pods",
             commands=tuple(
-                node_command(each, values.pods(run_id, each, names), limit | _at_once(each))
+                node_command(each, values.pods(run_id, each, names), limit | _at_once(each), _needs_kubelet(each))
                 for each in nodes_with(nodes, names)
             ),
             timeout_s=PODS_S + TIMEOUT_MARGIN_S,

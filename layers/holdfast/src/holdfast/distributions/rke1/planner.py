@@ -35,6 +35,7 @@ class Rke1Planner(RestoreOnlyPlanner):
     driver: MemberRestorer
     modes = ("etcd",)
     restores_own_data = True
+    reclaims_space = True
 
     def handling(self, difference: Difference, backup: ChosenBackup, mode: RestoreMode) -> str:
         del backup, mode

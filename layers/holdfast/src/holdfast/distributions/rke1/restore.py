@@ -43,6 +43,7 @@ def restore_steps(task: RestoreTask) -> tuple[RestoreStep, ...]:
         _start(task, members, (ETCD,), "start-etcd", "Start etcd on all nodes at once: it needs a quorum"),
         _docker_only(member_steps.etcd_ready(members, voters=len(members), revision=revision)),
         _docker_only(member_steps.count_keys(members, revision=revision, size=task.raw_size)),
+        _docker_only(member_steps.reclaim_space(task, members)),
         _start_api(task, api_nodes),
         _start(task, api_nodes, CONTROLLERS, "start-controllers", "Start the controllers and schedulers"),
         _restart(task.nodes),

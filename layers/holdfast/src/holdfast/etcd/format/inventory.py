@@ -11,7 +11,7 @@ from holdfast.etcd.format.source import PageSource
 from holdfast.models.database import DatabaseHead, DatabaseSummary
 from holdfast.models.etcd import HashKV
 
-_KEY, _LEASE = b"key", b"lease"
+_KEY, _LEASE, _ALARM = b"key", b"lease", b"alarm"
 
 # Receives a leaf, its position in the database (None in an inline bucket), and the records of its live keys.
 type OnLeaf = Callable[[bytes, int | None, list[KeyValue]], None]
@@ -25,7 +25,7 @@ def read_summary(source: PageSource, sha256: str, size: int, on_leaf: OnLeaf | N
     head, compaction = read_head_and_compaction(source)
     bolt = BoltFile(source)
     keyspace = KeySpace(compaction.latest)
-    leases = 0
+    counts: dict[bytes, int] = {}
     for name in bolt.buckets:
         if name == _KEY:
             for leaf in bolt.leaves(name):
@@ -33,8 +33,7 @@ def read_summary(source: PageSource, sha256: str, size: int, on_leaf: OnLeaf | N
                 if on_leaf:
                     on_leaf(leaf[0], bolt.position_of(leaf[0]), live)
         else:
-            count = sum(len(elements) for _, elements in bolt.leaves(name))
-            leases += count if name == _LEASE else 0
+            counts[name] = sum(len(elements) for _, elements in bolt.leaves(name))
     bolt.check_freelist()
     return DatabaseSummary(
         sha256=sha256,
@@ -45,11 +44,13 @@ def read_summary(source: PageSource, sha256: str, size: int, on_leaf: OnLeaf | N
         prefixes=keyspace.prefixes,
         resources=keyspace.resources(),
         other_keys=keyspace.other_keys,
-        leases=leases,
+        leases=counts.get(_LEASE, 0),
         encryption_keys=keyspace.encryption_keys,
         hash_kv=_hash_kv(source, head, compaction, keyspace),
         living_crc=_live_crc(keyspace) if last_record_revision(BoltFile(source)) == head.revision else None,
         cluster_uid=keyspace.cluster_uid,
+        alarms=counts.get(_ALARM, 0),
+        live_bytes=keyspace.live_bytes,
     )
 
 

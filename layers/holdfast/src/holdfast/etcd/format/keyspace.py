@@ -46,7 +46,7 @@ class KeySpace:
     """
 
     def __init__(self, compact_revision: int) -> None:
-        self.records = self.live_keys = 0
+        self.records = self.live_keys = self.live_bytes = 0
         self.revision_bumped = False
         self.crc, self.live_crc = BackwardCrc32c(), BackwardCrc32c()
         self._compacted = max(compact_revision + 1, 0).to_bytes(8, "big")
@@ -98,6 +98,7 @@ class KeySpace:
 
     def _count(self, key: bytes, data: bytes, value_start: int, value_end: int) -> None:
         self.live_keys += 1
+        self.live_bytes += len(key) + value_end - value_start
         if name := _RESOURCE.match(key):
             if name[0] not in self._sizes:
                 self._prefixes.add(name[1].decode())

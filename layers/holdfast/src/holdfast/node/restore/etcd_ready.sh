@@ -1,11 +1,13 @@
 # shellcheck shell=sh disable=SC2034,SC2154 # the caller sets the variables
 # Wait until etcd is healthy with all its voters, then report its state.
 # Variables: how (container, host), etcd_name, endpoint, ca, cert, key_file, voters, asked (how many members must
-# report the same hash), at (a revision, or 0), limit_s.
+# report the same hash), at (a revision, or 0), limit_s. With disarm, clear the alarms that came with the snapshot.
 differs="" alike=0 every_s=0.25
 hashes_match() { # whether all members have this member's hash at its current revision; checked only if $at is 0
 	[ "$at" = 0 ] || return 0
 	differs="" own=$(printf '%s' "$hash" | number hash) now=$(printf '%s' "$hash" | number revision)
+	# Some releases refuse to hash at the compacted revision, but not at "the current one".
+	[ "$now" != "$(printf '%s' "$hash" | number compact_revision)" ] || now=0
 	every=$(ask_etcd --command-timeout 120s endpoint hashkv --cluster --rev "$now" -w json)
 	hashes=$(printf '%s\n' "$every" | tr '{' '\n' | sed -n 's/.*"member_id":\([0-9]*\).*"hash":\([0-9]*\).*/\1 \2/p' | sort -u)
 	alike=$(printf '%s\n' "$hashes" | grep -c " $own\$")
@@ -15,6 +17,7 @@ hashes_match() { # whether all members have this member's hash at its current re
 }
 etcd_is_ready() {
 	locate_etcd 2>/dev/null || { output="" && return 1; }
+	[ -z "${disarm:-}" ] || output=$(ask_etcd alarm disarm) || return 1
 	output=$(ask_etcd endpoint health) || return 1
 	status=$(ask_etcd endpoint status -w json) || { output=$status && return 1; }
 	members=$(ask_etcd member list) || { output=$members && return 1; }

@@ -51,7 +51,7 @@ def _same_hash(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
         raise PermanentError(
             "hash_differs",
             f"the members have different data: HashKV {_format_by_node(details)}",
-            hint="Do not start the API servers. Compare `etcdctl endpoint hashkv --cluster`; the old data is kept.",
+            hint="Do not start the API servers. Compare `etcdctl endpoint hashkv --cluster`.",
         )
     if len(hashes) > 1 and any(int(report.get("alike", 0)) < len(reports) for report in reports.values()):
         raise PermanentError(
@@ -67,7 +67,7 @@ def _same_hash(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None:
                 "hash_differs",
                 f"the restored data does not match the backup: expected HashKV {expected.hash}, got "
                 f"{_format_by_node(mismatched)}",
-                hint="Do not start the API servers. Verify the backup again; the old data is kept.",
+                hint="Do not start the API servers. Verify the backup again.",
             )
 
 
@@ -101,7 +101,7 @@ def _same_counts(step: RestoreStep, reports: Reports, plan: RestorePlan) -> None
             raise PermanentError(
                 "counts_differ",
                 f"object counts on {node} differ from the backup: {details}",
-                hint="Do not start the API servers. Verify the backup again; the old data is kept.",
+                hint="Do not start the API servers. Verify the backup again.",
             )
 
 

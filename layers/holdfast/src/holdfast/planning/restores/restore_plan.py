@@ -10,7 +10,9 @@ from holdfast.models.restore import ChangeRequest, RestorePlan, RestoreStep
 from holdfast.objects.etcd_key import DEFAULT_PREFIXES
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.quorum import healthy_voters
+from holdfast.planning.restores.renewal import renewal_for
 from holdfast.planning.restores.restore_nodes import restore_nodes
+from holdfast.planning.restores.restore_quota import needs_space, quota_after_restore
 from holdfast.planning.restores.restore_task import MemberRestorer, RestoreTask, TaskNode
 from holdfast.planning.restores.restored_hash import hash_after_restore
 
@@ -41,11 +43,12 @@ def plan_restore(
     """Build the plan. `token` identifies the new cluster, and must be unique to the run."""
     manifest = backup.manifest
     nodes = tuple(
-        replace(node, was_crashing=_was_crashing(observed, node))
+        replace(node, was_crashing=_was_crashing(observed, node), renewal=renewal_for(driver, backup, node.bundle, now))
         for node in restore_nodes(driver, observed, backup, request.mode)
     )
     revision = manifest.database.revision
     bump = _bump(observed, nodes, revision, now)
+    quota = quota_after_restore(observed, backup, request.mode)
     task = RestoreTask(
         run_id=run_id,
         mode=request.mode,
@@ -56,6 +59,8 @@ def plan_restore(
         compression=manifest.snapshot.compression,
         revision=revision,
         bump=bump,
+        needs_space=needs_space(backup, quota),
+        quota=quota,
     )
     return plan_from_backup(
         spec,
