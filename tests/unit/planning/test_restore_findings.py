@@ -17,6 +17,7 @@ from builders.restore_shapes import (
     backup,
     bundle,
     facts,
+    layout,
     observed_cluster,
     request,
     spec,
@@ -28,6 +29,7 @@ from holdfast.models.restore import RestoreMode
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster
 from holdfast.planning.restores.restore_findings import OVERRIDABLE, emergency_findings, restore_findings
 from holdfast.planning.restores.restore_node_checks import WAL_BYTES
+from holdfast.planning.restores.restore_quota import check_quota
 
 SHAPE = Shape()
 HEALTHY = etcd_facts(*(status(number, version=VERSION) for number in (1, 2, 3)))
@@ -252,6 +254,39 @@ def test_bundle_certificates_are_checked_only_if_they_are_restored() -> None:
     assert codes(chosen=leftover, mode="full") == []
     expired = with_facts(certificates=((f"{PKI}/apiserver.crt", 0),))
     assert codes(expired, mode="full") == []
+
+
+def test_expired_bundle_with_its_authority_is_renewed_if_the_node_has_openssl() -> None:
+    certificates = [
+        Certificate(path=f"{PKI}/apiserver.crt", subject="kube-apiserver", not_after=NOW),
+        Certificate(path=f"{PKI}/ca.crt", subject="kubernetes", not_after=NOW + 3000 * DAY, is_ca=True),
+    ]
+    expired = backup(SHAPE, **bundles(certificates=[each.model_dump() for each in certificates]))
+    before = observed_cluster(SHAPE)
+    equipped = {
+        name: each.model_copy(update={"tools": (*each.tools, "openssl")}) for name, each in before.facts.items()
+    }
+    assert codes(replace(before, facts=equipped), expired, mode="full") == [("warn", "certificate_expires")]
+    assert codes(before, expired, mode="full") == [("refuse", "tool_missing")]
+
+
+@pytest.mark.parametrize(
+    ("quota", "live_bytes", "alarms", "reclaims", "level"),
+    [
+        pytest.param(2 * RAW_SIZE, RAW_SIZE, 0, True, None, id="plenty of room"),
+        pytest.param(2 * RAW_SIZE, RAW_SIZE, 1, True, "warn", id="an alarm that the restore clears"),
+        pytest.param(2 * RAW_SIZE, RAW_SIZE, 1, False, "refuse", id="an alarm that the restore brings back"),
+        pytest.param(RAW_SIZE, RAW_SIZE // 4, 1, True, "warn", id="full of old revisions"),
+        pytest.param(RAW_SIZE, RAW_SIZE // 4, 0, False, "refuse", id="full of old revisions that stay"),
+        pytest.param(RAW_SIZE, RAW_SIZE - 1, 1, True, "refuse", id="full of live data"),
+    ],
+)
+def test_backup_is_restored_only_if_the_cluster_will_accept_writes(
+    quota: int, live_bytes: int, alarms: int, reclaims: bool, level: str | None
+) -> None:
+    observed = with_survey(etcd=layout(2).model_copy(update={"quota_bytes": quota}))
+    findings = check_quota(observed, verified_with(live_bytes=live_bytes, alarms=alarms), "etcd", reclaims=reclaims)
+    assert [(each.level, each.code) for each in findings] == ([(level, "backup_over_quota")] if level else [])
 
 
 def test_certificate_valid_for_more_than_a_day_is_accepted() -> None:

@@ -41,7 +41,7 @@ class CertificateAuthority:
     private_key: ec.EllipticCurvePrivateKey
 
     def issue_member(
-        self, name: str, *, days: float = 30, address: str = "127.0.0.1", names: Iterable[str] = ()
+        self, name: str, *, days: float = 365, address: str = "127.0.0.1", names: Iterable[str] = ()
     ) -> KeyPair:
         """Issue an etcd member's certificate, for both server and client use. `names` are additional DNS names."""
         addresses = () if address == "127.0.0.1" else (x509.IPAddress(ipaddress.ip_address(address)),)
@@ -49,7 +49,7 @@ class CertificateAuthority:
         return self._issue(_subject(name), _SERVER_AND_CLIENT_AUTH, alternative_names, timedelta(days=days))
 
     def issue_client(
-        self, name: str = "holdfast", *, days: float = 30, group: str = "", groups: Iterable[str] = ()
+        self, name: str = "holdfast", *, days: float = 365, group: str = "", groups: Iterable[str] = ()
     ) -> KeyPair:
         """Issue a client certificate. If `days` is negative, it has already expired.
 
@@ -80,7 +80,7 @@ def issue_ca(name: str = "Holdfast local etcd CA") -> CertificateAuthority:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = _subject(name)
     certificate = (
-        _certificate_builder(subject, datetime.now(UTC) + timedelta(days=365))
+        _certificate_builder(subject, datetime.now(UTC) + timedelta(days=3650))
         .issuer_name(subject)
         .public_key(key.public_key())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)

@@ -92,6 +92,14 @@ class MergeOrigin(StoredModel):
     allowed: tuple[str, ...] = ()
 
 
+class ClusterWarning(StoredModel):
+    """A warning about the cluster, which `status` repeats as long as its backup is the newest."""
+
+    code: str
+    text: str
+    hint: str = ""
+
+
 class Manifest(StoredModel):
     """`manifest.json`, without which a backup does not exist. It is written after the data, and never overwritten."""
 
@@ -124,6 +132,7 @@ class Manifest(StoredModel):
     # A restore or a replacement took it before changing the cluster. Releases up to 0.3.0 did not record this.
     emergency: bool = Field(default=False, exclude_if=lambda value: not value)
     failed_bundle_nodes: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    cluster_warnings: tuple[ClusterWarning, ...] = Field(default=(), exclude_if=lambda value: not value)
 
     @property
     def nodes_without_bundle(self) -> tuple[str, ...]:
@@ -172,6 +181,8 @@ class VerificationReport(StoredModel):
     taken_back: DamageReport | None = None  # a damage report that this verification withdrew
     # The resources in the manifest's `listing.gaps`.
     unlisted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    # A copy of the manifest's, which the freshness check has no permission to read.
+    cluster_warnings: tuple[ClusterWarning, ...] = Field(default=(), exclude_if=lambda value: not value)
 
 
 class Hold(StoredModel):
@@ -209,6 +220,7 @@ class BackupEntry(Model):
     incomplete: bool = Field(default=False, exclude_if=lambda value: not value)  # it could not list every kind
     gaps_digest: str = Field(default="", exclude=True)  # equal for incomplete backups that lack the same kinds
     bundle_gaps: str = Field(default="", exclude=True)  # a digest of the nodes whose secrets bundle it lacks, if any
+    has_warnings: bool = Field(default=False, exclude=True)  # its verification report has `cluster_warnings`
     identity: str = Field(default="", exclude=True)  # a digest of the UID of kube-system, if it is known
     revision: int = Field(default=0, exclude=True)  # the datastore's revision; 0 if it is unknown
     failed_drill: str = ""  # its last conclusive drill, if that drill failed; set only by `with_failed_drills`

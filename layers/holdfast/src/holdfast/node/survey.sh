@@ -4,7 +4,7 @@
 #
 # etcd's arguments contain no secrets, but its environment may, such as a root password. Report only these variables.
 etcd_names='NAME|DATA_DIR|CONFIG_FILE|(ADVERTISE|LISTEN)_CLIENT_URLS|(PEER_)?(CERT|KEY|TRUSTED_CA)_FILE|CLIENT_CERT_AUTH'
-etcd_names="$etcd_names|INITIAL_ADVERTISE_PEER_URLS"
+etcd_names="$etcd_names|INITIAL_ADVERTISE_PEER_URLS|QUOTA_BACKEND_BYTES"
 
 about() {
 	about_host
@@ -165,5 +165,6 @@ manifests=${manifests%/}
 	there=$(paths 2>/dev/null)
 	printf '%s\n' "$there" | section paths
 	disks | section disks
+	expiries | section expiries
 	key_service 2>/dev/null | section key-service
 } | pack holdfast-survey-1

@@ -34,6 +34,7 @@ from holdfast.models.plan import BackupPlan
 from holdfast.models.run import BackupRequest, BackupRun, BackupState, Pending, RunRecord
 from holdfast.planning.backups.backup_plan import LEASE_DURATION, apply_force, plan_backup, raise_if_refused
 from holdfast.planning.backups.own_snapshots import require_same_cluster
+from holdfast.planning.backups.preflight import cluster_warnings
 from holdfast.planning.backups.version_watch import reported_release
 from holdfast.planning.naming import (
     MANIFEST,
@@ -307,6 +308,7 @@ def put_manifest(
         name=run.name,
         imported=run.imported,
         emergency=emergency,
+        cluster_warnings=cluster_warnings(plan.findings, run.cluster_id),
     )
     body = manifest.model_dump_json(indent=2).encode()
     key = backup_key(run.cluster_id, run.backup_id, MANIFEST)
@@ -324,12 +326,13 @@ def put_manifest(
 
 
 def _of_another_build(stored: bytes, manifest: Manifest) -> Manifest | None:
-    """Return the stored manifest if it differs from `manifest` only in Holdfast's release."""
+    """Return the stored manifest if it differs from `manifest` only in Holdfast's release, and what that records."""
     try:
         earlier = Manifest.model_validate_json(stored)
     except ValidationError:
         return None
-    return earlier if earlier == manifest.model_copy(update={"holdfast_version": earlier.holdfast_version}) else None
+    differences = {"holdfast_version": earlier.holdfast_version, "cluster_warnings": earlier.cluster_warnings}
+    return earlier if earlier == manifest.model_copy(update=differences) else None
 
 
 def _source(plan: BackupPlan, database: DatabaseHead, *, settled: bool) -> SnapshotSource:

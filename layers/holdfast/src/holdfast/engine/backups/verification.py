@@ -184,6 +184,7 @@ def _read_and_check(
             database=summary,
             signature=signature,
             unlisted=tuple(manifest.listing.reasons) if manifest.listing else (),
+            cluster_warnings=manifest.cluster_warnings,
         )
         yield manifest, report, source, draft
 

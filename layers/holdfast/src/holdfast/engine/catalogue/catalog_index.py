@@ -196,6 +196,7 @@ def _verified_entry(manifest: Manifest, report: VerificationReport) -> BackupEnt
         "live_keys": database.live_keys,
         "lasting_keys": count_lasting_keys(database),
         "resources": resources,
+        "has_warnings": bool(report.cluster_warnings),
         "identity": identity_digest(database.cluster_uid),
         # A listing through the API is not the database of any revision.
         "revision": 0 if manifest.listing else database.head.revision,

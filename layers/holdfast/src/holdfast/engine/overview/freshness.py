@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
-from holdfast.engine.catalogue.catalog import inspect_backup, list_backups
+from holdfast.engine.catalogue.catalog import inspect_backup, list_backups, read_report
 from holdfast.engine.catalogue.damage import OBJECT_GONE, damage_if_readable
 from holdfast.engine.catalogue.presence import continue_round, defect_of, held_defects, report_defects
 from holdfast.engine.catalogue.standing import omitted_entries, standings_of
@@ -23,7 +23,7 @@ from holdfast.engine.evidence.recording import record_alert
 from holdfast.engine.overview.bundles import with_lost_bundles
 from holdfast.engine.recovery.losses import lost_clusters
 from holdfast.engine.services import Services
-from holdfast.errors import HoldfastError, PermanentError
+from holdfast.errors import HoldfastError, PermanentError, none_on
 from holdfast.models.backup import BackupEntry, DamageReport
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.freshness import Freshness, FreshnessReport, FreshnessSummary, GoodBackup
@@ -162,6 +162,7 @@ def _check_cluster(
     findings += _damage_findings(reader, spec, entries, defects, complete, omitted=omitted)
     findings += _replica_findings(copies_of, present, now)
     findings += _bundle_findings(present, complete)
+    findings += _warning_findings(reader, present)
     log, log_findings = check_log(spec, present)
     findings += log_findings
     drills = drill_results(reader, spec.id, now, with_points=spec.continuous is not None, backups=entries)
@@ -260,6 +261,17 @@ def _bundle_findings(present: Sequence[BackupEntry], complete: Sequence[Observed
     text = f"{entry.backup_id} lacks the secrets bundle of at least one node, so it cannot restore that node's keys"
     hint = f"See the cause: holdfast backup show {entry.cluster_id} {entry.backup_id}"
     return [refuse("bundle_missing", text, hint)]
+
+
+def _warning_findings(reader: ObjectReader, present: Sequence[BackupEntry]) -> list[Finding]:
+    """Repeat what the newest backup found wrong with the cluster. Emergency backups and imports check nothing."""
+    checked = (each for each in verified_entries(present) if not (each.emergency or each.imported_at))
+    newest = next(checked, None)
+    if newest is None or not newest.has_warnings or newest.undone:
+        return []
+    report = none_on("report_unreadable", lambda: read_report(reader, newest.cluster_id, newest.backup_id))
+    when = f"as of the backup of {minute(newest.taken_at)}"
+    return [warn(each.code, f"{each.text} ({when})", each.hint) for each in (report.cluster_warnings if report else ())]
 
 
 def _complete_backups(

@@ -1,14 +1,17 @@
 """Checks of etcd before a backup. Most only warn, because an unhealthy cluster needs a backup more than any other."""
 
-from collections.abc import Iterator
-from datetime import timedelta
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
 
+from holdfast.models.backup import ClusterWarning
 from holdfast.models.etcd import EtcdFacts, Member, MemberStatus
+from holdfast.models.node import NodeSurvey
 from holdfast.models.plan import Finding, info, refuse, warn
 from holdfast.planning.backups.member_choice import quorum_lost
 from holdfast.planning.backups.node_findings import sort_findings
 from holdfast.planning.etcd_versions import fixed_in, known_bugs, upgrade_prerequisite
-from holdfast.planning.text.figures import plural
+from holdfast.planning.node_facts import ETCD_CLUSTERS_DIFFER
+from holdfast.planning.text.figures import human_bytes, plural
 
 # etcd's own suggested maximum. Above this size, restores and restarts become slow.
 LARGE_DATABASE_BYTES = 8 * 1024**3
@@ -22,6 +25,9 @@ SMALL_DATABASE_BYTES = 64 * 1024**2
 # Warn this long before Holdfast's client certificate expires, in case the operator is on holiday. Unlike kubeadm's
 # certificates, this one is not renewed automatically.
 EXPIRY_WARNING_PERIOD = timedelta(days=14)
+CONTROL_PLANE_WARNING_PERIOD = timedelta(days=30)
+# The warnings that foretell or show an outage. Those of the newest backup are findings of the cluster.
+_CLUSTER_WARNINGS = ("certificate_expires", "database_near_quota", "nospace_alarm", ETCD_CLUSTERS_DIFFER)
 
 
 def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[Finding, ...]:
@@ -56,6 +62,15 @@ def backup_findings(facts: EtcdFacts, *, through_nodes: bool = False) -> tuple[F
     return sort_findings(findings)
 
 
+def cluster_warnings(findings: Sequence[Finding], cluster_id: str) -> tuple[ClusterWarning, ...]:
+    """Return the findings that a backup's manifest records for `holdfast status`."""
+    return tuple(
+        ClusterWarning(code=each.code, text=each.text, hint=each.hint.replace("status ID", f"status {cluster_id}"))
+        for each in findings
+        if each.level == "warn" and each.code in _CLUSTER_WARNINGS
+    )
+
+
 def _quorum(facts: EtcdFacts) -> Iterator[Finding]:
     if facts.statuses and quorum_lost(facts):
         yield warn(
@@ -78,7 +93,10 @@ def _partitioned_members(facts: EtcdFacts) -> Iterator[Finding]:
 
 def _failures(facts: EtcdFacts) -> Iterator[Finding]:
     for failure in facts.failures:
-        yield warn("endpoint_failed", f"{failure.code}: {failure.message}", failure.hint)
+        if failure.code == ETCD_CLUSTERS_DIFFER:
+            yield warn(failure.code, failure.message, failure.hint)
+        else:
+            yield warn("endpoint_failed", f"{failure.code}: {failure.message}", failure.hint)
 
 
 def _nospace(facts: EtcdFacts) -> Iterator[Finding]:
@@ -86,7 +104,7 @@ def _nospace(facts: EtcdFacts) -> Iterator[Finding]:
         yield warn(
             "nospace_alarm",
             "a NOSPACE alarm is active: the cluster rejects writes until space is freed; snapshots still work",
-            "After this backup: compact, defragment each member (the leader last), then `etcdctl alarm disarm`.",
+            "Compact, defragment each member, then `etcdctl alarm disarm`. For the commands: holdfast member status ID",
         )
 
 
@@ -118,6 +136,18 @@ def _client_certificate(facts: EtcdFacts) -> Iterator[Finding]:
             f"the etcd client certificate expires in {_duration(remaining)}, after which backups will fail",
             "Issue a new one from etcd's CA, and store it in the cluster's secret.",
         )
+
+
+def check_certificate_expiry(surveys: Sequence[NodeSurvey], hint: str, now: datetime) -> Iterator[Finding]:
+    """Warn about control-plane certificates that expire soon. Expiry is the one outage that can be predicted."""
+    limit = (now + CONTROL_PLANE_WARNING_PERIOD).timestamp()
+    due = sorted((expiry, each.node, path) for each in surveys for path, expiry in each.expiries if expiry < limit)
+    if due:
+        first = datetime.fromtimestamp(due[0][0], UTC)
+        nodes = ", ".join(sorted({node for _, node, _ in due}))
+        when = f"expire on {first:%Y-%m-%d}" if first > now else f"expired on {first:%Y-%m-%d}"
+        text = f"certificates on {nodes} {when}, which stops the control plane; the first is {due[0][2]}"
+        yield warn("certificate_expires", text, hint)
 
 
 def _known_bugs(facts: EtcdFacts) -> Iterator[Finding]:
@@ -155,15 +185,15 @@ def _upgrade_prerequisites(statuses: list[MemberStatus]) -> str:
 
 
 def _quota(facts: EtcdFacts) -> Iterator[Finding]:
-    """Compare the file size, including free pages, with the quota. Only etcd 3.6 and later report the quota."""
+    """Compare the file size, including free pages, with the quota, if that is known."""
     full = [status for status in facts.statuses if status.db_size > NEAR_QUOTA * status.db_size_quota > 0]
     if full and not any(alarm.kind == "NOSPACE" for alarm in facts.alarms):
         worst = max(full, key=lambda status: status.db_size / status.db_size_quota)
         percent = 100 * worst.db_size // worst.db_size_quota
         yield warn(
             "database_near_quota",
-            f"the database file uses {percent} % of its {_gib(worst.db_size_quota)} quota ({_labels(facts, full)}); at "
-            "100 % the cluster rejects writes",
+            f"the database file uses {percent} % of its {_quota_size(worst.db_size_quota)} quota "
+            f"({_labels(facts, full)}); at 100 % the cluster rejects writes",
             "Compact, then defragment each member, the leader last; or raise --quota-backend-bytes.",
         )
 
@@ -267,6 +297,10 @@ def _duration(remaining: timedelta) -> str:
         (remaining.days, "day") if remaining >= timedelta(days=1) else (remaining // timedelta(hours=1), "hour")
     )
     return plural(count, unit)
+
+
+def _quota_size(size: int) -> str:
+    return _gib(size) if size >= 1024**3 else human_bytes(size)
 
 
 def _gib(size: int) -> str:

@@ -4,6 +4,7 @@
     <cluster>/catalog/<backup>.v.uid-<digest>.<revision>                           kube-system's UID, the revision
     <cluster>/catalog/<backup>.v.lasting-<keys>.<revision>                         the keys that do not expire
     <cluster>/catalog/<backup>.<s|v>.emergency                                     taken before a restore
+    <cluster>/catalog/<backup>.v.warned                                            it warns about the cluster
     <cluster>/catalog/<backup>.<s|v>.name-<name>                                   its name, if it has one
     <cluster>/catalog/<backup>.<s|v>.imported-<time>                               when it was imported from a file
     <cluster>/catalog/<backup>.hold                                                exempt from retention
@@ -58,6 +59,7 @@ _GIVEN_NAME = re.compile(r"[svd]\.name-([a-z0-9._-]{1,63})")
 _IMPORT = re.compile(r"[svd]\.imported-([0-9]{10})")
 _LASTING = re.compile(rf"v\.lasting-{_NUMBER}\.([0-9]{{1,19}})")
 _EMERGENCY = re.compile(r"[svd]\.emergency")
+_WARNED = re.compile(r"v\.warned")
 _ACCEPTED_FALL = re.compile(rf"fell-{_NUMBER}\.accept")
 _HOLD, _ACCEPT = "hold", "accept"
 
@@ -151,6 +153,7 @@ def entry_keys(entry: BackupEntry) -> tuple[str, ...]:
         entry.identity and f"v.uid-{entry.identity}.{entry.revision}",
         entry.lasting_keys is not None and f"v.lasting-{entry.lasting_keys}.{entry.revision}",
         entry.emergency and f"{_letter(entry)}.emergency",
+        entry.has_warnings and "v.warned",
         entry.name and f"{_letter(entry)}.name-{entry.name}",
         entry.imported_at and f"{_letter(entry)}.imported-{entry.imported_at.timestamp():010.0f}",
     )
@@ -226,6 +229,8 @@ def _parse_marker(marker: str) -> dict[str, object]:
         return {"imported_at": datetime.fromtimestamp(int(imported[1]), UTC)}
     if fall := _ACCEPTED_FALL.fullmatch(marker):
         return {"fell_from": int(fall[1])}
+    if _WARNED.fullmatch(marker):
+        return {"has_warnings": True}
     return {"emergency": True} if _EMERGENCY.fullmatch(marker) else {}
 
 

@@ -1,8 +1,9 @@
 """Checks of the backup before a restore."""
 
-from collections.abc import Iterator, Mapping
-from datetime import datetime, timedelta
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
 
+from holdfast.models.backup import SecretsBundle
 from holdfast.models.cluster import ClusterSpec
 from holdfast.models.plan import Finding, refuse, warn
 from holdfast.models.restore import ChangeRequest
@@ -11,6 +12,8 @@ from holdfast.planning.etcd_versions import same_minor
 from holdfast.planning.lifecycle.standing import is_verified
 from holdfast.planning.restores.host_pairs import pair_hosts
 from holdfast.planning.restores.observed_cluster import ChosenBackup, ObservedCluster, node_names, survey_after_restore
+from holdfast.planning.restores.renewal import MIN_CERTIFICATE_VALIDITY as MIN_CERTIFICATE_VALIDITY
+from holdfast.planning.restores.renewal import check_renewals, renewal_for
 from holdfast.planning.restores.restore_nodes import FILE_RESTORING_MODES
 from holdfast.planning.restores.restore_task import MemberRestorer, RestoreDriver
 from holdfast.planning.restores.restore_version_checks import (
@@ -18,9 +21,6 @@ from holdfast.planning.restores.restore_version_checks import (
 )
 from holdfast.planning.text.figures import plural
 from holdfast.planning.text.listing import gap_warnings
-
-# Certificates that expire within this time would take the restored control plane down again.
-MIN_CERTIFICATE_VALIDITY = timedelta(days=1)
 
 
 def check_backup_state(backup: ChosenBackup) -> Iterator[Finding]:
@@ -190,24 +190,40 @@ def check_certificates(
 ) -> Iterator[Finding]:
     """Check the certificates that will be in use: the node's own, or those restored from its secrets bundle."""
     expiries: dict[str, float] = {}
+    bundles = []
     for survey in observed.surveys:
         bundle = backup.bundle_of(survey.node) if request.mode in FILE_RESTORING_MODES else None
-        facts = observed.facts.get(survey.node)
         if bundle:
-            used = set(driver.certificates(survey_after_restore(request.mode, survey, backup)))
-            node_expiries = [
-                (each.path, each.not_after.timestamp()) for each in bundle.certificates if each.path in used
-            ]
-        else:
-            node_expiries = [(path, float(expiry)) for path, expiry in facts.certificates] if facts else []
-        expiries |= {f"{survey.node}: {path}": expiry for path, expiry in node_expiries}
-    yield from check_expiries(
-        expiries,
-        now,
-        driver.renewal_hint
-        if request.mode not in FILE_RESTORING_MODES
-        else f"Use `--mode etcd`: the bundle's certificates are too old. {driver.renewal_hint}",
-    )
+            bundles.append(bundle)
+        elif facts := observed.facts.get(survey.node):
+            expiries |= {f"{survey.node}: {path}": float(expiry) for path, expiry in facts.certificates}
+    yield from check_expiries(expiries, now, driver.renewal_hint)
+    yield from check_bundled_certificates(driver, observed, backup, bundles, now)
+
+
+def check_bundled_certificates(
+    driver: MemberRestorer,
+    observed: ObservedCluster,
+    backup: ChosenBackup,
+    bundles: Sequence[SecretsBundle],
+    now: datetime,
+) -> Iterator[Finding]:
+    """Check the certificates that come from these bundles. With their authorities, the run renews the others."""
+    fixed: dict[str, float] = {}
+    for bundle in bundles:
+        survey = backup.survey_of(bundle.node)
+        used = set(driver.certificates(survey)) if survey else set()
+        authorities = [each for each in bundle.certificates if each.is_ca]
+        for each in (each for each in authorities or bundle.certificates if each.path in used):
+            # While an authority is rotated, its file has the old and the new one.
+            label = f"{bundle.node}: {each.path}"
+            fixed[label] = max(fixed.get(label, 0), each.not_after.timestamp())
+    hint = "The backup has no valid authority to renew them. Set up a new control plane, then use `--mode etcd`."
+    if refusals := list(check_expiries(fixed, now, hint)):
+        yield from refusals
+        return
+    renewals = {each.node: renewal for each in bundles if (renewal := renewal_for(driver, backup, each, now))}
+    yield from check_renewals(renewals, observed.facts)
 
 
 def check_expiries(expiries: Mapping[str, float], now: datetime, hint: str) -> Iterator[Finding]:

@@ -14,6 +14,14 @@ from holdfast.planning.timeouts import TIMEOUT_MARGIN_S
 
 
 @dataclass(frozen=True)
+class Renewal:
+    """The paths of certificates to sign again, and of the certificate authorities that may have issued them."""
+
+    paths: tuple[str, ...]
+    authorities: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class TaskNode:
     """A node that takes part in a restore or replacement.
 
@@ -29,6 +37,7 @@ class TaskNode:
         etcd_unit: The files of etcd's systemd unit, if they are known.
         events_unit: The same for a second etcd that stores events.
         was_crashing: Its control plane's pods have probably been crashing, so kubelet would delay their start.
+        renewal: The certificates in its bundle that have to be renewed.
     """
 
     node: str
@@ -47,6 +56,7 @@ class TaskNode:
     etcd_unit: EtcdUnit | None = None
     events_unit: EtcdUnit | None = None
     was_crashing: bool = False
+    renewal: Renewal | None = None
 
     @property
     def desired_unit(self) -> str:
@@ -59,7 +69,8 @@ class RestoreTask:
     """The input for a restore's steps. Sizes are in bytes.
 
     `bump` is added to the backup's `revision`. It is 0 if a node's tool lacks --bump-revision. `token` is a new
-    cluster token, so that members of the old cluster are rejected if they come back.
+    cluster token, so that members of the old cluster are rejected if they come back. If the database `needs_space`, it
+    has to shrink to below `quota`, which is 0 if it is unknown.
     """
 
     run_id: str
@@ -71,6 +82,8 @@ class RestoreTask:
     compression: Compression
     revision: int
     bump: int
+    needs_space: bool = False
+    quota: int = 0
 
 
 @dataclass(frozen=True)
